@@ -1,4 +1,4 @@
-"""For all tests. sorting.py says which of them `make test` runs."""
+"""Pytest hooks and fixtures for all tests. sorting.py selects the tests that `make test` runs."""
 
 import gc
 import os
@@ -57,7 +57,7 @@ def hide_development_cluster(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Otherwise each full garbage collection searches thousands of tests and their modules, and pauses the test that runs."""
+    """Freeze the collected tests and modules, so that full garbage collections skip them and do not stall a test."""
     gc.freeze()
 
 
@@ -68,7 +68,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="module", autouse=True)
 def end_forgotten_clients() -> Iterator[None]:
-    """End the clients that a file leaves behind. They would reconnect to a later cluster on the same ports, and create topics.
+    """A cleanup after each test module that frees leaked Kafka clients.
+
+    Such clients would reconnect to a later cluster on the same ports, and create topics.
 
     Most are in a reference cycle, as `pytest.raises` makes one. But after a fatal error, confluent-kafka never frees the
     exception, whose frames keep the producer alive.
@@ -82,5 +84,5 @@ def end_forgotten_clients() -> Iterator[None]:
 
 @pytest.fixture
 def real_events() -> str:
-    """The path of the real order lines."""
+    """The path of the data set of real retail order lines."""
     return os.environ[machine.REAL_EVENTS]

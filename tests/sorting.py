@@ -1,4 +1,4 @@
-"""Sorts the tests by what they need into three parts, which `-m` chooses.
+"""A pytest plugin that sorts the tests into three suites by what they need. Select a suite with `-m`.
 
     quick     `make test`         logic on virtual time, and real clients on a cluster in memory; only Python
     rest      `make test-rest`    marked `process`, `needs(...)` or `slow`
@@ -30,7 +30,7 @@ LEFT_OUT = pytest.StashKey[dict[str, int]]()
 
 
 def slow_except(quick: Container[object], values: Iterable[object]) -> list[object]:
-    """Parameters for a test whose runs take seconds together: `make test` runs only the `quick` ones."""
+    """Return `values` as test parameters, marking those that are not in `quick` as slow."""
     return [value if value in quick else pytest.param(value, marks=pytest.mark.slow) for value in values]
 
 
@@ -40,7 +40,7 @@ def examples(*, quick: int, rest: int) -> int:
 
 
 def reason_of(item: pytest.Item) -> str | None:
-    """The mark that keeps this test out of `make test`."""
+    """Return the name of the mark that excludes the test from `make test`, or None."""
     marks = {mark.name for mark in item.iter_markers()}
     if "essential" in marks:
         marks -= {"process", "slow"}
@@ -97,7 +97,10 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """Not a fixture, because the fixtures of a whole file start their servers before those of a test."""
+    """Make a quick test fail if it uses a node process or an external program without the matching mark.
+
+    A fixture would come too late: module fixtures start their servers before function fixtures run.
+    """
     with pytest.MonkeyPatch.context() as patch:
         if item.get_closest_marker("quick"):
             patch.setattr(machine, "lacking", lambda need: pytest.fail(f'mark this test with needs("{need}")'))

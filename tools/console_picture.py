@@ -12,7 +12,7 @@ from playwright.sync_api import expect
 from quorumlog.admin import Servers
 from quorumlog.testing import LocalCluster
 from quorumlog.web.console import Console, ConsoleSettings
-from tests.support.events import made_up, order_lines
+from tests.support.events import order_lines, synthetic_events
 from tests.web.browsing import Tab, chromium
 
 PICTURE = Path(__file__).resolve().parents[1] / "docs" / "console.png"
@@ -38,7 +38,7 @@ def main() -> None:
 
 def _produce(servers: str, seconds: float) -> None:
     real = os.environ.get("QUORUMLOG_REAL_EVENTS")
-    events = cycle(order_lines(real, 100_000) if real else made_up(100_000))
+    events = cycle(order_lines(real, 100_000) if real else synthetic_events(100_000))
     producer, deadline = Producer({"bootstrap.servers": servers, "log_level": 0}), time.monotonic() + seconds
     while time.monotonic() < deadline:
         for key, value in islice(events, 200):

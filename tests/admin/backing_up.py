@@ -34,7 +34,7 @@ def registry(cluster: Cluster, path: str, body: Any = None) -> Any:
 
 
 def send(cluster: Cluster, topic: str, *texts: str | None, **fields: Any) -> None:
-    """The first character of a value is its key."""
+    """Produce each text to partition 0 of the topic, with its first character as the key."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
     for text in texts:
         producer.produce(topic, text, text and text[0], 0, **fields)

@@ -1,4 +1,4 @@
-"""Clusters as `admin` describes them, made up for the tests of the diagnosis."""
+"""Builders of made-up brokers, topics and metadata for the tests of the cluster diagnosis."""
 
 from uuid import UUID
 
@@ -9,11 +9,11 @@ FENCED = Broker(3, "c:1", is_fenced=True)
 
 
 def topic(name, *in_sync):
-    """On nodes 1 to 3, with a partition for each ISR. The first node of the set leads."""
+    """Return a topic on nodes 1 to 3 with one partition for each given ISR, led by the ISR's first node."""
     partitions = (Partition(number, next(iter(nodes), None), 0, (1, 2, 3), tuple(nodes)) for number, nodes in enumerate(in_sync))
     return Topic(name, UUID(int=1), tuple(partitions))
 
 
 def metadata(**in_sync):
-    """Topics of one partition."""
+    """Return metadata with a single-partition topic for each keyword, whose value is the topic's ISR."""
     return Metadata("c", {}, {name: topic(name, nodes) for name, nodes in in_sync.items()}, {})

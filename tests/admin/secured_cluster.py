@@ -11,17 +11,17 @@ from joserfc.jwk import KeySet, RSAKey
 from quorumlog.admin import Admin
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from tests.cluster.listeners import ListenersCluster, cluster_with
-from tests.fakes.identity_provider import Provider
+from tests.fakes.identity_provider import FakeTokenEndpoint
 from tests.node.certificates import Authority
 
 ALICE = {"sasl.username": "alice", "sasl.password": "sé,cret="}
 RULE = Acl(ResourceType.TOPIC, PatternType.LITERAL, "mine", "User:alice", "*", Operation.DESCRIBE, Permission.ALLOW)
 
 
-class Secured(NamedTuple):
+class SecuredClusterSetup(NamedTuple):
     cluster: ListenersCluster
     authority: Authority
-    provider: Provider
+    provider: FakeTokenEndpoint
     root: Admin
 
     def admin(self, listener, properties):
@@ -32,7 +32,7 @@ class Secured(NamedTuple):
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory):
     folder = tmp_path_factory.mktemp("secured")
-    authority, provider, key = Authority(folder), Provider(), RSAKey.generate_key(2048, auto_kid=True)
+    authority, provider, key = Authority(folder), FakeTokenEndpoint(), RSAKey.generate_key(2048, auto_kid=True)
     claims = {"sub": "alice", "exp": int(time.time()) + 3600}
     provider.answer = lambda: {"access_token": jwt.encode({"alg": "RS256", "kid": key.kid}, claims, key)}
     (folder / "keys.json").write_text(json.dumps(KeySet([key]).as_dict()))
@@ -58,5 +58,5 @@ def secured(tmp_path_factory):
         root.acls.create([RULE])
         for name in ("mine", "other"):
             root.topics.create(name, partitions=1)
-        yield Secured(cluster, authority, provider, root)
+        yield SecuredClusterSetup(cluster, authority, provider, root)
         provider.server.shutdown()

@@ -1,4 +1,4 @@
-"""Settings through `Admin`, and what else can be changed of a topic that is in use."""
+"""Tests of changing settings, adding partitions and deleting records through `Admin`."""
 
 import pytest
 from confluent_kafka import Producer

@@ -1,4 +1,4 @@
-"""What is said of a cluster that cannot be used: nobody there, no Kafka, no quorum, no access."""
+"""Tests of the errors that `Admin` reports if a server is unreachable, is not Kafka, has no quorum or denies access."""
 
 import socket
 import threading
@@ -29,7 +29,10 @@ APIS = offering(ApiKey.DESCRIBE_QUORUM, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHE
 
 @pytest.fixture
 def serve():
-    """Serves one connection: each request gets the next body, or the next bytes as they are. Then the connection is closed."""
+    """A function that starts a scripted server for one connection, and returns its address.
+
+    Each request gets the next response, given as a body or as raw bytes. Then the server closes the connection.
+    """
     listeners = []
 
     def start(*responses):
@@ -79,7 +82,7 @@ def test_a_healthy_server_may_hide_or_lack_its_quorum(serve, responses, controll
         ([APIS, {"error_code": 34}], LOGIN, "this listener does not use SASL"),
     ],
 )
-def test_each_kind_of_server_is_named(serve, responses, properties, sentence):
+def test_the_error_says_why_a_server_cannot_be_used(serve, responses, properties, sentence):
     with pytest.raises(AdminError) as failure:
         contact(serve(*responses), **properties)
     assert sentence in str(failure.value)
@@ -116,7 +119,7 @@ def test_a_missing_api_is_named(serve):
     ("text", "place"),
     [("a.b:9092", ("a.b", 9092)), ("[::1]:9092", ("::1", 9092)), ("a", None), ("a:", None), ("a:x", None), ("a:70000", None)],
 )
-def test_addresses(text, place):
+def test_an_address_is_split_into_host_and_port_if_it_is_valid(text, place):
     assert split_address(text) == place
 
 

@@ -1,4 +1,4 @@
-"""Consumer groups through `Admin`, with members of both protocols."""
+"""Tests of managing consumer groups through `Admin`, with the classic and the consumer protocol."""
 
 import time
 from contextlib import closing

@@ -1,4 +1,4 @@
-"""`Admin` in other people's programs: plain Python values, forks and frozen clocks."""
+"""Tests of `Admin` as a library: plain Python values as arguments, forked processes and frozen clocks."""
 
 import multiprocessing
 import time
@@ -29,7 +29,7 @@ def test_settings_can_be_numbers_and_truth_values(admin):
 
 
 @pytest.mark.parametrize("name", ["partitions", "replication_factor"])
-def test_zero_is_not_the_default(admin, name):
+def test_zero_partitions_or_replicas_are_refused_instead_of_using_the_default(admin, name):
     with pytest.raises(Refused, match="INVALID_"):
         admin.topics.create("zero", **{name: 0})
 
@@ -48,7 +48,10 @@ def test_a_name_that_is_not_unicode_is_not_blamed_on_the_node(admin):
 
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_forked_process_does_not_use_the_connections_of_its_parent(admin):
-    """Both would send the same correlation ids, and take each other's responses."""
+    """A connection is unusable in a forked child, and stays usable in the parent.
+
+    Otherwise both processes would send the same correlation ids, and read each other's responses.
+    """
     connection = Connection(admin.servers.addresses, admin.servers.security, "test", 30)
 
     def child():

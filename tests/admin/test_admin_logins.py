@@ -1,4 +1,4 @@
-"""`Admin` logs in over TLS with a client certificate and with each SASL mechanism, and gets the permissions of that user."""
+"""Tests that `Admin` logs in with a client certificate or any SASL mechanism, and gets that user's permissions."""
 
 import pytest
 
@@ -13,7 +13,7 @@ __all__ = ["secured"]  # a fixture
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
-def test_a_client_certificate_names_the_user(secured):
+def test_a_client_certificate_authenticates_the_user(secured):
     pair = secured.authority.pair("alice")
     with secured.admin("SSL", {"ssl.certificate.location": pair.certificate, "ssl.key.location": pair.key}) as admin:
         assert list(admin.topics.all()) == ["mine"]
@@ -22,7 +22,7 @@ def test_a_client_certificate_names_the_user(secured):
 
 
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"])
-def test_a_password_names_the_user(secured, mechanism):
+def test_a_password_authenticates_the_user(secured, mechanism):
     properties = ALICE | {"sasl.mechanism": mechanism}
     with secured.admin("SASL_SSL", properties) as admin:
         assert list(admin.topics.all()) == ["mine"]
@@ -30,15 +30,15 @@ def test_a_password_names_the_user(secured, mechanism):
         admin.topics.all()
 
 
-def test_a_token_of_an_identity_provider_names_the_user(secured):
-    """The authority is in the properties, in one line."""
+def test_a_token_of_an_identity_provider_authenticates_the_user(secured):
+    """`Admin` logs in with an OAuth token, and trusts a CA certificate given inline as a one-line property."""
     properties = {"sasl.mechanism": "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url": secured.provider.url}
     inline = {"ssl.ca.location": "", "ssl.truststore.certificates": secured.authority.file.read_text().replace("\n", " ")}
     with secured.admin("SASL_SSL", properties | inline | {"sasl.jaas.config": "M required clientId=a clientSecret=b;"}) as admin:
         assert list(admin.topics.all()) == ["mine"]
 
 
-def test_a_delegation_token_names_its_owner(secured):
+def test_a_delegation_token_authenticates_its_owner(secured):
     with secured.admin("SASL_SSL", ALICE) as owner:
         token = owner.tokens.create(renewers=["bob"])
         assert owner.tokens.all() == [token]
@@ -47,7 +47,7 @@ def test_a_delegation_token_names_its_owner(secured):
         assert list(admin.topics.all()) == ["mine"]
 
 
-def test_a_missing_permission_is_a_sentence(secured):
+def test_the_error_names_the_missing_permission(secured):
     with secured.admin("SASL_SSL", ALICE) as admin:
         for request in (admin.users.all, admin.acls.describe, admin.quotas.describe, lambda: admin.users.delete("alice")):
             with pytest.raises(Refused, match=r"needs the permission (DESCRIBE|DESCRIBE_CONFIGS) for"):
@@ -55,7 +55,10 @@ def test_a_missing_permission_is_a_sentence(secured):
 
 
 def test_a_registry_with_the_certificate_of_the_node_gets_the_login(secured, monkeypatch):
-    """The user may not request the port from the node."""
+    """The client uses its Kafka credentials for a schema registry that presents the node's certificate.
+
+    This user lacks the permission to request the registry's port from the node.
+    """
     ports = [
         int(address.rpartition(":")[2]) for address in (secured.cluster.nodes[0].http, secured.cluster.bootstrap("SASL_SSL"))
     ]

@@ -1,4 +1,4 @@
-"""Responses that only Apache Kafka sends, and lost ones: the connections of `Admin` are replaced by scripts."""
+"""Tests of `Admin` against scripted connections, for lost responses and responses that only Apache Kafka sends."""
 
 from types import SimpleNamespace
 
@@ -16,7 +16,10 @@ ORDERS = {"name": "orders", "partitions": [{"partition_index": number, "leader_i
 
 @pytest.fixture
 def scripted(monkeypatch):
-    """A client of brokers with ZooKeeper. `respond` gets the node and the API. Each of `controllers` is named once."""
+    """A function that returns an `Admin` connected to scripted brokers of a ZooKeeper-based cluster.
+
+    `respond` gets the node and the API, and returns the response body. The metadata reports each of `controllers` in turn.
+    """
 
     def start(respond, controllers=(2,)):
         named = list(controllers)
@@ -64,7 +67,7 @@ def test_a_lost_response_does_not_hide_that_partitions_cannot_be_removed(scripte
 
 
 def test_no_log_directory_means_a_missing_permission(scripted):
-    """Before Kafka 3.2 the response has no error code."""
+    """An empty list of log directories is reported as a missing permission: before 3.2, Kafka sends no error code."""
     with pytest.raises(Refused, match="CLUSTER_AUTHORIZATION_FAILED"):
         scripted(lambda *_: {"results": []}).logs.directories()
 

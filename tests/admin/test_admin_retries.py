@@ -1,4 +1,4 @@
-"""The retries of `Admin` spare a topic that was created again between two attempts."""
+"""Tests that a retry by `Admin` does not change a topic that was recreated between two attempts."""
 
 from contextlib import nullcontext
 from unittest.mock import patch
@@ -23,7 +23,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("changing", CHANGES, ids=lambda api: api.name)
-def test_a_retry_spares_a_new_topic(changing):
+def test_a_retry_does_not_change_a_recreated_topic(changing):
     with Cluster(1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("orders", partitions=1)
         send, attempts = admin.transport.send, []

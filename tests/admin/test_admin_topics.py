@@ -1,4 +1,4 @@
-"""Topics and offsets through `Admin`, with its retries and partial failures."""
+"""Tests of managing topics and listing offsets through `Admin`, including retries and partial failures."""
 
 import pytest
 from confluent_kafka import Producer
@@ -48,7 +48,7 @@ def test_a_change_whose_response_was_lost_is_not_reported_as_a_failure(cluster, 
     assert admin.topics.find("orders") is None
 
 
-def test_a_request_that_never_left_has_changed_nothing(cluster):
+def test_an_attempt_that_could_not_connect_does_not_hide_that_the_topic_exists(cluster):
     with Admin(cluster.nodes[0].kafka) as admin:
         admin.topics.create("orders")
         admin.transport.close()  # the next request needs a new connection
@@ -57,7 +57,7 @@ def test_a_request_that_never_left_has_changed_nothing(cluster):
             admin.topics.create("orders")
 
 
-def test_the_client_follows_a_fail_over_also_of_its_only_address(cluster):
+def test_the_client_survives_the_failure_of_its_only_bootstrap_node(cluster):
     topic = cluster.create_topic("orders", partitions=3)
     with Admin(cluster.nodes[0].kafka) as admin:
         places = admin.topics.describe(topic).places()

@@ -1,4 +1,4 @@
-"""Transactions through `Admin`: listed, described, aborted on one partition, and fenced."""
+"""Tests of listing, describing, aborting and fencing transactions through `Admin`."""
 
 import pytest
 from confluent_kafka import KafkaException, Producer

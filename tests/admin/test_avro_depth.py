@@ -1,4 +1,4 @@
-"""Avro data that is nested beyond the stack is refused, and does not end the process."""
+"""Tests that Avro data nested too deeply for the stack is refused instead of crashing the process."""
 
 import json
 

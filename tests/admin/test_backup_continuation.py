@@ -1,4 +1,4 @@
-"""A backup of a transactional topic continues after a clean election, and stops after one that has lost its records."""
+"""Tests that a backup of a transactional topic continues after a clean election, and stops after a truncation."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A backup of a running cluster has each transaction whole or not at all, with its group offsets."""
+"""Tests that a backup of a running cluster contains each transaction and its group offsets completely or not at all."""
 
 import random
 import threading
@@ -25,8 +25,11 @@ from tests.support.waiting import wait_until
 SHARD, OUTPUT = TopicPartition("__transaction_state", 0), TopicPartition("output", 0)
 
 
-def drawn_bounds(rng):
-    """Sample a producer that advances between any two reads. Return the bounds, and the true number of early markers."""
+def random_bounds(rng):
+    """Simulate a random producer, and return the bounds from `count_early` with the true number of early markers.
+
+    The producer can advance between any two reads of the end offsets.
+    """
     trace, changes, offsets = ProducerTrace(), [], count()
 
     def transactions():
@@ -53,8 +56,8 @@ def drawn_bounds(rng):
     return *bounds, sum(OUTPUT in change.partitions for change in changes[:cut])
 
 
-def test_the_bounds_enclose_the_true_number_and_usually_meet():
-    results = [drawn_bounds(random.Random(seed)) for seed in range(300)]
+def test_the_bounds_on_early_markers_enclose_the_true_count_and_are_usually_equal():
+    results = [random_bounds(random.Random(seed)) for seed in range(300)]
     assert all(least <= truth and (most is None or truth <= most) for least, most, truth in results)
     assert sum(least == most for least, most, _ in results) > 240
 
@@ -85,7 +88,10 @@ def test_the_records_of_a_generation_are_read_and_counted_as_in_a_list(tmp_path)
 
 
 def test_each_version_of_kafkas_coordinator_records_is_decoded():
-    """The bytes follow Kafka's TransactionLogValue.json and OffsetCommitValue.json."""
+    """Each version of Kafka's transaction log records and offset commit records is decoded.
+
+    The bytes follow Kafka's TransactionLogValue.json and OffsetCommitValue.json.
+    """
     producer, times = "0000000000000007 0001 0000ea60", "00" * 16
     for value, partitions in (
         (f"0000 {producer} 02 00000001 0001 74 00000001 00000003 {times}", {("t", 3)}),
@@ -109,7 +115,7 @@ def producer_of(servers, name):
 
 
 def bill(servers, name, stop):
-    """Write `name` to two topics for each order, exactly once and without a pause. Every fifth transaction is aborted."""
+    """Write `name` to two topics in one transaction per order until `stop` is set, and abort every fifth transaction."""
     producer = producer_of(servers, name)
     billed = 0
     with closing(Consumer({"bootstrap.servers": servers, "group.id": name, "log_level": 0})) as consumer:
@@ -197,7 +203,10 @@ def commit(producer, topic, value):
 
 @pytest.mark.slow
 def test_a_transaction_that_depends_on_a_late_one_causes_a_second_cut(cluster, tmp_path, monkeypatch):
-    """The shard of the shop is read before its order, and that of the billing service after the invoice for that order."""
+    """The backup takes a second cut if the first would contain an invoice without the order that caused it.
+
+    The shop's coordinator shard is read before the order, and the billing service's shard after the invoice.
+    """
     shop, billing = (producer_of(cluster.bootstrap_servers, name) for name in ("a", "b"))
     ask(cluster, "groups reset billing --topic orders --to 0 --create --execute")
     read_ends, attempts = cutting._Attempt._ends, set()
@@ -226,7 +235,7 @@ def test_a_transaction_that_depends_on_a_late_one_causes_a_second_cut(cluster, t
 
 
 @pytest.mark.slow
-def test_what_prevents_a_certain_cut_is_named_without_further_attempts(cluster, monkeypatch):
+def test_an_uncertain_cut_reports_its_cause_without_retrying(cluster, monkeypatch):
     producer = producer_of(cluster.bootstrap_servers, "idle")
     producer.begin_transaction()
     producer.produce("orders", "o")
@@ -247,7 +256,10 @@ def test_what_prevents_a_certain_cut_is_named_without_further_attempts(cluster, 
 
 @pytest.mark.slow
 def test_a_read_that_outlasts_the_tombstones_ends_with_a_warning(cluster, tmp_path, monkeypatch):
-    """Each read from the start is a long pass, during which a marker leaves a gap that may have been a tombstone."""
+    """A backup warns about deleted keys if reading a compacted topic takes longer than its tombstones are retained.
+
+    During each read from the start, a transaction marker leaves an offset gap that could have been a tombstone.
+    """
     cluster.create_topic("prices", partitions=1, configs={"cleanup.policy": "compact", "delete.retention.ms": 0})
     producer = producer_of(cluster.bootstrap_servers, "pricing")
     append, copies = create.Creation._append, []

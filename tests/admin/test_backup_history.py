@@ -1,4 +1,4 @@
-"""A backup follows only its source, keeps generations, and is restored without write access."""
+"""Tests that a backup accepts only its source cluster, keeps generations, and can be restored without write access."""
 
 import shutil
 from unittest import mock
@@ -31,14 +31,14 @@ def cluster():
 
 @pytest.fixture
 def admin(cluster):
-    """A client of a cluster that has three orders, of which a group has read two."""
+    """An `Admin` for a cluster whose topic `orders` has three records, of which the group `billing` has read two."""
     with Admin(cluster.bootstrap_servers) as client:
         send(cluster, cluster.create_topic("orders", partitions=1), *"abc")
         client.groups.commit("billing", {ORDERS: 2})
         yield client
 
 
-def test_another_cluster_with_the_same_id_changes_nothing(cluster, admin, tmp_path):
+def test_a_backup_refuses_another_cluster_with_the_same_id(cluster, admin, tmp_path):
     ask(cluster, f"backup create {tmp_path}/pinned")
     shutil.copytree(tmp_path / "pinned", tmp_path / "unpinned", ignore=shutil.ignore_patterns("history.json", "generations"))
     before = contents(tmp_path)
@@ -133,7 +133,7 @@ def test_a_read_only_restore_continues_with_its_generation(cluster, admin, tmp_p
     assert not (tmp_path / "backup/restores").exists()
 
 
-def test_no_schema_id_is_given_twice(cluster, tmp_path):
+def test_restoring_an_old_generation_does_not_reuse_later_schema_ids(cluster, tmp_path):
     for name in ("int", "long"):
         last_id = registry(cluster, f"/subjects/{name}/versions", {"schema": f'"{name}"'})["id"]
         ask(cluster, f"backup create {tmp_path}")

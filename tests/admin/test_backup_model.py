@@ -1,4 +1,4 @@
-"""Random changes, scheduled backups, interrupted commands and a cluster that returns empty, compared with a model.
+"""Tests of backup and restore against a model, with random changes, interrupted commands and an emptied cluster.
 
 The clusters run in memory, because the simulator cannot run librdkafka. `python -m tests.admin.test_backup_model COUNT [SEED]`
 runs fresh seeds, or those from SEED on.
@@ -38,12 +38,12 @@ class State:
 
 
 @contextmanager
-def formatted():
+def empty_cluster():
     with Cluster(nodes=1, settings=SETTINGS) as cluster, Admin(cluster.bootstrap_servers) as admin:
         yield cluster, admin
 
 
-def observed(cluster, admin):
+def read_cluster_state(cluster, admin):
     commits = admin.groups.commits(admin.groups.all())
     prices = {record.key: record.value for record in cluster.records("prices")}
     return State(
@@ -89,8 +89,8 @@ def change(rng, cluster, admin, state):
         state.offsets = {key: offset for key, offset in state.offsets.items() if key[1] != topic}
 
 
-def interrupted(cluster, line, documents):
-    """Run a command, interrupt it when it has written so many documents and begins another, and return whether it has ended."""
+def run_with_interruption(cluster, line, documents):
+    """Run a command, interrupt it if it tries to write more than `documents` files, and return whether it finished."""
     written, replace_file = count(), catalogue.replace_file
 
     def replace_or_stop(*paths):
@@ -116,19 +116,19 @@ def with_all_copied(newest, known, directory):
     return State(records, known.offsets, known.prices[stored.load_topic("prices").partitions[0].next], newest.readers)
 
 
-def journey(seed, root):
+def check_random_backups(seed, root):
     rng, state, directory = random.Random(seed), State(), root / "backup"
     create = f"backup create {directory}"
-    with formatted() as (cluster, admin):
+    with empty_cluster() as (cluster, admin):
         cluster.create_topic("prices", partitions=1, configs={"cleanup.policy": "compact", "delete.retention.ms": 0})
-        interrupted(cluster, create, rng.randrange(7))
+        run_with_interruption(cluster, create, rng.randrange(7))
         ask(cluster, create)
         saved = {number: State() for number in listed(directory)}
         known = State(prices={0: {}})
         for _ in range(6):
             for _ in range(rng.randrange(7)):
                 change(rng, cluster, admin, state)
-            has_ended = interrupted(cluster, create + rng.choice(["", "", " --keep-earlier 0s"]), rng.randrange(26))
+            has_ended = run_with_interruption(cluster, create + rng.choice(["", "", " --keep-earlier 0s"]), rng.randrange(26))
             newest = listed(directory)[-1]
             assert not (has_ended and newest in saved)
             known.records |= state.records
@@ -140,13 +140,13 @@ def journey(seed, root):
             assert check(catalogue.Catalogue(directory)).problems == []
     earlier = rng.choice(listed(directory))
     for option, expected in (("", with_all_copied(saved[newest], known, directory)), (f"--generation {earlier}", saved[earlier])):
-        with formatted() as (cluster, admin):
+        with empty_cluster() as (cluster, admin):
             for documents in (rng.randrange(12), 1000):
                 before = contents(directory)
                 ask(cluster, create, status=1)
                 assert contents(directory) == before
-                interrupted(cluster, f"backup restore {directory} --rules {option}", documents)
-            assert observed(cluster, admin) == expected
+                run_with_interruption(cluster, f"backup restore {directory} --rules {option}", documents)
+            assert read_cluster_state(cluster, admin) == expected
             if not option:
                 ask(cluster, create, status=1)
                 ask(cluster, f"backup create {root}/next")
@@ -154,7 +154,7 @@ def journey(seed, root):
 
 @pytest.mark.slow
 def test_a_restore_gives_the_state_of_a_generation(tmp_path):
-    journey(1, tmp_path)
+    check_random_backups(1, tmp_path)
 
 
 if __name__ == "__main__":
@@ -162,4 +162,4 @@ if __name__ == "__main__":
     for fresh in range(first, first + int(sys.argv[1])):
         print("seed", fresh, flush=True)
         with tempfile.TemporaryDirectory() as folder:
-            journey(fresh, Path(folder))
+            check_random_backups(fresh, Path(folder))

@@ -1,4 +1,4 @@
-"""A backup carries what points into its records, names what it leaves out, and keeps earlier points in time."""
+"""Tests that a backup keeps the state that refers to its records, reports omissions, and can restore earlier times."""
 
 import json
 import time
@@ -42,7 +42,7 @@ def admin(cluster: Cluster) -> Iterator[Admin]:
         yield client
 
 
-def test_each_declaration_has_a_step_or_a_finder() -> None:
+def test_each_declared_kind_of_state_is_either_restored_or_reported_as_left_out() -> None:
     assert set(STEPS) == set(state_kinds(CopyMethod.FILES, CopyOutcome.CARRIED))
     assert set(FINDERS) == {*state_kinds(CopyMethod.FILES, CopyOutcome.LEFT), *state_kinds(CopyMethod.MIRROR, CopyOutcome.LEFT)}
 
@@ -55,7 +55,7 @@ def test_a_numbering_counts_the_earlier_records(offsets: set[int], end: int) -> 
 
 
 @pytest.mark.slow
-def test_the_same_dead_letters_stay_open(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
+def test_restore_and_copy_preserve_which_dead_letters_were_replayed(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
     cluster.create_topic("dlq")
     send(cluster, "dlq", *"abcde")
     send(cluster, "dlq", None, headers={REPLAYED: "0"})
@@ -69,7 +69,7 @@ def test_the_same_dead_letters_stay_open(cluster: Cluster, admin: Admin, tmp_pat
 
 
 @pytest.mark.slow
-def test_a_growth_ends_at_the_same_record(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
+def test_restore_and_copy_translate_the_offsets_at_which_a_topic_grew(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
     cluster.create_topic("orders")
     send(cluster, "orders", *"abcde")
     begin_growth(admin, "orders", 2)
@@ -115,7 +115,9 @@ def test_a_subscription_comes_back_paused_and_without_its_secret(cluster: Cluste
 
 
 @pytest.mark.slow
-def test_waiting_records_are_a_loss_until_a_run_has_read_them(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
+def test_delayed_records_are_reported_as_a_loss_until_a_backup_has_read_them(
+    cluster: Cluster, admin: Admin, tmp_path: Path
+) -> None:
     cluster.create_topic("plain")
     cluster.create_topic("timers", configs={"quorumlog.delay.enable": "true"})
     send(cluster, "timers", "a", headers={"deliver-after-ms": "600000"})
@@ -139,7 +141,7 @@ def test_waiting_records_are_a_loss_until_a_run_has_read_them(cluster: Cluster, 
 
 
 def now() -> str:
-    """A time that no record has."""
+    """Return the current time in ISO format, with a pause before and after so that no record has that timestamp."""
     time.sleep(0.003)
     text = datetime.now(UTC).isoformat()
     time.sleep(0.003)
@@ -199,7 +201,7 @@ def test_a_deletion_is_backed_up_after_a_run_whose_clock_was_ahead(cluster: Clus
     assert values(cluster, "restored") == "b2"
 
 
-def test_the_messages_lead_through_the_restore_of_a_deleted_topic(cluster: Cluster, tmp_path: Path) -> None:
+def test_error_messages_explain_how_to_restore_a_deleted_topic(cluster: Cluster, tmp_path: Path) -> None:
     for name in ("kept", "orders"):
         send(cluster, cluster.create_topic(name, partitions=3), "a")
     ask(cluster, f"backup create {tmp_path}/old")

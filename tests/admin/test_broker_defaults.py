@@ -1,4 +1,4 @@
-"""A topic is described with the defaults that the responding broker enforces."""
+"""Tests that a topic is described with the defaults that the responding broker enforces."""
 
 from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource

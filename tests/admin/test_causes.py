@@ -1,4 +1,4 @@
-"""What `cluster explain` says of one partition."""
+"""Tests of the findings that `cluster explain` reports for one partition."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ UP = {1: "up", 2: "up", 3: "up"}
 
 
 def facts(**changes: Any) -> Facts:
-    """A partition on three nodes, led by the first, with all replicas in sync."""
+    """Return the facts of a healthy partition on three nodes, led by node 1, with `changes` applied."""
     common: dict[str, Any] = {
         "name": "t:0",
         "leader": 1,
@@ -24,7 +24,7 @@ def facts(**changes: Any) -> Facts:
     return Facts(**(common | changes))
 
 
-def whole(size: int) -> Replica:
+def caught_up_replica(size: int) -> Replica:
     return Replica(size, behind=0)
 
 
@@ -38,11 +38,13 @@ def corrupt(node: int, problem: str = "node 2 lacks them") -> CorruptRecords:
         (facts(), ["t-0 is whole: node 1 leads, and all replicas (1, 2, 3) are in sync."]),
         (facts(in_sync=[1, 2], nodes=UP | {3: "down"}), ["on node 3 is not in sync: the node is down."]),
         (
-            facts(in_sync=[1, 2], found={1: whole(50 * MIB), 3: Replica(10 * MIB, 7, 2.0 * MIB)}, throttles={3: 2 * MIB}),
+            facts(
+                in_sync=[1, 2], found={1: caught_up_replica(50 * MIB), 3: Replica(10 * MIB, 7, 2.0 * MIB)}, throttles={3: 2 * MIB}
+            ),
             ["it copies 2.0 MiB/s. A throttle limits it to 2.0 MiB/s. Guess: about 20 s are left."],
         ),
         (
-            facts(in_sync=[1, 2], found={1: whole(9), 3: Replica(5, 7)}),
+            facts(in_sync=[1, 2], found={1: caught_up_replica(9), 3: Replica(5, 7)}),
             ["it lacks 4 B, and has not grown in a second. Guess:"],
         ),
         (facts(in_sync=[1, 2], found={3: Replica(0, 0, error="error 56 in /d")}), ["(error 56 in /d). Check the disk."]),
@@ -62,14 +64,22 @@ def corrupt(node: int, problem: str = "node 2 lacks them") -> CorruptRecords:
             ["on node 2 only", "Start node 2", "There is no"],
         ),
         (facts(leader=None, complaint="no quorum"), ["Nothing can change: no quorum", "would be elected: nodes 1, 2, 3."]),
-        (facts(in_sync=[1, 2], found={1: whole(9), 3: whole(9)}), ["as large as the others"]),
-        (facts(in_sync=[1, 2], found={1: whole(9), 3: whole(20)}), ["larger than the in-sync replicas by 11 B"]),
+        (facts(in_sync=[1, 2], found={1: caught_up_replica(9), 3: caught_up_replica(9)}), ["as large as the others"]),
         (
-            facts(in_sync=[1, 2], found={1: whole(9), 3: whole(20)}, corrupt=[corrupt(3)], stalled_repairs=[3]),
+            facts(in_sync=[1, 2], found={1: caught_up_replica(9), 3: caught_up_replica(20)}),
+            ["larger than the in-sync replicas by 11 B"],
+        ),
+        (
+            facts(
+                in_sync=[1, 2],
+                found={1: caught_up_replica(9), 3: caught_up_replica(20)},
+                corrupt=[corrupt(3)],
+                stalled_repairs=[3],
+            ),
             ["5 to 7 of t-0 are corrupt, and cannot be repaired: node 2 lacks", "give-up t:0 --dry-run", "its log is damaged"],
         ),
         (
-            facts(in_sync=[1, 2], found={1: whole(9), 3: Replica(5, 7)}, corrupt=[corrupt(1)]),
+            facts(in_sync=[1, 2], found={1: caught_up_replica(9), 3: Replica(5, 7)}, corrupt=[corrupt(1)]),
             ["The leader on node 1 is damaged", "give-up t:0", "cannot copy past the damage"],
         ),
         (
@@ -88,15 +98,15 @@ def corrupt(node: int, problem: str = "node 2 lacks them") -> CorruptRecords:
         ),
     ],
 )
-def test_each_state_has_its_sentences(case: Facts, expected: list[str]) -> None:
-    """In this order, and no others."""
+def test_each_partition_state_has_its_findings(case: Facts, expected: list[str]) -> None:
+    """Each state of a partition is explained by exactly the expected sentences, in order."""
     found = causes(case)
     assert len(found) == len(expected), found
     assert all(part in sentence for part, sentence in zip(expected, found, strict=True)), found
 
 
 def test_a_move_names_the_node_that_it_waits_for() -> None:
-    """And how to go on without it."""
+    """If a reassignment waits for a node that is down, the explanation names the node and the command to cancel."""
     moving = facts(replicas=[1, 2, 4], in_sync=[1, 2], nodes=UP | {4: "down"}, move=Move(to=[2, 4], adding=[4]))
     found = causes(moving)
     assert "t-0 moves to 2, 4: the old replicas stay until 4 is in sync." in found

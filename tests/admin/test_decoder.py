@@ -1,4 +1,4 @@
-"""Each way to name a schema leads to the same value, for each user of the decoder."""
+"""Tests that all users of the decoder get the same value for a schema id or GUID, in the data or in a header."""
 
 import csv
 import json
@@ -35,7 +35,10 @@ LONG_KEY = (2**24 + 5).to_bytes(8)  # as Java writes a long; it begins like the 
 
 @pytest.fixture(scope="module", params=["", ":.eu:"], ids=["default context", "another context"])
 def context(request):
-    """In another context, the order's schema has the id that a different one has in the default context."""
+    """The subject prefix of the schema context under test: the default context, or `.eu`.
+
+    In `.eu`, the order's schema has an id that belongs to a different schema in the default context.
+    """
     return request.param
 
 
@@ -52,7 +55,7 @@ def registry(cluster):
 
 @pytest.fixture(scope="module")
 def messages(cluster, registry, context):
-    """The order as key and value: with an id and with a GUID, before the data and in headers."""
+    """Four records of the same order, which name their schema by id or by GUID, as a prefix or in headers."""
     for subject, schema in (("other-value", "long"), (f"{context}orders-key", SCHEMA), (f"{context}orders-value", SCHEMA)):
         registry.send("POST", "subjects", subject, "versions", body={"schema": json.dumps(schema)})
     latest = registry.get("subjects", f"{context}orders-value", "versions", "latest")
@@ -75,7 +78,7 @@ def command(cluster, *words, text=None):
 
 
 @pytest.mark.parametrize("words", [("consume", "--until-end"), ("tail",)])
-def test_the_commands(cluster, messages, words):
+def test_consume_and_tail_decode_every_framing(cluster, messages, words):
     lines = command(cluster, *words, "orders", "--schema", "--format", "[{key}, {value}]").splitlines()
     assert list(map(json.loads, lines)) == [[ORDER, ORDER]] * FRAMINGS
 
@@ -107,18 +110,18 @@ def test_the_console_shows_searches_and_exports(registry, messages, context):
     assert [json.loads(row[5]) for row in csv.reader(csv_rows(messages, decoder).decode().splitlines())] == [ORDER] * FRAMINGS
 
 
-def test_the_gateway(cluster, messages):
+def test_the_gateway_decodes_every_framing(cluster, messages):
     with Admin(cluster.bootstrap_servers) as admin:
         records = [formats.format_record(one, "avro", CachedSchemas(admin)) for one in messages]
     assert [(json.loads(bytes(one.key)), json.loads(bytes(one.value))) for one in records] == [(ORDER, ORDER)] * FRAMINGS
 
 
-def test_the_lake(registry, messages):
+def test_the_lake_decodes_every_framing(registry, messages):
     decoder = FieldDecoder(lambda: registry)
     assert [decoder.decode(one.value(), one.headers(), "orders").fields for one in messages] == [ORDER] * FRAMINGS
 
 
-def test_change_capture(cluster, messages):
+def test_change_capture_decodes_every_framing(cluster, messages):
     decode = AvroEvents(cluster.schema_registry_url).decode
     assert [decode(one.key(), schema_header(one.headers(), KEY), "orders-key") for one in messages] == [ORDER] * FRAMINGS
 

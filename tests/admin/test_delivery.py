@@ -1,4 +1,4 @@
-"""What `produce` counts and says of its records, on a producer that answers as the test wants."""
+"""Tests of how `produce` counts and reports acknowledged and failed records, using a fake producer."""
 
 from collections.abc import Callable
 from typing import Any
@@ -13,7 +13,10 @@ REFUSED = KafkaError(KafkaError.INVALID_RECORD)
 
 
 class FakeProducer:
-    """Answers what `answers` holds for a value, in the next poll or flush; others never."""
+    """A fake producer that reports the delivery result `answers[value]` at the next poll or flush.
+
+    Values that are not in `answers` never get a delivery report.
+    """
 
     def __init__(self, answers: dict[bytes, KafkaError | None]) -> None:
         self._answers = answers
@@ -36,24 +39,24 @@ class FakeProducer:
 
 
 def delivered(answers: dict[bytes, KafkaError | None], *values: bytes, timeout_s: float = 60) -> tuple[Delivery, list[str]]:
-    told: list[str] = []
+    notices: list[str] = []
     producer: Any = FakeProducer(answers)
-    delivery = Delivery(producer, "t", notify=told.append, explain=lambda: "no quorum", notice_s=timeout_s / 10)
+    delivery = Delivery(producer, "t", notify=notices.append, explain=lambda: "no quorum", notice_s=timeout_s / 10)
     for value in values:
         delivery.send(Record(None, value), 0)
     delivery.finish(timeout_s)
-    return delivery, told
+    return delivery, notices
 
 
-def test_records_that_are_refused_while_the_last_ones_are_awaited_count() -> None:
-    """All of them, though the answers come only at the end; the first reason is told at once."""
+def test_records_refused_during_the_final_flush_count_as_failed() -> None:
+    """Every record that is refused during the final flush counts as failed, and only the first error is printed."""
     delivery, told = delivered({b"a": REFUSED, b"b": None, b"c": REFUSED}, b"a", b"b", b"c")
     assert (delivery.acknowledged, delivery.failed, delivery.first_error) == (1, 2, REFUSED)
     assert told == ["a record was not stored: Broker: Broker failed to validate record (INVALID_RECORD)"]
 
 
-def test_records_without_an_answer_are_told_of_and_fail() -> None:
-    """Every few seconds a line says how many wait, and why; in the end they are not acknowledged."""
+def test_unacknowledged_records_are_reported_and_fail_at_the_timeout() -> None:
+    """A periodic notice says how many records are unacknowledged and why; at the timeout they count as failed."""
     delivery, told = delivered({b"a": None}, b"a", b"b", timeout_s=1.0)
     assert (delivery.acknowledged, delivery.failed) == (1, 1)
     assert told and told[0].startswith("still waiting for the acknowledgment of 1 record,")
@@ -61,7 +64,7 @@ def test_records_without_an_answer_are_told_of_and_fail() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 3])
-def test_nothing_is_said_of_records_that_are_stored(count: int) -> None:
-    """Nor of none at all."""
+def test_stored_records_cause_no_notice(count: int) -> None:
+    """No notice is printed if all records are acknowledged, or if there are no records."""
     delivery, told = delivered({b"a": None}, *[b"a"] * count)
     assert (delivery.acknowledged, delivery.failed, told) == (count, 0, [])

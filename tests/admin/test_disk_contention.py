@@ -1,4 +1,4 @@
-"""`cluster health` names a disk that another program slows, and no disk that is slow for another reason."""
+"""Tests that `cluster health` blames another program for a slow disk only if that program is the cause."""
 
 import itertools
 import json
@@ -31,13 +31,13 @@ def report(*, machine="a", oldest_s=65, newest_s=0, dirty_bytes=0, **rates):
     return DiskActivityReport(machine, "sda", samples)
 
 
-def named(*reports):
+def contended_nodes(*reports):
     by_node = dict(enumerate(reports, 1))
     return list(find_contended_disks(by_node, by_node))
 
 
 def test_each_node_beside_a_writer_is_named():
-    assert named(report(), report(oldest_s=63), report(machine="b", device_bytes=MB)) == [1, 2]
+    assert contended_nodes(report(), report(oldest_s=63), report(machine="b", device_bytes=MB)) == [1, 2]
 
 
 @pytest.mark.parametrize(
@@ -53,25 +53,25 @@ def test_each_node_beside_a_writer_is_named():
         pytest.param({"oldest_s": 200, "newest_s": 100}, id="old samples"),
     ],
 )
-def test_no_other_program_is_blamed_for(changes):
-    assert named(report(**changes)) == []
+def test_no_other_program_is_blamed_without_evidence(changes):
+    assert contended_nodes(report(**changes)) == []
 
 
 def test_the_load_of_other_nodes_counts_only_on_the_same_machine():
-    assert named(report(), report(own_bytes=90 * MB)) == []
-    assert named(report(), report(own_bytes=90 * MB, machine="b")) == [1]
+    assert contended_nodes(report(), report(own_bytes=90 * MB)) == []
+    assert contended_nodes(report(), report(own_bytes=90 * MB, machine="b")) == [1]
 
 
-def test_time_that_a_sibling_has_not_sampled_is_not_judged():
-    assert named(report(), report(own_bytes=90 * MB, oldest_s=15)) == []
-    assert named(report(), report(own_bytes=90 * MB, newest_s=50)) == []
+def test_periods_that_another_node_on_the_machine_has_not_sampled_are_ignored():
+    assert contended_nodes(report(), report(own_bytes=90 * MB, oldest_s=15)) == []
+    assert contended_nodes(report(), report(own_bytes=90 * MB, newest_s=50)) == []
 
 
-def test_a_node_without_figures_may_be_the_other_program():
+def test_no_program_is_blamed_if_a_node_without_samples_may_share_the_disk():
     assert find_contended_disks({1: report()}, [1, 2]) == {}, "an older version"
-    assert named(report(), replace(report(), samples=[])) == []
-    assert named(report(), DiskActivityReport("", "", [])) == []
-    assert named(report(), DiskActivityReport("b", "", [])) == [1]
+    assert contended_nodes(report(), replace(report(), samples=[])) == []
+    assert contended_nodes(report(), DiskActivityReport("", "", [])) == []
+    assert contended_nodes(report(), DiskActivityReport("b", "", [])) == [1]
 
 
 def test_the_warning_comes_and_goes_and_the_cluster_stays_healthy(monkeypatch):

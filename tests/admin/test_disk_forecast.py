@@ -1,4 +1,4 @@
-"""How `disk usage` computes growth, and the day on which a disk is full."""
+"""Tests of how `disk usage` estimates log growth and the day on which a disk will be full."""
 
 import pytest
 from hypothesis import given
@@ -21,19 +21,19 @@ DAY_MS = round(1000 * DAY_S)
     ],
 )
 def test_a_log_grows_until_retention_holds_it(log: Log, per_day: float | None, limit: float | None) -> None:
-    """By age, by size, or for ever; a log that is minutes old says nothing."""
+    """A log is forecast to grow up to its retention limit, if it has one; a very young log gets no forecast."""
     assert (log.per_day, log.limit) == (per_day, limit)
     assert len(growth([log])) == (1 if per_day else 0)
 
 
 def test_a_full_log_does_not_grow() -> None:
-    """Retention deletes as much as is written."""
+    """A log at its retention limit is not forecast to grow, because retention deletes as much as is written."""
     assert growth([Log(700, 7 * DAY_S, retention_ms=7 * DAY_MS)]) == []
 
 
 @given(st.integers(1, 300), st.lists(st.tuples(st.integers(1, 9), st.none() | st.integers(1, 90)), max_size=5))
-def test_the_day_is_that_of_a_simulation(free: int, logs: list[tuple[int, int | None]]) -> None:
-    """Against small steps of time."""
+def test_the_forecast_day_is_when_growth_uses_up_the_free_space(free: int, logs: list[tuple[int, int | None]]) -> None:
+    """`days_until` returns the first time at which the summed growth of the logs reaches the free space."""
     found = days_until(free, [Growth(rate, room) for rate, room in logs])
 
     def used(day: float) -> float:

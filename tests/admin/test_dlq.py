@@ -1,4 +1,4 @@
-"""Which dead letters `quorumlog dlq` recognises, and how it counts their causes."""
+"""Tests of how `quorumlog dlq` recognises dead-letter records and counts their causes."""
 
 from typing import Any
 
@@ -39,7 +39,7 @@ def message(headers: Any, offset: int = 0, value: bytes | None = b"{}", time_ms:
     return Message(topic="dlq", partition=0, offset=offset, key=key, value=value, headers=headers, timestamp=(1, time_ms))
 
 
-def own(error: Exception) -> list[tuple[str, bytes | None]]:
+def client_library_headers(error: Exception) -> list[tuple[str, bytes | None]]:
     return [*moving_headers(RECORD, group="billing", attempts=3, due_ms=0, error=error)]
 
 
@@ -49,11 +49,11 @@ def own(error: Exception) -> list[tuple[str, bytes | None]]:
         (CONNECT, "org.apache.kafka.connect.errors.DataException"),
         (SPRING, "java.net.ConnectException"),
         (SPRING[::-1], "java.net.ConnectException"),
-        (own(ValueError("x"))[1:], "ValueError"),
+        (client_library_headers(ValueError("x"))[1:], "ValueError"),
         ([], "(no cause)"),
     ],
 )
-def test_letters_of_other_programs_are_understood(headers: list[tuple[str, bytes]], error: str) -> None:
+def test_dead_letter_headers_of_connect_and_spring_are_parsed(headers: list[tuple[str, bytes]], error: str) -> None:
     letter = letter_of(message([*headers, ("event-id", b"e1")]))
     assert letter.error == error
     assert letter.origin == ("orders:2:17" if headers else None)
@@ -61,8 +61,8 @@ def test_letters_of_other_programs_are_understood(headers: list[tuple[str, bytes
 
 
 def test_a_group_receives_a_replayed_record_as_it_was() -> None:
-    """With all attempts, and the headers, place and time of the first one."""
-    topic, headers = to_group(letter_of(message(own(ValueError("x")))))
+    """A replayed record reaches its group as attempt 1, with its original headers, partition, offset and timestamp."""
+    topic, headers = to_group(letter_of(message(client_library_headers(ValueError("x")))))
     assert topic == "billing.orders.retry.1"
     moved = ConsumedRecord(Spot("orders", 2, 1), 99, b"c1", b"{}", tuple(headers), 9_000)
     assert record_of(moved) == Record("orders", 2, 17, b"c1", b"{}", (("event-id", b"e1"),), 1_000, attempt=1)
@@ -78,25 +78,28 @@ def test_letters_without_a_retry_topic_go_to_their_source() -> None:
 
 
 def test_causes_are_counted() -> None:
-    """The most frequent one first, with the newest message as an example."""
+    """Causes of dead-letter records are listed by descending count, each with its newest error message as an example."""
     errors = [KeyError("a"), ValueError("b"), ValueError("c")]
-    some = [letter_of(message(own(error), number, time_ms=1_000 * number)) for number, error in enumerate(errors, start=1)]
+    some = [
+        letter_of(message(client_library_headers(error), number, time_ms=1_000 * number))
+        for number, error in enumerate(errors, start=1)
+    ]
     rows = cause_rows("dlq", some)
     assert [(row["cause"], row["letters"], row["example"]) for row in rows] == [("ValueError", 2, "c"), ("KeyError", 1, "'a'")]
     assert (rows[0]["first"], rows[0]["last"]) == ("1970-01-01T00:00:02+00:00", "1970-01-01T00:00:03+00:00")
 
 
-def test_letters_are_chosen_by_place_cause_and_group() -> None:
-    letter = letter_of(message(own(ValueError("no customer")), offset=7))
+def test_dead_letters_are_selected_by_offset_cause_and_group() -> None:
+    letter = letter_of(message(client_library_headers(ValueError("no customer")), offset=7))
     assert wants([], None, None)(letter) and wants([(0, 7)], expression("ValueError: no"), "billing")(letter)
     others = [wants([(0, 8)], None, None), wants([], expression("KeyError"), None), wants([], None, "shipping")]
     assert not any(accepts(letter) for accepts in others)
 
 
-def test_notes_about_replays_are_no_letters() -> None:
+def test_replay_notes_are_distinguished_from_dead_letters() -> None:
     assert replayed_offsets(message([("retries.replayed", b"3,5")], value=None)) == [3, 5]
     assert replayed_offsets(message([("retries.replayed", b"3,5")])) is None
-    assert replayed_offsets(message(own(ValueError("a tombstone")), value=None)) is None
+    assert replayed_offsets(message(client_library_headers(ValueError("a tombstone")), value=None)) is None
 
 
 @pytest.mark.parametrize(
@@ -108,7 +111,7 @@ def test_topics_of_dead_letters_are_found_by_their_names(topic: str, is_found: b
 
 
 def test_the_names_are_those_of_the_client_library() -> None:
-    """admin/ cannot import it, and has the names of headers and retry topics a second time."""
+    """admin/ uses the same names for headers and retry topics as the client library, which it cannot import."""
     for name in ("CONNECT", "OWN", "TOPIC", "PARTITION", "OFFSET", "ERROR", "MESSAGE", "STACK", "GROUP", "ATTEMPTS", "TIMESTAMP"):
         assert getattr(letters, name) == getattr(records, name)
-    assert to_group(letter_of(message(own(ValueError()))))[0] == retry_topic("billing", "orders", 1)
+    assert to_group(letter_of(message(client_library_headers(ValueError()))))[0] == retry_topic("billing", "orders", 1)

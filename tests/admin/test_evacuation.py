@@ -1,4 +1,4 @@
-"""The wait of `nodes decommission` ends, and names what keeps the replicas from moving."""
+"""Tests that `nodes decommission` stops waiting if replicas cannot move, and reports the reason."""
 
 from itertools import count
 from types import SimpleNamespace
@@ -14,7 +14,7 @@ PLACE = TopicPartition("t", 0)
 
 
 def state(leader, adding=(), replicas=1):
-    """Node 4 has a replica of t-0. Node 2 is up, and node 3 is down."""
+    """Return a cluster state in which node 4 has a replica of t-0, node 3 is down, and the other nodes are up."""
     nodes = [NodeState(number, "", "down" if number == 3 else "up", replicas=replicas) for number in (1, 2, 3, 4)]
     summary = Summary("c", 1, 1, 1, 1, 0, nodes, [PartitionState(PLACE, leader, [4, *adding], [])])
     return State(summary, moves={PLACE: Move(adding, adding)} if adding else {})
@@ -40,7 +40,7 @@ def test_a_wait_without_progress_ends_with_the_reason(stuck, reason):
 
 
 @pytest.mark.parametrize(("slow", "is_patient"), [(state(4, [2]), False), (state(None), True)])
-def test_a_long_copy_and_a_timeout_of_the_user_are_waited_for(slow, is_patient):
+def test_the_wait_continues_during_a_long_copy_or_with_an_explicit_timeout(slow, is_patient):
     readings = [state(4, replicas=0), *[slow] * 100]
     evacuation.wait_until_empty(readings.pop, 4, 1, is_patient=is_patient)
     assert readings == []

@@ -1,4 +1,4 @@
-"""Days left of the nodes' certificates, and the warnings about them."""
+"""Tests of the remaining validity of node certificates, and of the expiry warnings."""
 
 from quorumlog.admin.nodes import DAY_S, Facts
 
@@ -6,7 +6,7 @@ NOW = 1_800_000_000
 
 
 def test_certificates_that_expire_soon_are_warnings() -> None:
-    """The date is that of UTC. A certificate of the past has expired."""
+    """A certificate that has expired or expires soon causes a warning with its expiry date in UTC."""
     facts = Facts("0.2.0", {"clients": NOW + 3 * DAY_S + 5, "other nodes": NOW - 1, "http": NOW + 14 * DAY_S})
     assert facts.days_left(NOW) == {"clients": 3, "other nodes": -1, "http": 14}
     assert facts.warnings(2, NOW) == [

@@ -1,4 +1,7 @@
-"""What `quorumlog features describe` says of an upgrade that is not finished. The whole way is in test_operating.py."""
+"""Tests of the advice that `quorumlog features describe` gives during an upgrade.
+
+test_operating.py tests a complete upgrade.
+"""
 
 import pytest
 

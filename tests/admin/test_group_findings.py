@@ -1,4 +1,4 @@
-"""What `groups explain` says of a group, and where it finds the time of a commit."""
+"""Tests of the findings of `groups explain`, and of how it looks up the time of a commit."""
 
 import struct
 from typing import Any
@@ -12,7 +12,7 @@ from quorumlog.admin.units import age
 
 
 def row(number: int, member: str | None = "m", **changes: Any) -> TimedLag:
-    """A partition that is read to its end."""
+    """Return the lag row of a fully consumed partition, with `changes` applied."""
     common = {"topic": "t", "partition": number, "committed": 100, "log_start": 0, "log_end": 100, "stable_end": 100, "lag": 0}
     times = {"waiting_s": 0.0, "last_commit_s": 1.0, "unchanged_s": 1.0, "member": member, "has_leader": True}
     fields: dict[str, Any] = common | times | changes
@@ -49,19 +49,22 @@ def group(*partitions: TimedLag, members: tuple[str, ...] = ("m",), state: str =
     ],
 )
 def test_each_reason_has_a_sentence(described: TimedGroup, expected: str) -> None:
-    """And a group without a problem has one, too."""
+    """Each state of a group, including the healthy one, produces its expected finding exactly once."""
     (found,) = [sentence for sentence in findings(described) if expected in sentence]
     assert found
 
 
-def test_the_member_with_most_lag_and_its_heaviest_partition() -> None:
-    """A hot partition is the usual cause."""
+def test_the_finding_names_the_member_and_the_partition_with_most_lag() -> None:
+    """The finding names the member with most lag and its worst partition, since a hot partition is the usual cause."""
     (found,) = findings(group(row(0, "a", lag=90), row(1, "a", lag=2), row(2, "b", lag=8), members=("a", "b")))
     assert found.startswith("Member a (/h) has 92 of 100 waiting records. Most are in t-0. Guess:")
 
 
 def test_keys_of_committed_offsets_are_read() -> None:
-    """Only those of the group; other records of the topic have other versions. The hash is Java's, negative ones included."""
+    """Only the offset commit keys of the given group are decoded; other record types and groups are skipped.
+
+    Group names are hashed as in Java, including names with a negative hash code.
+    """
 
     def key(version: int, *texts: str) -> bytes:
         fields = b"".join(struct.pack(">h", len(text.encode())) + text.encode() for text in texts)
@@ -73,8 +76,8 @@ def test_keys_of_committed_offsets_are_read() -> None:
     assert [java_hash(text) for text in ("payments", "billing", "polygenelubricants")] == [1382682413, 109829509, 0]
 
 
-def test_times_are_those_of_the_oldest_record() -> None:
-    """None if a lagging partition did not answer, 0 if nothing waits."""
+def test_the_waiting_time_is_the_age_of_the_oldest_unread_record() -> None:
+    """The waiting time is the age of the oldest unread record: None if timestamps are unknown, and 0 without lag."""
     lagging = [row(0, lag=1), row(1, lag=1), row(2)]
     assert waiting_s(lagging, {("t", 0): 5000, ("t", 1): 8000}, now_s=10) == 5
     assert waiting_s(lagging, {}, now_s=10) is None and waiting_s([row(0)], {}, now_s=10) == 0

@@ -1,4 +1,4 @@
-"""What `quorumlog groups reset --to` can say, and the offsets that come of it."""
+"""Tests of parsing the target of `quorumlog groups reset --to`, and of the resulting offsets."""
 
 import datetime
 from collections.abc import Mapping
@@ -32,26 +32,29 @@ A, B = ("orders", 0), ("orders", 1)
         ("2025-01-31T13:00+01:00", At(1_738_324_800_000)),
     ],
 )
-def test_what_can_be_said(text: str, meant: Goal) -> None:
-    """Each form has one meaning."""
+def test_each_form_of_reset_target_is_parsed(text: str, meant: Goal) -> None:
+    """A reset target can be a keyword, an offset, a shift, an age or a timestamp."""
     assert goal(text) == meant
 
 
 @pytest.mark.parametrize("text", ["", "first", "5x", "1.5", "--5", "99999999999999999999", "2025-13-01", "h"])
-def test_anything_else_is_refused_with_what_is_allowed(text: str) -> None:
-    """The message shows an example of each form."""
+def test_an_invalid_reset_target_is_refused(text: str) -> None:
+    """An invalid reset target is refused with a message that lists the valid forms."""
     with pytest.raises(InvalidInput, match=r"'earliest', 'latest', an offset, a shift like -100, an age like 2h"):
         goal(text)
 
 
 def test_a_time_without_a_zone_is_local() -> None:
-    """As an operator reads it on the clock."""
+    """A reset time without a time zone is interpreted in the operator's local time zone."""
     local = datetime.datetime(2025, 1, 31, 12).astimezone()
     assert goal("2025-01-31T12:00:00") == At(round(local.timestamp() * 1000))
 
 
-def moved(wanted: Goal, *, committed: Mapping[tuple[str, int], int] | None = None) -> dict[Any, int]:
-    """Logs from 10 to 20 and from 0 to 5; the second has no record after the time 1000."""
+def offsets_after_reset(wanted: Goal, *, committed: Mapping[tuple[str, int], int] | None = None) -> dict[Any, int]:
+    """Return the offsets that a reset to `wanted` gives for two logs, with offsets 10 to 20 and 0 to 5.
+
+    The second log has no record after timestamp 1000.
+    """
     return new_offsets(
         wanted,
         [A, B],
@@ -79,11 +82,11 @@ def moved(wanted: Goal, *, committed: Mapping[tuple[str, int], int] | None = Non
     ],
 )
 def test_offsets_stay_within_the_log(wanted: Goal, first: int, second: int) -> None:
-    """What would be outside is moved to the nearer end; where nothing is so new, the end is meant. So does Kafka's tool."""
-    assert moved(wanted) == {A: first, B: second}
+    """A reset clamps offsets to the log, and a time after the last record gives the log end, as in Kafka's tool."""
+    assert offsets_after_reset(wanted) == {A: first, B: second}
 
 
-def test_a_shift_needs_something_to_shift_from() -> None:
-    """The partition without a commit is named."""
+def test_a_shift_needs_a_committed_offset() -> None:
+    """A relative reset is refused if a partition has no committed offset, and the error names that partition."""
     with pytest.raises(InvalidInput, match="orders-1"):
-        moved(Shift(1), committed={A: 15})
+        offsets_after_reset(Shift(1), committed={A: 15})

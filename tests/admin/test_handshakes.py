@@ -1,4 +1,4 @@
-"""A process may exit while a background thread opens a secured connection."""
+"""Tests that a process can exit cleanly while a background thread opens a TLS connection."""
 
 import subprocess
 import sys

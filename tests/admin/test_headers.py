@@ -1,4 +1,4 @@
-"""Headers whose name is not UTF-8, which kafka-python and other clients can write."""
+"""Tests of reading headers whose name is not UTF-8, which kafka-python and other clients can write."""
 
 from contextlib import closing
 

@@ -1,4 +1,4 @@
-"""What `cluster health` calls healthy, and the reasons that it gives otherwise."""
+"""Tests of when `cluster health` reports a cluster as healthy, and of the reasons that it gives otherwise."""
 
 from dataclasses import replace
 
@@ -15,20 +15,20 @@ A = TopicPartition("a", 0)
 
 
 def state(brokers=ALL, moves=None, **in_sync):
-    """Only fenced brokers do not respond."""
+    """Return a cluster state with the given ISR for each topic, in which all unfenced brokers respond."""
     responding = {broker.id for broker in brokers if not broker.is_fenced}
     return State(summarize(metadata(**in_sync), brokers, responding, controller=1), None, moves or {})
 
 
-def test_a_whole_cluster_is_healthy() -> None:
-    """No reasons, unless more nodes are expected than there are."""
+def test_a_fully_replicated_cluster_is_healthy() -> None:
+    """A cluster with all replicas in sync is healthy, unless it has fewer nodes than expected."""
     whole = state(a=[1, 2, 3])
     assert assess(whole, {}, nodes_min=3).healthy
     assert assess(whole, {}, nodes_min=4).reasons == ["3 nodes are up, and 4 are expected"]
 
 
 def test_each_reason_names_nodes_and_partitions() -> None:
-    """A dead node, and what it means for partitions with more and fewer replicas left."""
+    """The health report names a dead node, and the partitions that are leaderless, below min ISR or under-replicated."""
     found = assess(state([*ALL[:2], FENCED], a=[1, 2], b=[1], lost=[]), {"a": 2, "b": 2, "lost": 1})
     assert not found.healthy
     assert found.reasons == [
@@ -46,13 +46,13 @@ def test_a_slow_node_is_named_with_the_evidence() -> None:
     assert found.slow == {3: "its process pauses"}
 
 
-def test_without_a_quorum_no_controller_is_said_to_count_a_node() -> None:
+def test_without_a_quorum_a_silent_node_is_reported_only_as_not_responding() -> None:
     summary = summarize(metadata(), ALL, {1, 2}, controller=None, has_quorum=False)
     assert assess(State(summary, "no quorum"), {}).reasons == ["no quorum", "node 3 (c:1) does not respond"]
 
 
-def test_a_move_is_no_problem() -> None:
-    """Its new replicas are not in sync yet; an old one that is missing still counts."""
+def test_a_reassignment_does_not_make_the_cluster_unhealthy() -> None:
+    """During a reassignment, an out-of-sync new replica is healthy, but an out-of-sync old replica is reported."""
     moving = {A: Move(to=[2, 3], adding=[3])}
     found = assess(state(moves=moving, a=[1, 2]), {})
     assert found.healthy and found.moving == {A: [2, 3]}
@@ -60,13 +60,16 @@ def test_a_move_is_no_problem() -> None:
 
 
 def test_a_broker_that_is_not_listed_is_named() -> None:
-    """Older servers list only brokers in service."""
+    """A replica's broker that is missing from the broker list is reported as not in service.
+
+    Older servers list only brokers in service.
+    """
     assert assess(state(ALL[:2], a=[1, 2]), {}).reasons[0] == "node 3 is not in service"
 
 
 @pytest.mark.parametrize("count", [1, 25])
-def test_long_lists_are_cut_for_people(count: int) -> None:
-    """The sentence stays readable, and the list for programs is whole."""
+def test_long_partition_lists_are_shortened_only_in_the_text(count: int) -> None:
+    """A long list of partitions is shortened in the health message, and stays complete in the structured result."""
     found = assess(state(ALL, {}, **{f"t{number:02}": [1, 2] for number in range(count)}), {})
     (reason,) = found.reasons
     assert ("and 15 more" in reason) == (count == 25) and len(found.under_replicated) == count

@@ -1,4 +1,4 @@
-"""A cluster that refuses records is not healthy, even if all its replicas are in sync."""
+"""Tests that a cluster that refuses records is reported as unhealthy, even if all its replicas are in sync."""
 
 import pytest
 from confluent_kafka import Producer
@@ -35,7 +35,7 @@ def error_of(cluster, topic, **options):
     return errors[0]
 
 
-def test_a_full_disk(cluster, admin):
+def test_a_full_disk_is_unhealthy(cluster, admin):
     topic = cluster.create_topic()
     cluster.fill_disk(1)
     assert error_of(cluster, topic) is not None
@@ -43,7 +43,7 @@ def test_a_full_disk(cluster, admin):
 
 
 @pytest.mark.slow
-def test_a_tenant_at_its_limit_of_stored_bytes(cluster, admin):
+def test_a_tenant_at_its_limit_of_stored_bytes_is_unhealthy(cluster, admin):
     admin.tenants.create("shop", prefix="shop.", limits={"stored.bytes.max": "1000"})
     cluster.create_topic("shop.orders")
     wait_until(lambda: error_of(cluster, "shop.orders") == "POLICY_VIOLATION")
@@ -52,7 +52,7 @@ def test_a_tenant_at_its_limit_of_stored_bytes(cluster, admin):
     cluster.delete_topic("shop.orders")
 
 
-def test_a_partition_at_its_limit_of_delayed_records(cluster, admin):
+def test_a_partition_at_its_limit_of_delayed_records_is_unhealthy(cluster, admin):
     cluster.create_topic("reminders", configs={"quorumlog.delay.enable": "true", "quorumlog.delay.waiting.max": 1})
     assert check_health(admin).healthy
     headers = {"deliver-after-ms": "3600000"}
@@ -63,7 +63,7 @@ def test_a_partition_at_its_limit_of_delayed_records(cluster, admin):
     cluster.delete_topic("reminders")
 
 
-def test_a_node_that_does_not_describe_its_disk(cluster, admin):
+def test_a_node_that_does_not_describe_its_disk_is_unhealthy(cluster, admin):
     cluster.fail("DescribeLogDirs", "UNKNOWN_SERVER_ERROR")
     assert check_health(admin).reasons == ["node 1 does not say whether its disk has room"]
 
@@ -71,7 +71,7 @@ def test_a_node_that_does_not_describe_its_disk(cluster, admin):
 @pytest.mark.parametrize(
     ("report", "subject"), [(reports.DAMAGE, "its logs are damaged"), (reports.CORRUPT_RECORDS, "it has corrupt records")]
 )
-def test_a_node_that_does_not_describe_its_logs(admin, monkeypatch, report, subject):
+def test_a_node_that_does_not_describe_its_logs_is_unhealthy(admin, monkeypatch, report, subject):
     read_report = admin.configs.state
 
     def fail_for_damage(resource, name, **options):

@@ -1,4 +1,4 @@
-"""What a share client does with its records when it cannot be sure of their locks."""
+"""Tests of how a share group client handles records whose locks it may have lost."""
 
 import pytest
 

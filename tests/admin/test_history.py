@@ -1,4 +1,4 @@
-"""Stored positions and dead letters on a mirror and after a restore."""
+"""Tests of stored reader positions and dead-letter records on a mirror and after a restore."""
 
 import pytest
 
@@ -29,61 +29,64 @@ def new():
         yield cluster
 
 
-def outcome(cluster, topic, position, timeout_s=30):
+def resume_outcome(cluster, topic, position, timeout_s=30):
     with Admin(cluster.bootstrap_servers, timeout_s=timeout_s) as admin:
         found, errors = partly(lambda: resume(admin, topic, {0: position}))
     return (found | errors)[0]
 
 
-def at(cluster, topic, offset):
-    return outcome(cluster, topic, StoredPosition(offset))
+def position_at(cluster, topic, offset):
+    return resume_outcome(cluster, topic, StoredPosition(offset))
 
 
 def test_a_position_waits_for_a_mirror_and_is_lost_in_its_failover(old, new):
     send(old, topic := old.create_topic(), "a")
     mirror(new, old, topic)
-    copied = at(old, topic, 1)
+    copied = position_at(old, topic, 1)
     ahead = copied._replace(offset=2, epoch_offset=2)
-    assert outcome(new, topic, copied) == at(new, topic, 1) != copied
-    assert outcome(new, topic, ahead, timeout_s=0).is_retriable
+    assert resume_outcome(new, topic, copied) == position_at(new, topic, 1) != copied
+    assert resume_outcome(new, topic, ahead, timeout_s=0).is_retriable
     run(new, "mirror", "failover", topic)
     send(new, topic, "x", "y")
-    assert outcome(new, topic, copied) == at(new, topic, 1)
+    assert resume_outcome(new, topic, copied) == position_at(new, topic, 1)
     for position in (ahead, copied.advanced(2)):
-        assert "lost or replaced records from offset 1" in str(outcome(new, topic, position))
+        assert "lost or replaced records from offset 1" in str(resume_outcome(new, topic, position))
 
 
 def test_without_a_lineage_a_copy_is_another_topic(old, new, monkeypatch):
     send(old, topic := old.create_topic(), "a")
     fail_over(new, old, topic)
     new.fail("DescribeConfigs", "TOPIC_AUTHORIZATION_FAILED", times=2)
-    assert "needs DESCRIBE_CONFIGS" in str(outcome(new, topic, at(old, topic, 1)))
-    assert outcome(new, topic, at(new, topic, 1)._replace(epoch=-1)) == at(new, topic, 1)
+    assert "needs DESCRIBE_CONFIGS" in str(resume_outcome(new, topic, position_at(old, topic, 1)))
+    assert resume_outcome(new, topic, position_at(new, topic, 1)._replace(epoch=-1)) == position_at(new, topic, 1)
     monkeypatch.setattr(Configs, "state", lambda *_: None)  # as Apache Kafka and level 3
-    assert isinstance(outcome(new, topic, at(old, topic, 1)), OtherTopic)
+    assert isinstance(resume_outcome(new, topic, position_at(old, topic, 1)), OtherTopic)
 
 
 def test_the_fork_of_a_restore_counts_if_the_leader_has_forgotten_the_epoch(old, monkeypatch):
     send(old, topic := old.create_topic(), *"abcd")
-    first = at(old, topic, 1)
+    first = position_at(old, topic, 1)
     old.stop(1)
     old.start(1)
-    now = at(old, topic, 4)
+    now = position_at(old, topic, 4)
     with Admin(old.bootstrap_servers) as admin:
         topic_id = admin.topics.describe(topic).id
         monkeypatch.setattr(Configs, "state", lambda *_: lineage_report(topic_id, [Fork(topic_id, True, (2,), (now.epoch,))]))
-        assert outcome(old, topic, now) == now
+        assert resume_outcome(old, topic, now) == now
         for epoch in (first.epoch, -1):
-            assert "from offset 2" in str(outcome(old, topic, now._replace(epoch=epoch)))
-        assert "lost or replaced" in str(outcome(old, topic, now._replace(epoch=now.epoch + 1)))
-        assert outcome(old, topic, first.advanced(4)) == at(old, topic, 2), "markers are read again"
+            assert "from offset 2" in str(resume_outcome(old, topic, now._replace(epoch=epoch)))
+        assert "lost or replaced" in str(resume_outcome(old, topic, now._replace(epoch=now.epoch + 1)))
+        assert resume_outcome(old, topic, first.advanced(4)) == position_at(old, topic, 2), "markers are read again"
         admin.topics.delete_records({TopicPartition(topic, 0): 3})
-        assert outcome(old, topic, first.advanced(4)) == at(old, topic, 3)
+        assert resume_outcome(old, topic, first.advanced(4)) == position_at(old, topic, 3)
 
 
 def reject(cluster, offset):
-    """Write the letter of a share group, which only names a record of the present leader."""
-    position, producer = at(cluster, "jobs", offset), producer_of(cluster)
+    """Write a share group's dead-letter record twice, as after a failover, for the job at `offset`.
+
+    The record has no payload, and refers to the job with the current leader epoch.
+    """
+    position, producer = position_at(cluster, "jobs", offset), producer_of(cluster)
     causes = {"topic": "jobs", "partition": 0, "offset": offset, "leader.epoch": position.epoch}
     causes["id"] = f"{position.topic_id}-0-{offset}-workers"
     for _ in range(2):  # as after a failover
@@ -92,7 +95,7 @@ def reject(cluster, offset):
 
 
 def replay(cluster, chosen=slice(None)):
-    """The values that it appends."""
+    """Replay the chosen dead-letter records, and return the values that the replay appends to the topic `jobs`."""
     before, ends = len(values(cluster, "jobs")), {topic: end_of(cluster, topic) for topic in ("jobs", "dlq.jobs")}
     with Admin(cluster.bootstrap_servers) as admin:
         assert Replay(admin, "dlq.jobs").send([*read_letters(admin, "dlq.jobs")][chosen], to_source)
@@ -110,14 +113,14 @@ def with_one_letter_replayed(cluster, configs):
 
 
 @pytest.mark.slow
-def test_letters_and_their_notes_stay_valid_after_a_promotion(old, new):
+def test_dead_letters_and_replay_notes_stay_valid_after_a_promotion(old, new):
     with_one_letter_replayed(old, {})
     promote(new, old, "jobs", "dlq.jobs")
     assert replay(new) == ["b"]
 
 
 @pytest.mark.slow
-def test_letters_and_their_notes_stay_valid_after_a_restore():
+def test_dead_letters_and_replay_notes_stay_valid_after_a_restore():
     with Cluster(1, settings=QUICK, object_store=(store := MemoryObjects())) as old:
         with_one_letter_replayed(old, TIERED)
         reject(old, offset := end_of(old, "jobs"))  # the letter is uploaded, and its record is not

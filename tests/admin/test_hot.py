@@ -1,4 +1,4 @@
-"""`partitions hot`: the sketch against exact counts, the sample, and the verdict."""
+"""Tests of `partitions hot`: approximate key counts, sampling, and the diagnosis."""
 
 import csv
 import gzip
@@ -22,7 +22,7 @@ from quorumlog.testing import Cluster
 
 @given(st.integers(1, 8), st.lists(st.tuples(st.integers(0, 20), st.integers(1, 5)), max_size=200))
 def test_the_sketch_never_counts_too_little(capacity: int, stream: list[tuple[int, int]]) -> None:
-    """Against a Counter: counts are within their error, nothing heavy is missing, and there are never more counters."""
+    """`SpaceSaving` overcounts by at most its stated error, keeps every frequent item, and stays within its capacity."""
     sketch, exact = SpaceSaving[int](capacity), Counter[int]()
     for item, weight in stream:
         sketch.add(item, weight)
@@ -34,8 +34,8 @@ def test_the_sketch_never_counts_too_little(capacity: int, stream: list[tuple[in
 
 
 @given(st.dictionaries(st.integers(0, 9), st.tuples(st.integers(0, 500), st.integers(0, 5000)), min_size=1), st.integers(1, 2000))
-def test_the_sample_is_a_picture_of_the_topic(sizes: dict[int, tuple[int, int]], wanted: int) -> None:
-    """No offset twice, none outside the partition, no fewer than wanted, and few more."""
+def test_the_sample_is_bounded_and_has_only_distinct_existing_offsets(sizes: dict[int, tuple[int, int]], wanted: int) -> None:
+    """A sample has distinct offsets within each partition, covers a small topic fully, and barely exceeds `wanted`."""
     found = {number: Span(start, start + count) for number, (start, count) in sizes.items()}
     parts = pieces(found, wanted)
     total, read = sum(one.count for one in found.values()), sum(one.count for part in parts for one in part.values())
@@ -50,7 +50,7 @@ def loads(*shares: float) -> list[Load]:
 
 
 def test_the_verdict_names_partition_and_key() -> None:
-    """A heavy key, a hot partition without one, large records, and nothing of the kind."""
+    """The diagnosis distinguishes a hot key, a hot partition without a hot key, large records, and an even load."""
     hot, cause = verdict(loads(0.05, 0.9, 0.05), [HeavyKey("UK", 1, 0.88)], 1000)
     assert hot.startswith("Partition 1 is hot: it has 90.0% of the records, 2.7 times") and "'UK' alone makes up 88.0%" in cause
     assert "No single key" in verdict(loads(0.05, 0.9, 0.05), [HeavyKey("UK", 1, 0.1)], 1000)[1]
@@ -61,7 +61,7 @@ def test_the_verdict_names_partition_and_key() -> None:
 
 
 def test_the_verdict_blames_the_same_key_when_keys_are_ranked_by_bytes() -> None:
-    """A partition that has too many records has them from the most frequent key, not from the one with the largest records."""
+    """A high record count is blamed on the most frequent key, even if the report ranks keys by bytes."""
     with Cluster(1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("orders", partitions=2)
         producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
@@ -74,8 +74,8 @@ def test_the_verdict_blames_the_same_key_when_keys_are_ranked_by_bytes() -> None
     assert "'frequent' alone makes up 99.5%" in report.verdict[1]
 
 
-def test_a_better_key_is_an_identity_that_spreads() -> None:
-    """Neither the key of now, nor what differs in each record, nor amounts, times and texts."""
+def test_the_proposed_key_is_an_identifier_that_spreads_the_load() -> None:
+    """The proposed key is a recurring id, and not the current key, a unique field, an amount, a time or free text."""
     fields = Fields(6)
     for number in range(3000):
         value = {"country": "UK" if number % 10 else "FR", "customer_id": number % 300, "event": f"e{number}"}
@@ -90,8 +90,8 @@ def test_a_better_key_is_an_identity_that_spreads() -> None:
     assert 290 <= customer.values <= 310
 
 
-def test_real_orders_keyed_by_country(real_events: str) -> None:
-    """The customer or the invoice would spread them."""
+def test_customer_or_invoice_is_proposed_for_real_orders_keyed_by_country(real_events: str) -> None:
+    """For real orders that are keyed by country, the customer id and the invoice number are proposed as better keys."""
     fields = Fields(6)
     with gzip.open(real_events, "rt", encoding="utf-8", newline="") as file:
         for row in itertools.islice(csv.DictReader(file), 5000):

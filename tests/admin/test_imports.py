@@ -1,4 +1,4 @@
-"""The modules of admin/ import each other in no circle. Imports in functions, and those only for types, count too."""
+"""Tests that admin/ has no import cycle, counting imports inside functions and imports only for types."""
 
 import ast
 from graphlib import TopologicalSorter
@@ -19,11 +19,11 @@ def imports_in(path, package, modules):
             yield from (name if (name := f"{parent}.{one.name}") in modules else parent for one in node.names)
 
 
-def test_there_is_no_circle():
+def test_admin_has_no_import_cycle():
     modules = {}
     for path in FOLDER.rglob("*.py"):
         package = ".".join((admin.__name__, *path.parent.relative_to(FOLDER).parts))
         modules[package if path.stem == "__init__" else f"{package}.{path.stem}"] = path, package
     graph = {name: set(imports_in(path, package, modules)) for name, (path, package) in modules.items()}
     assert "quorumlog.admin.moves" in graph["quorumlog.admin.client"]
-    TopologicalSorter(graph).prepare()  # its CycleError names the circle
+    TopologicalSorter(graph).prepare()  # its CycleError names the cycle

@@ -1,4 +1,4 @@
-"""JSONPath as a filter of values."""
+"""Tests of filtering record values with JSONPath."""
 
 import json
 
@@ -33,7 +33,7 @@ ORDER = '{"id": 9007199254740993, "country": "Österreich", "note": "a\\rb", "gi
         ("search($.country, '(')", False),
     ],
 )
-def test_queries_and_conditions(text, is_match):
+def test_queries_and_conditions_select_matching_values(text, is_match):
     assert selects(text)(ORDER) is is_match
 
 

@@ -1,4 +1,4 @@
-"""On a file system that ignores case, no topic of a backup may replace another one."""
+"""Tests that no topic overwrites another in a backup on a case-insensitive file system."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from quorumlog.testing import Cluster
 
 
 @pytest.mark.parametrize(("ignores_case", "saved"), [(False, 2), (True, 1)])
-def test_the_second_topic_is_a_problem_and_the_first_is_saved(monkeypatch, tmp_path, ignores_case, saved):
+def test_of_two_topics_that_collide_in_case_one_is_saved_and_one_is_reported(monkeypatch, tmp_path, ignores_case, saved):
     if ignores_case:
         monkeypatch.setattr(catalogue, "ignores_case", lambda _directory: True)
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:

@@ -1,4 +1,4 @@
-"""Where a reader without an end begins."""
+"""Tests of the start offset of a reader that has no end offset."""
 
 from confluent_kafka import Producer
 

@@ -1,4 +1,4 @@
-"""Pages and searches that continue each other have each record once, whatever the times and the gaps in a log are."""
+"""Tests that consecutive pages and searches return each record once, for any timestamps and offset gaps."""
 
 from confluent_kafka import Message
 from hypothesis import given
@@ -14,8 +14,8 @@ END = 200
 LOGS = st.lists(st.dictionaries(st.integers(0, END - 1), st.integers(1, 9), max_size=30), min_size=1, max_size=4)
 
 
-class Logs:
-    """A reader of partitions that are given as {offset: time}."""
+class FakeLogReader:
+    """A fake reader of partitions, each of which is given as a mapping from offset to timestamp."""
 
     def __init__(self, logs):
         self.spans = {TopicPartition("t", number): Span(0, END) for number in range(len(logs))}
@@ -38,7 +38,7 @@ def test_pages_are_a_merge_of_the_partitions(logs, count, is_backward):
         number = (max if is_backward else min)(heads)[1]
         expected.append((number, queues[number].pop(0)))
 
-    reader = Logs(logs)
+    reader = FakeLogReader(logs)
     rest = reader.spans
     for at in range(0, len(expected), count):
         page = find_page(reader, rest, count, is_backward=is_backward)
@@ -50,7 +50,7 @@ def test_pages_are_a_merge_of_the_partitions(logs, count, is_backward):
 
 @given(LOGS, st.integers(1, 12), st.sampled_from([Search.forward, Search.backward]), st.sampled_from([1, 4_000]))
 def test_searches_that_continue_each_other_find_each_match_once(logs, count, direction, window):
-    reader, found, usual = Logs(logs), [], searching.FIRST_WINDOW
+    reader, found, usual = FakeLogReader(logs), [], searching.FIRST_WINDOW
     rest, searching.FIRST_WINDOW = reader.spans, window
     try:
         while any(span.count for span in rest.values()):

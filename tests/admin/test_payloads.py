@@ -1,4 +1,4 @@
-"""Records with schemas: Confluent's own serializers and the commands understand each other."""
+"""Tests that the commands and Confluent's serializers can decode each other's Avro, JSON and Protobuf records."""
 
 import json
 from collections.abc import Iterator
@@ -43,8 +43,8 @@ def registry() -> Iterator[FakeRegistry]:
         yield running
 
 
-def test_avro_with_each_kind_of_value(registry: FakeRegistry) -> None:
-    """What is sent can be read by others, and what is shown can be sent again."""
+def test_each_kind_of_avro_value_survives_a_round_trip(registry: FakeRegistry) -> None:
+    """Avro values encoded from JSON are readable by Confluent's deserializer, and decode to the same JSON."""
     client, payloads = SchemaRegistryClient({"url": registry.url}), Payloads(Registry([registry.url]))
     client.register_schema("t-value", Schema(json.dumps(EVERYTHING), "AVRO"))
     encoder = payloads.encoder("t-value")
@@ -62,8 +62,8 @@ def test_avro_with_each_kind_of_value(registry: FakeRegistry) -> None:
         encoder.encode(b'{"at": 1}')
 
 
-def test_a_schema_finds_those_that_it_uses(registry: FakeRegistry) -> None:
-    """Of Avro and of JSON Schema. A value that does not fit is not sent."""
+def test_schema_references_are_resolved(registry: FakeRegistry) -> None:
+    """References are resolved in Avro and JSON schemas, and a value that violates a referenced schema is refused."""
     client, payloads = SchemaRegistryClient({"url": registry.url}), Payloads(Registry([registry.url]))
     used = {"type": "record", "name": "a.Used", "fields": [{"name": "x", "type": "int"}]}
     client.register_schema("used", Schema(json.dumps(used), "AVRO"))
@@ -83,8 +83,8 @@ def test_a_schema_finds_those_that_it_uses(registry: FakeRegistry) -> None:
     assert payloads.text_of(written) == '{"é": 1}'.encode()
 
 
-def test_protobuf_names_the_message(registry: FakeRegistry) -> None:
-    """Also one within another one."""
+def test_protobuf_records_are_decoded_with_the_message_type_that_they_name(registry: FakeRegistry) -> None:
+    """A Protobuf record is decoded with the message type that its prefix names, including a nested type."""
     client, payloads = SchemaRegistryClient({"url": registry.url}), Payloads(Registry([registry.url]))
     pool = DescriptorPool()
     pool.AddSerializedFile(descriptor_of("a.proto", {"a.proto": PROTO}).SerializeToString())
@@ -100,8 +100,11 @@ def test_protobuf_names_the_message(registry: FakeRegistry) -> None:
     assert ProtobufDeserializer(kind, settings, other)(encoder.encode(b"{}"), CONTEXT) == kind()
 
 
-def test_other_records_stay_as_they_are(registry: FakeRegistry) -> None:
-    """Without a schema, with an unknown one (which is said once), and damaged ones."""
+def test_records_without_a_known_schema_are_returned_unchanged(registry: FakeRegistry) -> None:
+    """Records without a known schema are returned unchanged, and damaged data of a known schema raises an error.
+
+    An unknown schema id is reported only once.
+    """
     notes = []
     payloads = Payloads(Registry([registry.url]), notes.append)
     for content in (None, b"", b"text", b"\0abc", b"\0\0\0\0\7x", b"\0\0\0\0\7y"):
@@ -120,7 +123,7 @@ def test_json_keeps_all_digits(registry: FakeRegistry) -> None:
     assert sent[5:] == payloads.text_of(sent) == text
 
 
-def test_avro_bytes_have_no_length(registry: FakeRegistry) -> None:
+def test_top_level_avro_bytes_have_no_length_prefix(registry: FakeRegistry) -> None:
     client, payloads = SchemaRegistryClient({"url": registry.url}), Payloads(Registry([registry.url]))
     data = AvroSerializer(client, '"bytes"')(b"abc", CONTEXT)
     assert payloads.text_of(data) == b'"abc"'
@@ -149,7 +152,7 @@ def test_any_of_an_unknown_type_is_shown_in_base64() -> None:
 
 
 @pytest.mark.parametrize("is_optional", [False, True])
-def test_a_number_for_a_decimal_is_refused_with_its_spelling(is_optional):
+def test_a_number_for_a_decimal_is_refused_with_the_string_to_write_instead(is_optional):
     decimal = {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}
     codec = AvroCodec(json.dumps(["null", decimal] if is_optional else decimal), {})
     with pytest.raises(ValueError, match=r'written as a text.*"40\.58"'):

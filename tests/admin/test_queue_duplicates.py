@@ -1,4 +1,4 @@
-"""A queue drops retries. It drops another job with the same event id only on request."""
+"""Tests that a queue drops retries of a job, but drops a different job with the same event id only if configured to."""
 
 import httpx2
 import pytest

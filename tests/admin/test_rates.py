@@ -1,10 +1,13 @@
-"""What `cluster top` computes from two looks."""
+"""Tests of the rates that `cluster top` computes from two snapshots."""
 
 from quorumlog.admin.diagnosis.rates import Snapshot, rates
 
 
-def test_rates_are_those_of_the_time_between() -> None:
-    """The heaviest partition first, no rate for a new one, and none below 0; for groups, the time that they need."""
+def test_rates_are_computed_from_the_difference_between_two_snapshots() -> None:
+    """Two snapshots give the write rate of each partition, highest first, and each group's time to catch up.
+
+    A new partition, or one whose end offset went back, gets no rate.
+    """
     leaders = {("a", 0): 1, ("b", 0): 2, ("c", 0): 2, ("d", 0): 2}
     before = Snapshot(10.0, {("a", 0): 100, ("b", 0): 50, ("d", 0): 0}, leaders, {"slow": 10, "fast": 100, "done": 5})
     after = Snapshot(

@@ -1,4 +1,4 @@
-"""The reader of partitions: ends behind markers, gaps, a topic that was created again, and configurations of librdkafka."""
+"""Tests of `Reader` with transaction markers, offset gaps, recreated topics and custom librdkafka settings."""
 
 import time
 
@@ -40,7 +40,7 @@ def poll_until(reader, is_reached):
     return polled
 
 
-def test_an_end_is_behind_markers_and_is_not_reached_while_a_transaction_is_open(cluster):
+def test_a_read_reaches_its_end_past_markers_but_not_past_an_open_transaction(cluster):
     partition, settings = fill(cluster, cluster.create_topic(), 2), {"bootstrap.servers": cluster.bootstrap_servers}
     producer = Producer(settings | {"transactional.id": partition.topic})
     producer.init_transactions(30)

@@ -1,4 +1,4 @@
-"""Files as people save them become the same records as clean ones, or an error names the line and the cause."""
+"""Tests of reading records from text and CSV files with any encoding, line ending or separator, and of the errors."""
 
 import gzip
 import io
@@ -49,7 +49,7 @@ def test_raw_input_is_not_interpreted():
         TABLE.replace("Name\n", "Name,\n").replace("Ada", "Ada,"),
     ],
 )
-def test_tables_of_spreadsheets(text):
+def test_csv_variants_that_spreadsheets_export_give_the_same_rows(text):
     assert rows(text.encode(), key="id") == ROWS
 
 
@@ -71,7 +71,7 @@ def test_another_encoding_must_be_named():
         (b"PK\x03\x04", "workbook"),
     ],
 )
-def test_what_is_no_table_is_refused(content, cause):
+def test_invalid_csv_is_refused_with_its_cause(content, cause):
     with pytest.raises(InvalidInput, match=cause):
         rows(content, key=None)
 

@@ -1,4 +1,4 @@
-"""Which registry a command uses, and which password it gets."""
+"""Tests of which schema registry a command uses, and which credentials it sends there."""
 
 import threading
 from collections.abc import Iterator
@@ -23,7 +23,7 @@ def server() -> Iterator[FakeRegistry]:
 
 
 def login_at(url: str, servers: Servers) -> str:
-    """What the registry at this URL would get."""
+    """Return the login that a command would send to the schema registry at `url`."""
     return registry_of(url, servers)._endpoints[0][1]
 
 
@@ -38,13 +38,15 @@ def login_at(url: str, servers: Servers) -> str:
         ("https://bob:c%40d@other.example/path/", "bob:c@d"),
     ],
 )
-def test_the_password_of_the_cluster_stays_there(url: str, login: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cluster_password_is_sent_only_to_cluster_hosts_and_only_safely(
+    url: str, login: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("QUORUMLOG_REGISTRY_LOGIN", raising=False)
     assert login_at(url, replace(SECURED, registry_login="of:another")) == login
 
 
 def test_the_login_of_a_profile_is_for_its_registry(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The variable is for any."""
+    """A profile's registry gets the profile's login, and QUORUMLOG_REGISTRY_LOGIN applies to any registry."""
     profile = replace(SECURED, registry="https://other.example", registry_login="bob:c")
     assert registry_of(None, profile)._endpoints == [("https://other.example", "bob:c")]
     monkeypatch.setenv("QUORUMLOG_REGISTRY_LOGIN", "eve:d")
@@ -52,7 +54,7 @@ def test_the_login_of_a_profile_is_for_its_registry(monkeypatch: pytest.MonkeyPa
 
 
 def test_the_first_registry_that_answers_is_used(server: FakeRegistry) -> None:
-    """A refusal is an answer. The URL of a message has no password."""
+    """The client uses the first registry that responds, even with an error, and shows no password in its messages."""
     registry = Registry(["http://a:b@127.0.0.1:1", server.url])
     assert registry.subjects() == [] and registry.versions("none") == [] and registry.level("none") == "BACKWARD"
     with pytest.raises(Refusal, match="'none' not found"):
@@ -62,8 +64,8 @@ def test_the_first_registry_that_answers_is_used(server: FakeRegistry) -> None:
     assert "http://127.0.0.1:1:" in str(caught.value) and "a:b" not in str(caught.value)
 
 
-def test_a_cluster_without_a_registry(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The registry is at the usual port; if there is none, the message says how to name one."""
+def test_the_registry_is_sought_at_the_default_port(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without a registry URL the client tries the default port, and suggests `--registry` if nothing responds."""
     monkeypatch.setattr(choice, "HTTP_PORT_OFFSET", 0)
     found = registry_of(None, Servers(server.url.removeprefix("http://")))
     assert str(found) == server.url
@@ -71,7 +73,7 @@ def test_a_cluster_without_a_registry(server: FakeRegistry, monkeypatch: pytest.
         registry_of(None, Servers("127.0.0.1:1"))
 
 
-def test_the_token_of_the_cluster_stays_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cluster_token_is_not_sent_to_other_hosts_or_without_tls(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("QUORUMLOG_REGISTRY_LOGIN", raising=False)
     servers = replace(SECURED, security=replace(SECURED.security, mechanism="OAUTHBEARER"))
     urls = ("https://node.example", "http://node.example", "https://other.example")

@@ -1,4 +1,4 @@
-"""A restore into another cluster: what comes back beside the records, and that the cluster does not delete them."""
+"""Tests that a restore into another cluster brings back settings and offsets, and that retention keeps the records."""
 
 import json
 import os
@@ -44,7 +44,7 @@ def member(cluster: Cluster) -> "closing[Consumer]":
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The backup of a cluster that keeps records for ever."""
+    """The directory of a backup of a three-node cluster whose default retention is unlimited."""
     directory = tmp_path_factory.mktemp("made") / "backups" / "prod"
     with Cluster(nodes=3) as origin:
         ask(origin, "configs alter broker --all-brokers --set log.retention.ms=-1 --set max.connections=900 --set plugin.key=x")
@@ -95,7 +95,7 @@ def test_settings_metadata_and_event_ids_come_back(made: Path, target: Cluster) 
     assert registry(target, "/subjects") == ["orders"]
 
 
-def test_what_is_left_out_is_said_before_anything_is_written(made: Path, target: Cluster) -> None:
+def test_a_restore_reports_omissions_before_it_writes_anything(made: Path, target: Cluster) -> None:
     with mock.patch.object(Restoration, "run", side_effect=KeyboardInterrupt):
         said = ask(target, f"backup restore {made} --rules", status=1).stderr
     assert "not restored: max.connections.per.ip=800 of broker 3, because the cluster has no such broker" in said
@@ -167,7 +167,7 @@ def test_a_reset_creates_a_new_group_and_says_so(target: Cluster) -> None:
 
 
 def test_a_protected_topic_gets_its_retention_back() -> None:
-    """The audit topic refuses a shorter retention, also at the end of the temporary one."""
+    """The audit topic gets its retention back after a restore, although it normally refuses a shorter retention."""
     with Cluster(nodes=1, settings={"audit_topic": "audit"}) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("audit", exist_ok=True)
         before = targets.own_settings(admin, "audit")

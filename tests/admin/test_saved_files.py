@@ -1,4 +1,4 @@
-"""Each kind of file that people write is read alike however it was saved, and a mistake is named with its line."""
+"""Tests that configuration files are read alike in any encoding and line ending, and that errors name the line."""
 
 import pytest
 
@@ -76,7 +76,7 @@ def test_variables_may_have_blanks_and_capitals_and_are_named_in_errors(saved):
         node_config(saved(NODE), environment={"QUORUMLOG_NODE_ID": "one"})
 
 
-def test_directories_of_a_host(saved, monkeypatch):
+def test_a_data_dir_in_a_host_file_expands_the_tilde_and_must_be_one_path(saved, monkeypatch):
     monkeypatch.setenv("HOME", "/home/ann")
     (node,) = plan_nodes(read_host_file(saved(f'{HOST}[nodes.1]\ndata_dir = "~/e"\n')))
     assert str(node.config_file) == "/home/ann/d/node-1.toml" and "--data-dir=/home/ann/e" in node.format_arguments

@@ -1,4 +1,4 @@
-"""Findings about share groups: deleted jobs, and partitions that wait for one member."""
+"""Tests of the findings about share groups: deleted jobs, and partitions that wait for one busy member."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""How a share client divides its slots between queues and nodes."""
+"""Tests of how a share group client divides its job slots between queues and nodes."""
 
 from collections import Counter, defaultdict
 from itertools import count
@@ -89,7 +89,7 @@ def test_an_acknowledgment_goes_to_the_next_leader():
     assert schedule.begin_exchange("new", 1).acknowledgments == {0: {locked.position: ACCEPT}}
 
 
-def test_acknowledgments_are_gathered_while_the_owner_has_a_stock():
+def test_acknowledgments_are_batched_while_records_are_prefetched():
     schedule = schedule_with(100, a="node")
     schedule.node_limits = NodeLimits(defaultdict(lambda: 3), held_max=100, held_bytes_max=100)
     for locked in respond(schedule, schedule.begin_exchange("node", 0)):
@@ -99,7 +99,7 @@ def test_acknowledgments_are_gathered_while_the_owner_has_a_stock():
     assert len(schedule.begin_exchange("node", STOCKED_INTERVAL_S).acknowledgments[0]) == 3
 
 
-def test_a_stock_does_not_delay_the_renewal_of_uncertain_locks():
+def test_prefetched_records_do_not_delay_the_renewal_of_uncertain_locks():
     schedule = schedule_with(100, a="node")
     schedule.node_limits = NodeLimits(defaultdict(lambda: 3), held_max=100, held_bytes_max=100)
     locked, *_ = respond(schedule, schedule.begin_exchange("node", 0))

@@ -1,4 +1,4 @@
-"""Durations and sizes as people write them."""
+"""Tests of parsing durations, sizes and rates with units."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from quorumlog.admin import InvalidInput
 from quorumlog.admin.units import bytes_per_s, duration_ms, setting_value, size_bytes
 
 
-def test_units_and_fractions():
+def test_units_and_fractions_are_parsed():
     assert [duration_ms(text) for text in ("500ms", "90s", " 1.5 h", "7d")] == [500, 90_000, 5_400_000, 604_800_000]
     assert [size_bytes(text) for text in ("0", "10MB", "1.5GiB", "4 kib")] == [0, 10**7, 3 << 29, 4096]
     assert bytes_per_s("10MB/s") == 10**7
@@ -44,5 +44,5 @@ def test_what_is_ambiguous_or_out_of_range_is_refused(parse, text):
     ],
 )
 def test_a_setting_gets_the_unit_of_its_name(name: str, text: str, value: str) -> None:
-    """Any other text is left to the cluster, which accepts or refuses it."""
+    """A value like "7d" is converted to the unit in the setting's name; other text is left for the cluster to check."""
     assert setting_value(name, text) == value

@@ -1,4 +1,4 @@
-"""Attacks on a secured node, while other clients work: `make attacks` (docs/development/evidence.md).
+"""Security tests that attack a local node while other clients use it: `make attacks` (docs/development/evidence.md).
 
 Change here: what attackers try.
 """

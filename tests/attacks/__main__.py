@@ -1,6 +1,6 @@
-"""Attacks on a secured node: `python -m tests.attacks --only tokens,slow`.
+"""The command that runs attacks on a local secured node: `python -m tests.attacks --only tokens,slow`.
 
-A producer and a consumer work at a steady rate meanwhile. Exit status 1 if an attack has an effect that it must not have.
+A producer and a consumer work at a steady rate meanwhile. The exit status is 1 if an attack has a harmful effect.
 """
 
 import json
@@ -13,14 +13,14 @@ import click
 
 from .catalogue import ATTACKS
 from .neighbour import TOPIC, Neighbour
-from .stage import stage
-from .trial import Result, calm, tried
+from .stage import running_attacked_node
+from .trial import Result, measure_baseline, run_attack
 from .users import create
 
 POLITENESS = 10  # an attacker on another machine would not use the processors of the node
 
 
-def chosen(_context: click.Context, _parameter: click.Parameter, text: str) -> list[str]:
+def parse_attack_names(_context: click.Context, _parameter: click.Parameter, text: str) -> list[str]:
     names = [name.strip() for name in text.split(",") if name.strip()]
     if unknown := sorted(set(names) - set(ATTACKS)):
         raise click.BadParameter(f"{', '.join(unknown)}; there are {', '.join(ATTACKS)}")
@@ -28,20 +28,20 @@ def chosen(_context: click.Context, _parameter: click.Parameter, text: str) -> l
 
 
 @click.command()
-@click.option("--only", default="", callback=chosen, help="These attacks, separated by commas; by default all.")
+@click.option("--only", default="", callback=parse_attack_names, help="These attacks, separated by commas; by default all.")
 @click.option("--count", type=click.IntRange(1), help="Attempts of each attack; by default each has its own number.")
 @click.option("--output", type=click.Choice(["table", "json"]), default="table", show_default=True)
 def main(only: Sequence[str], count: int | None, output: str) -> None:
     """Attack a secured node while other clients use it."""
-    signal.signal(signal.SIGTERM, lambda *_signal: sys.exit(128 + signal.SIGTERM))  # the node must go, too
+    signal.signal(signal.SIGTERM, lambda *_signal: sys.exit(128 + signal.SIGTERM))  # so that the node is stopped
     results = []
-    with stage() as place:
+    with running_attacked_node() as place:
         create(place, [TOPIC])
         with Neighbour(place.insider) as neighbour:
             os.nice(POLITENESS)
             for name in only:
                 attack = ATTACKS[name]
-                result = tried(name, attack, count or attack.count, place, neighbour, calm(place, neighbour))
+                result = run_attack(name, attack, count or attack.count, place, neighbour, measure_baseline(place, neighbour))
                 results.append(result)
                 if output == "table":
                     show(result, attack.what)

@@ -1,4 +1,4 @@
-"""What all attacks have in common."""
+"""The `Attack` type, and a helper that runs the attempts of an attack in parallel."""
 
 import random
 from collections import Counter
@@ -14,7 +14,10 @@ AT_ONCE = 32
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """`run` makes a number of attempts and counts how they ended. Every way to end that is not in `harmless` is a finding."""
+    """One kind of attack on the test node, with its number of attempts and its acceptable outcomes.
+
+    `run` makes the attempts and counts their outcomes. Any outcome that is not in `harmless` fails the test.
+    """
 
     what: str
     run: Callable[[AttackedNode, int], Counter[str]]
@@ -23,7 +26,7 @@ class Attack:
     count_quick: int  # for a functional test
 
 
-def repeated(attempt: Callable[[random.Random], str], count: int) -> Counter[str]:
-    """The outcomes of many attempts, some of them at the same time. Each has its own chance, by its number."""
+def run_attempts(attempt: Callable[[random.Random], str], count: int) -> Counter[str]:
+    """Run `attempt` `count` times in a thread pool, each with its own seeded generator, and count the outcomes."""
     with ThreadPoolExecutor(AT_ONCE) as pool:
         return Counter(pool.map(attempt, (random.Random(f"{SEED}-{number}") for number in range(count))))

@@ -1,4 +1,4 @@
-"""All attacks by name."""
+"""The table of all attacks on the test node, by name."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Attacks by clients that do not complete a TLS handshake, or want a weaker one."""
+"""Attacks by clients that do not complete a TLS handshake, or that request an outdated TLS version."""
 
 import itertools
 import random
@@ -13,7 +13,7 @@ from functools import partial
 from tests.cluster.raw import RawConnection, framed, request_frame
 from tests.wire.mutations import mutate
 
-from .attack import Attack, repeated
+from .attack import Attack, run_attempts
 from .stage import AttackedNode
 
 ALERT, HANDSHAKE = 0x15, 0x16  # types of TLS records
@@ -29,7 +29,7 @@ NO_TOOL = "not judged: openssl is not installed"
 
 
 def hello() -> bytes:
-    """The first message of a client with TLS 1.2."""
+    """Return the bytes of a TLS 1.2 ClientHello."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -40,7 +40,7 @@ def hello() -> bytes:
 
 
 def malformed(stage: AttackedNode, count: int) -> Counter[str]:
-    return repeated(partial(_send_malformed, stage, hello()), count)
+    return run_attempts(partial(_send_malformed, stage, hello()), count)
 
 
 def _send_malformed(stage: AttackedNode, good: bytes, chance: random.Random) -> str:
@@ -58,7 +58,10 @@ def _send_malformed(stage: AttackedNode, good: bytes, chance: random.Random) -> 
 
 
 def first_reply(stage: AttackedNode, data: bytes, *, ends: bool) -> str:
-    """How the node responds to these first bytes. `ends`: the client sends nothing after them."""
+    """Send `data` on a new connection, and classify the node's response.
+
+    If `ends` is true, the client shuts down its sending side after the data.
+    """
     with stage.connect() as connection:
         with suppress(OSError):  # it may have refused the first bytes already
             connection.send_bytes(data)
@@ -68,7 +71,7 @@ def first_reply(stage: AttackedNode, data: bytes, *, ends: bool) -> str:
 
 
 def reply_of(connection: RawConnection) -> str:
-    """The first thing that the node sends."""
+    """Read one byte from the node, and classify the response, for example as a TLS alert, a hello or a close."""
     try:
         reply = connection.socket.recv(1)
     except TimeoutError:
@@ -79,7 +82,7 @@ def reply_of(connection: RawConnection) -> str:
 
 
 def burst(stage: AttackedNode, count: int) -> Counter[str]:
-    """Hundreds of clients that are connected already send their first message at the same time."""
+    """Open connections by the hundreds, send a ClientHello on all of them at once, and count the outcomes."""
     good, outcomes = hello(), Counter[str]()
     for first in range(0, count, BURST):
         with ExitStack() as stack:
@@ -92,7 +95,10 @@ def burst(stage: AttackedNode, count: int) -> Counter[str]:
 
 
 def slow(stage: AttackedNode, count: int) -> Counter[str]:
-    """All connections at once. Most stay half-open; each tenth sends one byte after the other."""
+    """Keep `count` TLS handshakes unfinished, and count the connections by whether the node closes them in time.
+
+    Every tenth connection keeps sending single bytes.
+    """
     good = hello()
     opened = []
     for number in range(count):
@@ -134,11 +140,14 @@ def downgrade(stage: AttackedNode, count: int) -> Counter[str]:
         version = chance.choice((TLS_1_0, TLS_1_1))
         return first_reply(stage, good[:VERSION_AT] + version + good[VERSION_AT + 2 :], ends=False)
 
-    return repeated(attempt, count)
+    return run_attempts(attempt, count)
 
 
 def renegotiation(stage: AttackedNode, count: int) -> Counter[str]:
-    """Python's own TLS cannot request it, so this uses the command `openssl`."""
+    """Request TLS renegotiation `count` times, and count the outcomes.
+
+    This uses the `openssl` command, because Python's ssl module cannot renegotiate.
+    """
     return Counter(_renegotiate(stage) for _ in range(count))
 
 
@@ -152,7 +161,7 @@ def _renegotiate(stage: AttackedNode) -> str:
         assert client.stdin is not None
         assert client.stdout is not None
         output = b""
-        for line in client.stdout:  # the description of the session ends so
+        for line in client.stdout:  # read to the end of the session description
             output += line
             if b"Extended master secret" in line:
                 break

@@ -1,4 +1,4 @@
-"""Attacks by clients that try to authenticate without a right to."""
+"""Attacks by clients that try to authenticate without valid credentials."""
 
 import base64
 import hmac
@@ -17,7 +17,7 @@ from joserfc.jwk import RSAKey
 from quorumlog.wire.errors import ErrorCode
 from tests.wire.mutations import mutate
 
-from .attack import Attack, repeated
+from .attack import Attack, run_attempts
 from .stage import AUDIENCE, AttackedNode
 
 REFUSED, CLOSED, LET_IN = "refused", "closed", "authenticated"
@@ -27,7 +27,7 @@ ALLOWED_BYTES = 64 << 10  # of a request before authentication
 
 
 def attempt_login(stage: AttackedNode, mechanism: str, messages: Sequence[bytes]) -> str:
-    """One connection and one exchange. The last message is wrong, if not one before it."""
+    """Send the SASL messages on a new connection, and return the outcome, such as "refused" or "authenticated"."""
     with stage.connect_securely() as connection:
         try:
             connection.ask("sasl_handshake", 1, mechanism=mechanism)
@@ -50,7 +50,7 @@ def attempt_login(stage: AttackedNode, mechanism: str, messages: Sequence[bytes]
 
 
 def malformed(stage: AttackedNode, count: int) -> Counter[str]:
-    return repeated(partial(_send_malformed, stage), count)
+    return run_attempts(partial(_send_malformed, stage), count)
 
 
 def _send_malformed(stage: AttackedNode, chance: random.Random) -> str:
@@ -74,16 +74,19 @@ def _send_malformed(stage: AttackedNode, chance: random.Random) -> str:
 
 
 def tokens(stage: AttackedNode, count: int) -> Counter[str]:
-    """First a good one, so that a refusal of the others says something."""
+    """Try to log in with `count` invalid OAuth tokens, and count the outcomes.
+
+    A valid token is tried first, to show that the node does not simply refuse all tokens.
+    """
     good = _signed(stage.provider_key, stage.provider_key.kid, _claims())
     if attempt_login(stage, "OAUTHBEARER", [_bearer(good)]) != LET_IN:
         return Counter({"a good token was refused": 1})
     forgeries = itertools.cycle(forged_tokens(stage.provider_key))
-    return repeated(lambda _: attempt_login(stage, "OAUTHBEARER", [_bearer(next(forgeries))]), count)
+    return run_attempts(lambda _: attempt_login(stage, "OAUTHBEARER", [_bearer(next(forgeries))]), count)
 
 
 def forged_tokens(key: RSAKey) -> list[str]:
-    """Each of them has one fault. `key` is that of the identity provider."""
+    """Return JWTs that the node must refuse, each with one defect. `key` is the identity provider's signing key."""
     kid, claims, stranger = key.kid, _claims(), RSAKey.generate_key(2048)
     good = _signed(key, kid, claims)
     header, payload, signature = good.split(".")
@@ -118,7 +121,7 @@ def _signed(key: RSAKey, kid: str | None, claims: dict[str, Any]) -> str:
 
 
 def _with_shared_secret(key: RSAKey, kid: str | None, claims: dict[str, Any]) -> str:
-    """Signed with the public key, as if that were a secret: some servers verify it so."""
+    """Return a JWT signed with the public key as an HMAC secret, which a correct server must refuse."""
     signed = f"{_part({'alg': 'HS256', 'kid': kid})}.{_part(claims)}"
     return f"{signed}.{_text(hmac.digest(key.as_pem(private=False), signed.encode(), 'sha256'))}"
 
@@ -139,12 +142,15 @@ def _bearer(token: str) -> bytes:
 
 
 def guesses(stage: AttackedNode, count: int) -> Counter[str]:
-    """Of one user, who can still connect from the same address."""
+    """Try `count` wrong passwords for one user, and count the outcomes.
+
+    The user must still be able to log in from the same address afterwards.
+    """
 
     def attempt(chance: random.Random) -> str:
         return attempt_login(stage, "PLAIN", [f"\0{stage.insider.user}\0{chance.getrandbits(64)}".encode()])
 
-    outcomes = repeated(attempt, count)
+    outcomes = run_attempts(attempt, count)
     stage.log_in(stage.insider).close()
     return outcomes
 

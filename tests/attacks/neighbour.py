@@ -1,4 +1,4 @@
-"""A client that works at a steady rate beside the attacks, in a process of its own, and how long its records take."""
+"""A well-behaved client process that measures record latency at a steady rate during the attacks."""
 
 import multiprocessing
 import statistics
@@ -19,7 +19,10 @@ LEAST = 2  # records, so that they have a p99
 
 
 class Neighbour:
-    """It runs for the time of the `with` block. The topic must exist."""
+    """A context manager for a client process that produces and consumes steadily, and measures the latency.
+
+    The topic must exist.
+    """
 
     def __init__(self, access: Access) -> None:
         self._settings = {"bootstrap.servers": access.bootstrap_servers, **access.librdkafka}
@@ -38,18 +41,18 @@ class Neighbour:
         self._process.join()
 
     def times_s(self, timeout_s: float = 2 * RECORD_TIMEOUT_S) -> list[float]:
-        """The seconds from when a record was due until it was read, for each record since the last call: two or more.
+        """Return the latency of each record since the last call, from its scheduled send until it was read.
 
-        Raises RuntimeError if the client has failed.
+        The list has at least two entries. Raises RuntimeError if the client has failed.
         """
         with suppress(BrokenPipeError):  # its last message says why
             self._line.send("times")
         if not self._line.poll(timeout_s):
             raise RuntimeError(f"the other client has not responded within {timeout_s:g} s")
-        found = self._line.recv()
-        if isinstance(found, str):
-            raise RuntimeError(f"the other client has failed: {found}")
-        return list(found)
+        reply = self._line.recv()
+        if isinstance(reply, str):
+            raise RuntimeError(f"the other client has failed: {reply}")
+        return list(reply)
 
 
 def p99_ms(times_s: list[float]) -> float:
@@ -64,11 +67,15 @@ def _work(line: Connection, settings: dict[str, Any]) -> None:
 
 
 def _produce_and_read(line: Connection, settings: dict[str, Any]) -> None:
-    """If a record is late, so are those after it: their time counts from when they were due, until the times are requested."""
+    """Produce and consume records at a steady rate, and send their latencies over `line` on request.
+
+    Latency counts from the scheduled send time, so a late record also affects the following ones. Each request resets the
+    schedule.
+    """
     producer = Producer(settings | {"acks": "all", "linger.ms": 0})
     consumer = Consumer(settings | {"group.id": GROUP, "fetch.wait.max.ms": 100})
     consumer.assign([TopicPartition(TOPIC, 0, 0)])
-    _pass_on(producer, consumer, 0)
+    _round_trip(producer, consumer, 0)
     times: list[float] = []
     number, due = 1, time.monotonic()
     while True:
@@ -80,13 +87,13 @@ def _produce_and_read(line: Connection, settings: dict[str, Any]) -> None:
             line.send(times)
             times, due = [], time.monotonic()
             continue
-        _pass_on(producer, consumer, number)
+        _round_trip(producer, consumer, number)
         times.append(time.monotonic() - due)
         number, due = number + 1, due + 1 / RATE
 
 
-def _pass_on(producer: Producer, consumer: Consumer, number: int) -> None:
-    """Raises TimeoutError."""
+def _round_trip(producer: Producer, consumer: Consumer, number: int) -> None:
+    """Produce one record, and wait until the consumer reads it. Raises TimeoutError."""
     value = b"%d" % number
     producer.produce(TOPIC, value)
     producer.poll(0)

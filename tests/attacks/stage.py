@@ -1,4 +1,4 @@
-"""The node that is attacked, its users, and the connections of an attacker."""
+"""The setup for the attack tests: a secured node, its users, and the attacker's connections."""
 
 import json
 import secrets
@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, ScramCredentialInfo, ScramMechani
 from joserfc.jwk import KeySet, RSAKey
 
 from quorumlog.wire.errors import ErrorCode
-from tests.clients.access import LISTENER, PROTOCOL, Access, Gate
+from tests.clients.access import LISTENER, PROTOCOL, Access, SecuredListener
 from tests.cluster.listeners import ListenersCluster, cluster_with
 from tests.cluster.raw import MEGABYTE, RawConnection
 
@@ -32,7 +32,7 @@ TIMEOUT_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class AttackedNode:
-    """One node: the attacks and the other clients meet in one process."""
+    """A secured single-node cluster and its users, so that attacks and normal clients reach the same process."""
 
     cluster: ListenersCluster
     insider: Access  # a user with all permissions
@@ -49,18 +49,18 @@ class AttackedNode:
         return self.cluster.pid(1)
 
     def connect(self) -> RawConnection:
-        """Without TLS, to the port that expects it. Raises OSError."""
+        """Open a plain TCP connection to the node's TLS port. Raises OSError."""
         return RawConnection(self.address, source=ATTACKER, timeout_s=TIMEOUT_S)
 
     def connect_securely(self, *, receive_buffer_bytes: int | None = None) -> RawConnection:
-        """Not authenticated. Raises OSError."""
+        """Open a TLS connection to the node, without authenticating. Raises OSError."""
         tls = ssl.create_default_context(cafile=str(self.insider.authority))
         return RawConnection(
             self.address, source=ATTACKER, timeout_s=TIMEOUT_S, tls=tls, receive_buffer_bytes=receive_buffer_bytes
         )
 
     def log_in(self, access: Access, *, receive_buffer_bytes: int | None = None) -> RawConnection:
-        """Raises OSError or PermissionError."""
+        """Open a TLS connection, and authenticate with SASL/PLAIN. Raises OSError or PermissionError."""
         connection = self.connect_securely(receive_buffer_bytes=receive_buffer_bytes)
         connection.ask("sasl_handshake", 1, mechanism="PLAIN")
         answer = connection.ask("sasl_authenticate", 2, auth_bytes=f"\0{access.user}\0{access.password}".encode())
@@ -71,15 +71,15 @@ class AttackedNode:
 
 
 def administrator(cluster: ListenersCluster) -> AdminClient:
-    """It does not log that the node stops at the end."""
+    """Return an admin client for the cluster that logs no errors when the node stops."""
     return AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
 
 
 @contextmanager
-def stage(*, is_quick: bool = False) -> Iterator[AttackedNode]:
-    """A running node with its users."""
+def running_attacked_node(*, is_quick: bool = False) -> Iterator[AttackedNode]:
+    """Start a secured node with one privileged and one unprivileged user, and yield it as an `AttackedNode`."""
     key = RSAKey.generate_key(2048, auto_kid=True)
-    with closing(Gate()) as gate, tempfile.TemporaryDirectory(prefix="quorumlog-attacks-") as name:
+    with closing(SecuredListener()) as gate, tempfile.TemporaryDirectory(prefix="quorumlog-attacks-") as name:
         keys = Path(name) / "keys.json"
         keys.write_text(json.dumps(KeySet([key]).as_dict(private=False)))
         settings = gate.quorumlog_settings | SETTINGS | {"oauth_keys": str(keys)}

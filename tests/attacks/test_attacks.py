@@ -1,4 +1,4 @@
-"""A few attempts of each attack; how long other clients wait says nothing on a busy machine, so it is not judged."""
+"""Tests that run a few attempts of each attack. Latency is not checked, because it is unreliable on a busy machine."""
 
 from collections.abc import Iterator
 
@@ -6,8 +6,8 @@ import pytest
 
 from .catalogue import ATTACKS
 from .neighbour import TOPIC, Neighbour
-from .stage import AttackedNode, stage
-from .trial import Calm, tried
+from .stage import AttackedNode, running_attacked_node
+from .trial import AttackBaseline, run_attack
 from .users import create
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 @pytest.fixture(scope="module")
 def place() -> Iterator[AttackedNode]:
-    with stage(is_quick=True) as place:
+    with running_attacked_node(is_quick=True) as place:
         create(place, [TOPIC])
         yield place
 
@@ -28,7 +28,7 @@ def neighbour(place: AttackedNode) -> Iterator[Neighbour]:
 
 @pytest.mark.parametrize("name", ATTACKS)
 def test_an_attack_has_no_effect(place: AttackedNode, neighbour: Neighbour, name: str) -> None:
-    """The node refuses it, needs little more memory, and goes on serving others."""
+    """The node withstands each attack with little extra memory, and keeps serving other clients."""
     attack = ATTACKS[name]
-    result = tried(name, attack, attack.count_quick, place, neighbour, Calm(memory_mib=200, p99_ms=[]))
+    result = run_attack(name, attack, attack.count_quick, place, neighbour, AttackBaseline(memory_mib=200, p99_ms=[]))
     assert not result.wrong, result

@@ -1,4 +1,4 @@
-"""One attack: what the node, its memory and its other clients show before and during it, and the verdict."""
+"""Runs one attack, and compares the node's memory and another client's latency with a baseline."""
 
 import time
 from collections import Counter
@@ -16,14 +16,17 @@ from .stage import HELD_BYTES_MAX, AttackedNode
 
 CALM_WINDOWS, CALM_WINDOW_S = 3, 1.5
 SLOWER_MAX = 2.0
-SHARED_MS = 200.0  # of p99 that attacker and node on the same processors may cost
+SHARED_MS = 200.0  # the p99 allowed because the attacker and the node share CPUs
 # Requests and responses that may be held, and what malloc keeps: it gives memory back late (host/malloc.py).
 GROWTH_MIB_MAX = 2 * HELD_BYTES_MAX / MEGABYTE + 256
 
 
 @dataclass(frozen=True, slots=True)
-class Calm:
-    """The time before an attack. The p99 of each window shows how much the machine's own load changes it."""
+class AttackBaseline:
+    """The node's memory and a normal client's p99 latency, measured before an attack.
+
+    There is one p99 per time window, to show how much the machine's own load changes it.
+    """
 
     memory_mib: float
     p99_ms: Sequence[float]
@@ -36,13 +39,13 @@ class Result:
     seconds: float
     outcomes: dict[str, int]
     memory_mib: tuple[float, float]  # the highest before and during the attack
-    calm_p99_ms: Sequence[float]  # of the other client; empty if times are not judged
+    calm_p99_ms: Sequence[float]  # of the other client; empty if latency is not checked
     p99_ms: float  # infinite if the other client was not served any more
     restarts: int
     wrong: Sequence[str]
 
     def fields(self) -> dict[str, Any]:
-        """For JSON."""
+        """Return the result of the attack as a dictionary for JSON output."""
         during_ms = round(self.p99_ms, 1) if isfinite(self.p99_ms) else None
         return {
             "attack": self.name,
@@ -57,22 +60,27 @@ class Result:
         }
 
 
-def calm(stage: AttackedNode, neighbour: Neighbour) -> Calm:
-    """Measure the node and its other client without an attack, while this process uses a processor as it does in an attack."""
+def measure_baseline(stage: AttackedNode, neighbour: Neighbour) -> AttackBaseline:
+    """Measure the node's memory and the normal client's latency without an attack.
+
+    This process keeps one CPU busy meanwhile, as it does during an attack.
+    """
     assert stage.pid is not None, "the node does not run"
     neighbour.times_s()
-    found = []
+    window_p99s_ms = []
     with Meter([stage.pid]) as meter:
         for _ in range(CALM_WINDOWS):
             ends_at = time.monotonic() + CALM_WINDOW_S
             while time.monotonic() < ends_at:
                 pass
-            found.append(p99_ms(neighbour.times_s()))
-    return Calm(meter.peak_mib, found)
+            window_p99s_ms.append(p99_ms(neighbour.times_s()))
+    return AttackBaseline(meter.peak_mib, window_p99s_ms)
 
 
-def tried(name: str, attack: Attack, count: int, stage: AttackedNode, neighbour: Neighbour, before: Calm) -> Result:
-    """Run an attack and judge it."""
+def run_attack(
+    name: str, attack: Attack, count: int, stage: AttackedNode, neighbour: Neighbour, before: AttackBaseline
+) -> Result:
+    """Run an attack, and check its outcomes, the node's memory and the normal client's latency against the baseline."""
     pid = stage.pid
     assert pid is not None, "the node does not run"
     neighbour.times_s()

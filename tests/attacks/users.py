@@ -1,4 +1,4 @@
-"""Attacks by clients that have authenticated."""
+"""Attacks on the test node by clients that have authenticated."""
 
 import itertools
 import random
@@ -17,14 +17,14 @@ from quorumlog.wire.records.record import Record, build_batch
 from tests.cluster.raw import MEGABYTE, RawConnection, batch, fetch_body, framed, produce, produce_body, request_frame
 from tests.support.waiting import wait_until
 
-from .attack import Attack, repeated
+from .attack import Attack, run_attempts
 from .stage import TIMEOUT_S, AttackedNode, administrator
 
 REFUSED = "refused"
 
 
 def create(stage: AttackedNode, names: Sequence[str]) -> None:
-    """Topics of one partition, unless they exist. They have a leader afterwards."""
+    """Create any missing topics with one partition each, and wait until all have a leader."""
     admin = administrator(stage.cluster)
     known = admin.list_topics(timeout=TIMEOUT_S).topics
     missing = [NewTopic(name, 1) for name in names if name not in known]
@@ -45,7 +45,10 @@ HELD, CLOSED = "connected", "closed"
 
 
 def unread(stage: AttackedNode, count: int) -> Counter[str]:
-    """Each requests 60 MB of records and reads nothing. Another client then gets its records."""
+    """Open `count` connections that each fetch 60 MB and never read, and count how many the node closes.
+
+    Asserts that a normal client still gets its records.
+    """
     create(stage, [UNREAD])
     large = batch(random.Random(1).randbytes(1_000_000))
     wanted = fetch_body(UNREAD, 0, max_bytes=UNREAD_BYTES, partition_max_bytes=UNREAD_BYTES)
@@ -65,7 +68,7 @@ def unread(stage: AttackedNode, count: int) -> Counter[str]:
 
 
 def _state(connection: RawConnection) -> str:
-    """From its next bytes, which are read only now."""
+    """Read one byte from the connection, and return whether it is still connected or closed."""
     try:
         return HELD if connection.socket.recv(1) else CLOSED
     except OSError:
@@ -79,7 +82,7 @@ BATCHES = 10  # of a request
 
 
 def bombs(stage: AttackedNode, count: int) -> Counter[str]:
-    """Requests with batches of less than 1 MB that become 128 MiB each."""
+    """Produce batches of under 1 MB that decompress to 128 MiB each, and count the node's error codes."""
     create(stage, [BOMBS])
     record = Record(offset=0, timestamp=int(time.time() * 1000), value=bytes(BOMB_BYTES))
     kinds = (Compression.ZSTD, Compression.GZIP, Compression.LZ4)[:count]
@@ -131,7 +134,10 @@ def _produced(names: list[str]) -> list[dict[str, Any]]:
 
 
 def forbidden(stage: AttackedNode, count: int) -> Counter[str]:
-    """Requests with 20,000 names by a user without permissions: once with topics that exist, once with others."""
+    """Compare the responses that a user without permissions gets for existing topics and for missing ones.
+
+    Each request names up to 20,000 topics. Returns the count of each outcome.
+    """
     create(stage, names(EXISTING, TOPICS))
     others = names("nothing", (ASKED // 10 if stage.is_quick else ASKED) - TOPICS)
     turns = itertools.cycle(BODIES)
@@ -139,10 +145,10 @@ def forbidden(stage: AttackedNode, count: int) -> Counter[str]:
     def attempt(_chance: random.Random) -> str:
         api = next(turns)
         with stage.log_in(stage.outsider) as connection:
-            found = [_response(connection, api, names(stem, TOPICS) + others) for stem in (EXISTING, MISSING)]
-        return SAME if found[0] == found[1].replace(MISSING, EXISTING) else f"{OTHER} of {api}"
+            responses = [_response(connection, api, names(stem, TOPICS) + others) for stem in (EXISTING, MISSING)]
+        return SAME if responses[0] == responses[1].replace(MISSING, EXISTING) else f"{OTHER} of {api}"
 
-    outcomes = repeated(attempt, count)
+    outcomes = run_attempts(attempt, count)
     if not stage.is_quick:
         outcomes += _compared_times(stage)
     return outcomes
@@ -154,7 +160,10 @@ def _response(connection: RawConnection, api: str, topics: list[str]) -> str:
 
 
 def _compared_times(stage: AttackedNode) -> Counter[str]:
-    """Whether the time of a response reveals which topics exist: in turn, so that the load of the machine affects both."""
+    """Count the APIs by whether their response time reveals that a topic exists.
+
+    Requests for existing and missing topics alternate, so that the machine's load affects both alike.
+    """
     outcomes: Counter[str] = Counter()
     with stage.log_in(stage.outsider) as connection:
         for api in BODIES:

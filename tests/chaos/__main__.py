@@ -1,8 +1,8 @@
-"""Chaos on real processes: `python -m tests.chaos --minutes 5 --seed 7`.
+"""The command that runs a chaos test on real processes: `python -m tests.chaos --minutes 5 --seed 7`.
 
-Clients of three libraries work on a cluster while faults are made that a seed has drawn beforehand. Then everything heals, every
-reader reads everything once more, the history of all operations goes through the checker, and the replicas are compared byte by
-byte. Exit status 1 if anything is wrong. docs/development/chaos.md says what each fault does.
+Clients of three libraries use a cluster while faults are injected on a schedule that the seed determines. Then the faults are
+undone, each reader rereads all records, the history is checked, and the replicas are compared byte by byte. The exit status is 1
+if a check fails. docs/development/chaos.md describes each fault.
 """
 
 import datetime
@@ -26,8 +26,8 @@ from tests.chaos import schedule
 from tests.chaos.faults import FAULTS
 from tests.chaos.replicas import compare
 from tests.chaos.result import ROOT, Result, described_version
-from tests.chaos.round import Course, Round
-from tests.chaos.schedule import Planned
+from tests.chaos.round import Round, RoundLog
+from tests.chaos.schedule import ScheduledFault
 from tests.chaos.screen import Screen
 from tests.chaos.stage import FaultContext
 from tests.chaos.targets import Ability, Target, TargetError
@@ -80,10 +80,10 @@ def main(
     report: Path | None,
     output: str,
 ) -> None:
-    """Break nodes for a while; nothing that was acknowledged may be missing."""
+    """Inject faults into a cluster under load, and check that no acknowledged record is lost."""
     if report is not None:
         ensure_possible(report)
-    # A time limit ends us by SIGTERM: the nodes, mounts and namespaces must go with us.
+    # A timeout sends SIGTERM. Exit normally, so that nodes, mounts and namespaces are cleaned up.
     signal.signal(signal.SIGTERM, lambda *_signal: sys.exit(128 + signal.SIGTERM))
     seed = random.randrange(1 << 32) if seed is None else seed
     try:
@@ -115,26 +115,29 @@ def make_target(name: str, settings: Mapping[str, str]) -> Target:
 def run(
     target: Target, *, seed: int, minutes: float, faults: Sequence[str], workloads: Sequence[str], report: Path | None
 ) -> Result:
-    """One round from start to verdict. Raises TargetError if the cluster does not even start."""
+    """Start the cluster, run one chaos round, and return the result of its checks.
+
+    Raises TargetError if the cluster does not start.
+    """
     version, date = described_version(), datetime.datetime.now(datetime.UTC).date().isoformat()
     kept = KEPT / f"{target.name}-{seed}"
     shutil.rmtree(kept, ignore_errors=True)
     kept.mkdir(parents=True)
-    # The clients tell of every connection that breaks: worth a file, not the screen.
+    # The clients log every broken connection, so their log goes to a file.
     logging.basicConfig(filename=kept / "clients.log", format="%(asctime)s %(name)s %(message)s", level=logging.WARNING)
     with Screen(minutes * 60) as screen:
-        plan = planned(target, seed=seed, seconds=minutes * 60, faults=faults, screen=screen)
+        plan = plan_faults(target, seed=seed, seconds=minutes * 60, faults=faults, screen=screen)
         target.start()
-        stage = FaultContext(target)
+        context = FaultContext(target)
         with HistoryWriter(kept / "history.jsonl") as history:
             work = start(target.bootstrap, history=history, seed=seed, kinds=workloads)
             if Ability.OBJECTS in target.abilities:
                 target.tier(work.topics)
             screen.begin(work)
-            course = Round(stage, work, screen).play(plan, minutes * 60)
+            course = Round(context, work, screen).play(plan, minutes * 60)
         screen.doing("judging")
         screen.say("checking the replicas and the history")
-        differences = stopped_and_compared(stage, work.topics, course)
+        differences = stop_and_compare_replicas(context, work.topics, course)
         operations = read_history(kept / "history.jsonl")
         verdict = check(operations)
         course.complaints += work.unprocessed(operations)
@@ -152,8 +155,11 @@ def run(
     return result
 
 
-def planned(target: Target, *, seed: int, seconds: float, faults: Sequence[str], screen: Screen) -> list[Planned]:
-    """Draw the schedule and say it. Raises TargetError if a fault was asked for that this target cannot suffer."""
+def plan_faults(target: Target, *, seed: int, seconds: float, faults: Sequence[str], screen: Screen) -> list[ScheduledFault]:
+    """Generate and print the fault schedule for a seed.
+
+    Raises TargetError if the target does not support a requested fault.
+    """
     for shortcoming in target.shortcomings:
         screen.say(f"NOT JUDGED: {shortcoming}")
     if target.shortcomings and os.environ.get("CI") == "true":
@@ -161,15 +167,15 @@ def planned(target: Target, *, seed: int, seconds: float, faults: Sequence[str],
     names = schedule.possible(target.abilities)
     if impossible := sorted(set(faults) - set(names)):
         raise TargetError(f"the target {target.name} cannot suffer {', '.join(impossible)} here")
-    plan = schedule.draw(seed, seconds=seconds, names=faults or names)
+    plan = schedule.random_schedule(seed, seconds=seconds, names=faults or names)
     screen.say(f"seed {seed}, {seconds:g} s on {target.name}; in this order, as far as the time goes:")
-    for number, one in enumerate(plan, 1):
-        screen.say(f"  {number}. {one}")
+    for number, fault in enumerate(plan, 1):
+        screen.say(f"  {number}. {fault}")
     return plan
 
 
-def stopped_and_compared(stage: FaultContext, topics: Sequence[str], course: Course) -> list[str]:
-    """What differs between the replicas, once their nodes have stopped; those of lost nodes do not count."""
+def stop_and_compare_replicas(stage: FaultContext, topics: Sequence[str], course: RoundLog) -> list[str]:
+    """Stop the cluster, and return the differences between replicas, ignoring permanently lost nodes."""
     try:
         stage.target.stop()
     except TargetError as error:
@@ -180,7 +186,7 @@ def stopped_and_compared(stage: FaultContext, topics: Sequence[str], course: Cou
 
 
 def keep(target: Target, kept: Path, result: Result) -> None:
-    """The history and the result of every round; of one that went wrong also what the nodes wrote."""
+    """Save the round's result in `kept`, and also the nodes' logs and data if the round failed."""
     (kept / "result.json").write_text(json.dumps(result.fields(), indent=2) + "\n")
     if result.is_clean:
         return

@@ -1,8 +1,8 @@
-"""The compose target: the three containers of docker-compose.yml, struck through the container engine.
+"""The chaos target that injects faults into the three containers of docker-compose.yml through the container engine.
 
-The same image and file as a user would run, with the settings that the local target has. Links between single nodes, disks and
-files are the engine's, so they are left alone; a node is taken off the network as a whole. The engine starts a container again
-whose process has ended by itself (`restart: unless-stopped`): none has a reason to, so that counts as a failure.
+It uses the same image and file as a user, with the settings of the local target. It injects no faults into single links, disks or
+files, but can disconnect a node from the network. The engine restarts a container whose process exits (`restart:
+unless-stopped`); such a restart counts as a failure.
 """
 
 import contextlib
@@ -27,13 +27,13 @@ from tests.support.waiting import wait_until
 PROJECT = "quorumlog-chaos"
 TAIL_LINES = 40
 KEPT_LINES = 200_000
-CLEAN_STOPS = {0, 128 + signal.SIGTERM}  # the second of a node that was just starting, and held nothing yet
+CLEAN_STOPS = {0, 128 + signal.SIGTERM}  # SIGTERM's status is from a node that was still starting
 
 
 class ComposeTarget:
-    """Three containers. Implements `targets.Target`; not for several threads at once.
+    """A `targets.Target` of three Docker Compose containers. Not thread-safe.
 
-    `QUORUMLOG_HOST_ADDRESS` puts the published ports on another address of this machine, beside a cluster that has them already.
+    Set `QUORUMLOG_HOST_ADDRESS` to publish the ports on another local address if a cluster already uses them.
     """
 
     name = "compose"
@@ -44,7 +44,10 @@ class ComposeTarget:
     disks: Disks | None = None
 
     def __init__(self, settings: Mapping[str, str] = SETTINGS) -> None:
-        """Raises TargetError if no container engine answers, or Compose is not installed; whoever makes it closes it."""
+        """Prepare the Compose project without starting it. The caller must call `close`.
+
+        Raises TargetError if no container engine responds, or Compose is not installed.
+        """
         compose = compose_command()
         self.directory = Path(tempfile.mkdtemp(prefix="quorumlog-chaos-"))
         overrides = self.directory / "settings.yml"
@@ -54,14 +57,17 @@ class ComposeTarget:
         self._started: set[int] = set()
         """The nodes that we have not stopped, killed or paused: these must run and, in time, be ready."""
 
-    # What there is
+    # Addresses, data and logs
 
     @property
     def bootstrap(self) -> str:
         return self._stack.bootstrap_servers
 
     def data_dirs(self) -> Mapping[int, Path]:
-        """Copies, made once: the directories themselves may be on another machine, or another user's."""
+        """Return a local copy of each node's data directory, made on the first call.
+
+        The originals may be on another machine, or belong to another user.
+        """
         return self._copies
 
     def log_tails(self) -> Mapping[int, str]:
@@ -75,7 +81,7 @@ class ComposeTarget:
     # The whole cluster
 
     def start(self) -> None:
-        """Builds the image too, and removes what a run that was killed has left behind."""
+        """Remove leftovers of a killed run, build the image, start the containers, and wait until the nodes are ready."""
         self._stack.down()
         build_image()
         self._stack.up()
@@ -172,7 +178,7 @@ class ComposeTarget:
         return copies
 
     def _running(self, nodes: Sequence[int]) -> list[int]:
-        return [node for node, found in self._stack.inspect(nodes).items() if found["State"]["Running"]]
+        return [node for node, container in self._stack.inspect(nodes).items() if container["State"]["Running"]]
 
     def _stop(self, nodes: Sequence[int]) -> None:
         self._require_running()
@@ -180,7 +186,7 @@ class ComposeTarget:
         if not nodes:
             return
         self._stack.stop(*nodes)
-        codes = {node: found["State"]["ExitCode"] for node, found in self._stack.inspect(nodes).items()}
+        codes = {node: container["State"]["ExitCode"] for node, container in self._stack.inspect(nodes).items()}
         if not set(codes.values()) <= CLEAN_STOPS:
             raise TargetError(f"exit codes after a clean stop: {codes}")
 
@@ -206,15 +212,17 @@ class ComposeTarget:
         )
 
     def _require_running(self) -> None:
-        """A node that ended by itself has failed, though the engine may have started it again: that must not pass unseen."""
-        for node, found in self._stack.inspect(sorted(self._started)).items():
-            if found["RestartCount"] or not found["State"]["Running"]:
-                code = found["State"]["ExitCode"]
-                again = f", started again {found['RestartCount']} times" if found["RestartCount"] else f" with status {code}"
+        """Raise TargetError if a node has exited unexpectedly, even if the container engine has restarted it."""
+        for node, container in self._stack.inspect(sorted(self._started)).items():
+            if container["RestartCount"] or not container["State"]["Running"]:
+                code = container["State"]["ExitCode"]
+                again = (
+                    f", started again {container['RestartCount']} times" if container["RestartCount"] else f" with status {code}"
+                )
                 raise TargetError(f"node {node} ended by itself{again}\n{self._stack.log_tail(node, TAIL_LINES)}")
 
 
 def _overrides(settings: Mapping[str, str]) -> str:
-    """A second Compose file, which adds settings to every node. JSON is YAML."""
+    """Return the text of a Compose override file that adds `settings` to every node, as JSON, which is valid YAML."""
     environment = {f"QUORUMLOG_{name.upper()}": value for name, value in settings.items()}
     return json.dumps({"services": {f"node-{node}": {"environment": environment} for node in NODES}})

@@ -1,4 +1,4 @@
-"""A file system of its own for every node: what fills up, and what loses power. Needs root."""
+"""A separate file system for each node, for full-disk and power-loss faults. Requires root."""
 
 import os
 from collections.abc import Mapping
@@ -11,16 +11,19 @@ SMALLEST_PIECE_BYTES = 4096
 
 
 class LocalDisks:
-    """One mounted image a node, from its making to `close`. Implements `targets.Disks`."""
+    """An implementation of `targets.Disks` with one disk image per node, mounted until `close`."""
 
     def __init__(self, directory: Path, points: Mapping[int, Path]) -> None:
-        """Raises OSError if this machine lets us mount nothing; nothing is left behind then."""
+        """Create and mount a disk image at each mount point.
+
+        Raises OSError, and leaves nothing behind, if mounting is not permitted.
+        """
         self._points = dict(points)
         self._images = Images(directory, self._points.values(), image_bytes=IMAGE_BYTES)
         self._images.__enter__()
 
     def fill(self, node: int) -> None:
-        """Allocates without writing, so that it takes no time and no room outside the image."""
+        """Fill the node's disk by allocating a file without writing it, which is fast and uses no space on the host."""
         descriptor = os.open(self._filler(node), os.O_CREAT | os.O_WRONLY, 0o600)
         try:
             allocate_all(descriptor, self._points[node])

@@ -1,7 +1,7 @@
-"""The local target: real node processes, each with a network and a file system of its own where this machine has them.
+"""The chaos target of local node processes, each with its own network namespace and file system where possible.
 
-What the machine lacks is said (`shortcomings`), and the faults that need it are not made. Without a network of their own all
-nodes listen on loopback; without a file system of their own they keep their data in plain directories.
+`shortcomings` lists what this machine does not support, and faults that need it are skipped. Without namespaces the nodes listen
+on loopback; without their own file systems they use plain directories.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from quorumlog.local.cluster import NODE_COMMAND, describe_exit, environment, qu
 from quorumlog.local.layout import HOST, LocalNode, ReservedPorts, toml_text
 from quorumlog.local.processes import Process, find_process, send_signal, spawn, wait_for_effect, wait_gone
 from tests.chaos.disks import LocalDisks
-from tests.chaos.network import Network, NetworkError
+from tests.chaos.network import NamespaceNetwork, NetworkError
 from tests.chaos.slow.delays import Delays
 from tests.chaos.targets import Ability, TargetError
 from tests.cluster.leaders import metric
@@ -57,25 +57,25 @@ SETTINGS: Mapping[str, str] = {
 
 
 class LocalTarget:
-    """Three nodes in a directory that `close` removes. Implements `targets.Target`; not for several threads at once."""
+    """A `targets.Target` of three local node processes, in a directory that `close` removes. Not thread-safe."""
 
     name = "local"
     nodes = NODES
 
     def __init__(self, settings: Mapping[str, str] = SETTINGS, *, node_command: Sequence[str] | None = None) -> None:
-        """Takes the network and the file systems at once, so that the abilities are known; whoever makes it closes it."""
+        """Create the nodes' network and file systems, so that `abilities` is known. The caller must call `close`."""
         self._settings = dict(settings)
         self._children: dict[int, Process] = {}
         self._lacking: list[str] = []
         self._ports: ReservedPorts | None = None
         self.directory = Path(tempfile.mkdtemp(prefix="quorumlog-chaos-"))
-        self._delays = None if node_command else self._made_delays()
+        self._delays = None if node_command else self._try_create_delays()
         self._node_command = tuple(node_command or (self._delays.node_command if self._delays else NODE_COMMAND))
-        self.links = self._made_network()
-        self.disks = self._made_disks()
+        self.links = self._try_create_network()
+        self.disks = self._try_create_disks()
         self._layout = {node: self._node(node) for node in NODES}
 
-    # What there is
+    # Addresses, abilities, data and logs
 
     @property
     def bootstrap(self) -> str:
@@ -209,28 +209,28 @@ class LocalTarget:
     # Inside
 
     def _kill_all(self) -> None:
-        """Also a node that was just being started when we were interrupted, and is in no list yet."""
+        """Kill all node processes, including one whose start was interrupted before its process was recorded."""
         self.kill(*NODES)
         for node in self._layout.values():
             if (pid := find_process(node.run_words)) is not None:
                 send_signal(pid, signal.SIGKILL)
                 wait_gone(pid, KILL_TIMEOUT_S)
 
-    def _made_network(self) -> Network | None:
+    def _try_create_network(self) -> NamespaceNetwork | None:
         try:
-            return Network(NODES)
+            return NamespaceNetwork(NODES)
         except (NetworkError, OSError) as error:
             self._lacking.append(f"no network namespaces, so no link is cut: {error}")
             return None
 
-    def _made_delays(self) -> Delays | None:
+    def _try_create_delays(self) -> Delays | None:
         try:
             return Delays(self.directory / "delays")
         except OSError as error:
             self._lacking.append(f"no disk or link is made slow: {error}")
             return None
 
-    def _made_disks(self) -> LocalDisks | None:
+    def _try_create_disks(self) -> LocalDisks | None:
         try:
             return LocalDisks(self.directory, {node: self._data_dir(node) for node in NODES})
         except OSError as error:
@@ -311,14 +311,14 @@ class LocalTarget:
         while waiting:
             waiting = {node: reason for node in waiting if (reason := unready_reason(self._layout[node].http))}
             for node in waiting:
-                self._refuse_exited(node)
+                self._raise_if_exited(node)
             if waiting and time.monotonic() > deadline:
                 words = "\n".join(quoted_log(self._layout[node]) for node in waiting)
                 raise TargetError(f"not ready after {timeout_s:g} s: {waiting}\n{words}")
             if waiting:
                 time.sleep(POLL_S)
 
-    def _refuse_exited(self, node: int) -> None:
+    def _raise_if_exited(self, node: int) -> None:
         code = self._children[node].poll()
         if code is not None:
             raise TargetError(f"node {node} {describe_exit(code)}\n{quoted_log(self._layout[node])}")

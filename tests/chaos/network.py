@@ -1,4 +1,4 @@
-"""A network of its own for every node: namespaces on one bridge, with links that can be cut each way. Needs root.
+"""A network namespace for each node, joined by a bridge, with links that can fail in each direction. Requires root.
 
     root namespace            qlcN      198.18.N.254   clients
     namespace qlcN-hub        bridge
@@ -25,19 +25,22 @@ IPV6_SETTINGS = Path("/proc/sys/net/ipv6")  # missing if the kernel has no IPv6
 
 
 class NetworkError(TargetError):
-    """A command refused; the message is its own."""
+    """A failure to set up or change the test network, with the message of the command that failed."""
 
 
-class Network:
-    """One bridge and one namespace a node, from its making to `close`. Implements `targets.Links`."""
+class NamespaceNetwork:
+    """An implementation of `targets.Links` with a bridge and one network namespace per node, which exist until `close`."""
 
     def __init__(self, nodes: Iterable[int]) -> None:
-        """Raises NetworkError if this machine lets us make no namespaces; nothing is left behind then."""
+        """Create the bridge and a network namespace for each node.
+
+        Raises NetworkError, and leaves nothing behind, if this machine does not permit namespaces.
+        """
         self._nodes = tuple(nodes)
         self._number, self._lock = _claim_number()
         self._hub = f"qlc{self._number}-hub"
         try:
-            self._remove_all()  # of a run that was killed: the number is ours alone now
+            self._remove_all()  # leftovers of a killed run that had this number
             self._make()
         except BaseException:
             self.close()
@@ -47,14 +50,14 @@ class Network:
         return f"198.18.{self._number}.{node}"
 
     def command_prefix(self, node: int) -> list[str]:
-        """The words that make a command run in the node's namespace, in the same process."""
+        """Return the arguments that make a command run in the node's network namespace, without an extra process."""
         return [_path_of("nsenter"), f"--net=/run/netns/{self._namespace(node)}", "--"]
 
     def cut(self, sender: int, receiver: int) -> None:
         self._firewall(receiver, "-A", "INPUT", "-s", self.address(sender), "-j", "DROP")
 
     def isolate(self, node: int) -> None:
-        """Neither nodes nor clients reach it; it still reaches itself."""
+        """Drop all packets to and from the node, except on its loopback interface."""
         self._firewall(node, "-A", "INPUT", "!", "-i", "lo", "-j", "DROP")
         self._firewall(node, "-A", "OUTPUT", "!", "-o", "lo", "-j", "DROP")
 
@@ -101,7 +104,7 @@ class Network:
         _ip("link", "set", interface, "netns", namespace, "name", "eth0")
         _ip("-n", namespace, "address", "add", f"{self.address(node)}/24", "dev", "eth0")
         _ip("-n", namespace, "link", "set", "eth0", "up")
-        self._firewall(node, "-F")  # refuses here and now where there is no firewall
+        self._firewall(node, "-F")  # fail early if there is no firewall
 
     def _add_link(self, host: int, interface: str) -> None:
         """Create a veth pair between a new interface in this process's namespace and a port of the bridge."""
@@ -119,7 +122,10 @@ class Network:
 
 
 def _claim_number() -> tuple[int, socket.socket]:
-    """A number that no other run on this machine uses: an abstract Unix socket (unix(7)), gone with its owner."""
+    """Reserve a network number that no other run on this machine uses, and return it with the socket that locks it.
+
+    The lock is an abstract Unix socket (unix(7)), which disappears when its process ends.
+    """
     for number in range(1, NUMBER_MAX):
         lock = socket.socket(socket.AF_UNIX)
         try:
@@ -149,6 +155,6 @@ def _run(*command: str) -> None:
 
 
 def _remove(kind: str, name: str) -> None:
-    """Fine if it is not there."""
+    """Delete a network namespace or link with `ip`, ignoring errors such as a missing one."""
     with contextlib.suppress(NetworkError):
         _ip(kind, "delete", name)

@@ -22,9 +22,9 @@ from pathlib import Path
 
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import ReservedPorts
-from tests.chaos.command.running import Command, documented
+from tests.chaos.command.running import ChaosProcess, documented
 from tests.compose.stack import HOST, IMAGE, ROOT, Stack, build_image, compose_command, run
-from tests.kubernetes.namespace import Installed, Namespace
+from tests.kubernetes.namespace import InstalledRelease, Namespace
 from tests.upgrade.released import RELEASES, Program, install
 
 REPORTS = ROOT / "build" / "proof"
@@ -45,8 +45,8 @@ def install_wheel(environment: Path) -> None:
         subprocess.run([*pip, "--python", environment, "install", *options, wheel], check=True, timeout=STEP_S)
 
 
-class Proof:
-    """One part, with a temporary directory of its own."""
+class WheelChaosRun:
+    """A run of the installed `quorumlog chaos` against one kind of deployment, with its own temporary directory."""
 
     def __init__(self, part: str, environment: Path, directory: Path, seconds: float) -> None:
         self._part = part
@@ -75,7 +75,7 @@ class Proof:
             stack.down()
 
     def _from_image(self, project: str) -> None:
-        """Run the manual's line, for long enough that a slow machine gets each kind of fault."""
+        """Run the manual's chaos command from the container image, long enough for a slow machine to inject every fault."""
         line = [*compose_command(), *documented("docker compose", containing="docker.sock")]
         environment = {"COMPOSE_PROJECT_NAME": project, "QUORUMLOG_IMAGE": IMAGE}
         result = json.loads(run([*line, "--yes", "--output=json", "--duration=3m"], STEP_S, environment))
@@ -91,7 +91,7 @@ class Proof:
         namespace.name = f"proof-{namespace.name}"
         try:
             namespace.create()
-            release = Installed(namespace, "quorumlog", image=os.environ["QUORUMLOG_IMAGE"])
+            release = InstalledRelease(namespace, "quorumlog", image=os.environ["QUORUMLOG_IMAGE"])
             release.apply()
             release.settle()
             with self._chaos("--helm", release.name, "--namespace", namespace.name, "--duration", self._seconds) as command:
@@ -103,7 +103,10 @@ class Proof:
             namespace.delete()
 
     def upgrade(self) -> None:
-        """Restart each node with the wheel, and raise the level, at even intervals. Ctrl-C ends the command."""
+        """Upgrade the last release to the wheel node by node, and raise the feature level, while `quorumlog chaos` checks.
+
+        The steps are evenly spaced, and SIGINT then ends the command.
+        """
         released = install(RELEASES[-1], self._directory / "released")
         wheel = Program("wheel", str(self._programs / "python"))
         old, new = (
@@ -130,10 +133,10 @@ class Proof:
             new.kill_all()
             ports.release()
 
-    def _chaos(self, *options: object) -> Command:
-        return Command(REPORTS, *options, "--report", f"{self._part}.html", program=[self._programs / "quorumlog"])
+    def _chaos(self, *options: object) -> ChaosProcess:
+        return ChaosProcess(REPORTS, *options, "--report", f"{self._part}.html", program=[self._programs / "quorumlog"])
 
-    def _require_held(self, command: Command) -> dict:
+    def _require_held(self, command: ChaosProcess) -> dict:
         status, result = command.result(self._seconds + STEP_S)
         print(json.dumps(result), flush=True)
         assert status == 0, f"status {status}"
@@ -153,7 +156,7 @@ def main() -> None:
     for part in (part for part in arguments.parts if part in PARTS):
         with tempfile.TemporaryDirectory(prefix="quorumlog-proof-") as directory:
             try:
-                getattr(Proof(part, environment, Path(directory), 60 * arguments.minutes), part.replace("-", "_"))()
+                getattr(WheelChaosRun(part, environment, Path(directory), 60 * arguments.minutes), part.replace("-", "_"))()
                 print(f"{part}: passed", flush=True)
             except Exception:
                 traceback.print_exc()

@@ -1,4 +1,7 @@
-"""`python -m tests.chaos.queue_soak`: many records through share groups, while members, leaders and coordinators are killed."""
+"""A soak test that sends records through share groups while members, leaders and coordinators are killed.
+
+Run it with `python -m tests.chaos.queue_soak`.
+"""
 
 import itertools
 import multiprocessing
@@ -38,15 +41,18 @@ PATIENCE_S = 120.0
 @click.option("--rounds", default=8, show_default=True, help="Each one sends its share, and kills two members and a node.")
 @click.option("--seed", default=1, show_default=True)
 def main(records: int, members: int, rounds: int, seed: int) -> None:
-    """The status is 1 if the checker finds an anomaly, a group does not finish, or a node logs a bug."""
+    """Send records through two share groups while killing members and nodes, and check the history.
+
+    The status is 1 if the checker finds an anomaly, a group does not finish, or a node logs a bug.
+    """
     shutil.rmtree(KEPT, ignore_errors=True)
     KEPT.mkdir(parents=True)
     settings = {name: value for name, value in SETTINGS.items() if name.startswith(("group_", "offsets_", "leader_"))}
     with LocalCluster(directory=KEPT / "cluster", settings=settings) as cluster, HistoryWriter(KEPT / "main.jsonl") as history:
-        soak = Soak(cluster, Ledger(history), random.Random(seed))
+        soak = QueueSoak(cluster, Ledger(history), random.Random(seed))
         complaints = soak.run(records, members, rounds) + list(bugs_in(cluster))
-    operations = [operation for path in sorted(KEPT.glob("*.jsonl")) for operation in _whole_lines_of(path)]
-    complaints += [f"{one.kind} in {one.key}: {one.message}" for one in check(operations).anomalies]
+    operations = [operation for path in sorted(KEPT.glob("*.jsonl")) for operation in _read_complete_lines(path)]
+    complaints += [f"{anomaly.kind} in {anomaly.key}: {anomaly.message}" for anomaly in check(operations).anomalies]
     click.echo(f"acknowledged {soak.acknowledged:,} of {records:,}; killed {dict(soak.killed)}; {soak.seconds:.0f} s")
     for name, counts in queue_counts(operations).items():
         click.echo(f"{name}: {counts}")
@@ -57,8 +63,8 @@ def main(records: int, members: int, rounds: int, seed: int) -> None:
     shutil.rmtree(KEPT)
 
 
-class Soak:
-    """Owns the members' processes while `run` lasts."""
+class QueueSoak:
+    """A soak run that feeds two share groups, and kills their members and nodes. `run` owns the member processes."""
 
     def __init__(self, cluster: LocalCluster, ledger: Ledger, rng: random.Random) -> None:
         self.killed: Counter[str] = Counter()
@@ -99,7 +105,7 @@ class Soak:
 
     @contextmanager
     def _sending(self, numbers: Sequence[int]) -> Iterator[None]:
-        """The block runs while the last records are under way."""
+        """Produce a record per number, run the block while they are in flight, and then record the acknowledged ones."""
         invoked, sends = self._ledger.now(), list[Send]()
 
         def on_delivery(error, message) -> None:
@@ -120,12 +126,12 @@ class Soak:
             member.kill()
             member.join()
             self._start_member(self._members.pop(member))
-        node = self._node_that_is(role, subscription)
+        node = self._node_with_role(role, subscription)
         self._cluster.kill(node)
         self.killed.update({role: 1, "member": MEMBERS_PER_ROUND})
         self._cluster.start(node)
 
-    def _node_that_is(self, role: str, subscription: Subscription) -> int:
+    def _node_with_role(self, role: str, subscription: Subscription) -> int:
         if role == "leader":
             return self._cluster.leader(subscription.topic, self._rng.randrange(PARTITIONS))
         with RawConnection(subscription.bootstrap.split(",")[0]) as node:
@@ -144,7 +150,7 @@ class Soak:
 
 
 def _work(subscription: Subscription, process: int, started: float, seed: int) -> None:
-    """The life of a member's process."""
+    """Run one share group member in this process, writing its operations to a history file, until it fails."""
 
     def now() -> float:
         return time.monotonic() - started
@@ -155,8 +161,8 @@ def _work(subscription: Subscription, process: int, started: float, seed: int) -
     raise SystemExit(repr(member.failure))
 
 
-def _whole_lines_of(path: Path) -> list[Operation]:
-    """A kill can interrupt the last line."""
+def _read_complete_lines(path: Path) -> list[Operation]:
+    """Read the operations in a history file, after truncating a last line that a kill left incomplete."""
     path.write_bytes(path.read_bytes().rpartition(b"\n")[0])
     return read_history(path)
 

@@ -1,6 +1,6 @@
-"""Compares the replicas of stopped nodes, batch by batch and byte by byte, with the readers that a node has; changes nothing.
+"""Compares the replicas of stopped nodes byte by byte, using the product's own log readers and changing no data.
 
-Where one segment ends and the next begins, and how far retention has come, is each replica's own affair.
+Replicas may differ in their segment boundaries, and in how much retention has deleted.
 """
 
 import itertools
@@ -34,16 +34,16 @@ class Batch:
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """One partition on one node: what its store says, and where its segments are."""
+    """A stopped node's replica of one partition: its checkpointed high watermark, and the location of its segments."""
 
     node_id: int
     high_watermark: int
     disk: Disk
     directory: str
-    is_compacted: bool = False  # it was, here or at the leader whom it copied
+    is_compacted: bool = False  # compacted here, or on the leader that it was copied from
 
     def batches(self) -> Iterator[Batch]:
-        """From the beginning to the end of the log, each with its CRC checked. Raises DamagedBatch."""
+        """Yield every batch of the replica's log in order, checking each CRC. Raises DamagedBatch."""
         offset, leader_epoch = None, -1
         for base_offset in sorted(self.base_offsets()):
             segment = Segment(self.disk, self.directory, base_offset, created_ms=0)
@@ -52,9 +52,9 @@ class Replica:
                 if offset not in (None, base_offset):
                     raise DamagedBatch(segment, 0, offset or 0, f"the segment before it ends at offset {offset}")
                 offset = base_offset
-                for found in walk(segment, position=0, offset=base_offset, leader_epoch=leader_epoch):
-                    offset, leader_epoch = found.header.next_offset, found.header.leader_epoch
-                    yield Batch(found.header.base_offset, offset, segment.read(found.position, found.header.size))
+                for entry in walk(segment, position=0, offset=base_offset, leader_epoch=leader_epoch):
+                    offset, leader_epoch = entry.header.next_offset, entry.header.leader_epoch
+                    yield Batch(entry.header.base_offset, offset, segment.read(entry.position, entry.header.size))
 
     def base_offsets(self) -> list[int]:
         names = (base_offset_of(name) for name in self.disk.list(self.directory))
@@ -62,11 +62,11 @@ class Replica:
 
 
 def compare(data_dirs: Mapping[int, Path], *, in_sync: bool = False, replicas_of: Mapping[str, int] | None = None) -> list[str]:
-    """What is wrong with the replicas in the data directories (by node id) of nodes that do not run; empty if nothing is.
+    """Compare the replicas in the data directories of stopped nodes, and return a message for each problem.
 
-    Below the smallest high watermark of its replicas a partition must be the same on all of them. With `in_sync` each was in
-    sync when its node stopped, and must be the same up to the largest. `replicas_of`: how many replicas each partition of a
-    topic must have here. Raises StorageError if a node runs or its store cannot be opened.
+    A partition's replicas must be equal below their smallest high watermark. With `in_sync`, all were in sync when the nodes
+    stopped, and must be equal up to the largest. `replicas_of` gives the required replica count by topic. Raises StorageError if
+    a node is running or its store cannot be opened.
     """
     with ExitStack() as stack:
         partitions = _partitions(data_dirs, stack)
@@ -79,14 +79,14 @@ def compare(data_dirs: Mapping[int, Path], *, in_sync: bool = False, replicas_of
                 here = [replica.node_id for replica in replicas]
                 complaints.append(f"{name}: {wanted} replicas wanted, there is one on each of the nodes {here}")
             if any(replica.is_compacted for replica in replicas):
-                continue  # each has compacted at its own time: equal in what they say, not in their bytes
-            marks = [replica.high_watermark for replica in replicas]
-            complaints += _differences(name, replicas, max(marks) if in_sync else min(marks))
+                continue  # replicas compact at different times, so their bytes may differ
+            high_watermarks = [replica.high_watermark for replica in replicas]
+            complaints += _differences(name, replicas, max(high_watermarks) if in_sync else min(high_watermarks))
         return complaints
 
 
 def _partitions(data_dirs: Mapping[int, Path], stack: ExitStack) -> dict[PartitionKey, list[Replica]]:
-    found: defaultdict[PartitionKey, list[Replica]] = defaultdict(list)
+    replicas_by_partition: defaultdict[PartitionKey, list[Replica]] = defaultdict(list)
     for node_id, data_dir in sorted(data_dirs.items()):
         disk = stack.enter_context(closing(RealDisk(data_dir)))
         store = _copy_of_store(data_dir, stack)
@@ -99,21 +99,21 @@ def _partitions(data_dirs: Mapping[int, Path], stack: ExitStack) -> dict[Partiti
             is_compacted = read_compaction(store, keys).has_gaps
             high_watermark = checkpoint.high_watermark if checkpoint else 0
             replica = Replica(node_id, high_watermark, disk, f"{LOGS_DIRECTORY}/{directory}", is_compacted)
-            found[str(owner[0]), directory].append(replica)
-    return found
+            replicas_by_partition[str(owner[0]), directory].append(replica)
+    return replicas_by_partition
 
 
 def _copy_of_store(data_dir: Path, stack: ExitStack) -> KVStore:
-    """RocksDB replays its log and writes tables when it is opened: that may happen to a copy."""
+    """Open a temporary copy of the node's RocksDB, because opening the original would modify it."""
     copy = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorumlog-store-"))) / STORE_DIRECTORY
     shutil.copytree(data_dir / STORE_DIRECTORY, copy)
     return stack.enter_context(closing(RocksStore(str(copy))))
 
 
 def _differences(name: str, replicas: list[Replica], end: int) -> list[str]:
-    """Compare from where the log begins that begins last, so that all have what it has."""
+    """Return the problems found by comparing a partition's replicas from their highest log start offset up to `end`."""
     complaints: list[str] = []
-    logs = {replica.node_id: _Reading(name, replica, end, complaints) for replica in replicas}
+    logs = {replica.node_id: _ReplicaCursor(name, replica, end, complaints) for replica in replicas}
     start = max(log.base_offset for log in logs.values())
     for log in logs.values():
         log.skip_to(start)
@@ -121,16 +121,18 @@ def _differences(name: str, replicas: list[Replica], end: int) -> list[str]:
         heads = {node_id: log.head for node_id, log in logs.items() if not log.is_broken}
         if all(head is None for head in heads.values()):
             return complaints
-        for one, other in itertools.pairwise(heads):
-            if heads[one] != heads[other]:
-                complaints.append(f"{name}: node {one} has {_told(heads[one])}, node {other} has {_told(heads[other])}")
+        for node, other in itertools.pairwise(heads):
+            if heads[node] != heads[other]:
+                complaints.append(
+                    f"{name}: node {node} has {_describe_batch(heads[node])}, node {other} has {_describe_batch(heads[other])}"
+                )
                 return complaints
         for node_id in heads:
             logs[node_id].advance()
 
 
-class _Reading:
-    """One replica, read batch by batch up to an offset. What is wrong with it alone goes to the complaints."""
+class _ReplicaCursor:
+    """A cursor over one replica's batches up to an end offset, which reports a damaged or short log in `complaints`."""
 
     def __init__(self, name: str, replica: Replica, end: int, complaints: list[str]) -> None:
         self._name = f"{name} on node {replica.node_id}"
@@ -144,7 +146,7 @@ class _Reading:
 
     @property
     def base_offset(self) -> int:
-        """Where the batch begins that is up next; the end if there is none."""
+        """The base offset of the cursor's current batch, or the end offset if no batch is left."""
         return self._end if self.head is None else self.head.base_offset
 
     def skip_to(self, offset: int) -> None:
@@ -152,7 +154,7 @@ class _Reading:
             self.advance()
 
     def advance(self) -> None:
-        """Go on to the next batch below the end; `head` is None behind the last one."""
+        """Move `head` to the next batch below the end offset, or set it to None after the last batch."""
         if self._reached >= self._end:
             self.head = None
             return
@@ -173,7 +175,7 @@ class _Reading:
         self._complaints.append(f"{self._name}: {reason}")
 
 
-def _told(batch: Batch | None) -> str:
+def _describe_batch(batch: Batch | None) -> str:
     if batch is None:
         return "no more"
     header, body = batch.data[:16].hex(" ", 4), len(batch.data)

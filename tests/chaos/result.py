@@ -1,4 +1,4 @@
-"""What a round found: as text and as JSON."""
+"""The result of a chaos round, as text and as JSON."""
 
 import subprocess
 from collections import Counter
@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumlog.checker.analysis import Verdict
-from tests.chaos.round import Course
+from tests.chaos.round import RoundLog
 from tests.chaos.workloads import Counts
 from tests.chaos.workloads.group_watch import GroupCounts
 
@@ -18,12 +18,15 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """Clean if the cluster did all it must, the history has no anomaly, and the replicas are the same."""
+    """The statistics and check results of one chaos round.
+
+    A round is clean if the cluster behaved as required, the history has no anomaly, and the replicas are equal.
+    """
 
     target: str
     seed: int
     minutes: float
-    course: Course
+    course: RoundLog
     counts: Counts
     groups: Mapping[str, GroupCounts]
     operations: int
@@ -54,7 +57,7 @@ class Result:
 
     @property
     def wrong(self) -> list[str]:
-        """Everything that is wrong, a sentence each."""
+        """One message for each failure of the round: cluster misbehaviour, history anomalies and replica differences."""
         anomalies = [f"{anomaly.kind} in {anomaly.key}: {anomaly.message}" for anomaly in self.verdict.anomalies]
         return [*self.course.complaints, *anomalies, *self.differences]
 
@@ -86,7 +89,7 @@ class Result:
 
 
 def described_version() -> str:
-    """The package's version and the commit, with a plus where files differ from it."""
+    """Return the package version and the Git commit, with a "+" if there are uncommitted changes."""
     git = ["git", "-C", str(ROOT), "describe", "--always", "--dirty=+", "--exclude=*"]
     done = subprocess.run(git, check=False, capture_output=True, text=True, timeout=20)
     return f"{version('quorumlog')} {done.stdout.strip()}".strip()

@@ -1,4 +1,4 @@
-"""One round: work on a cluster, the planned faults one after the other, healing, and what the faults did to the work."""
+"""Runs one chaos round: injects the planned faults in turn, heals the cluster, and measures the effect on clients."""
 
 import math
 import time
@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 
 from confluent_kafka import KafkaException
 
-from tests.chaos.faults import Fault, Struck
+from tests.chaos.faults import Fault, FaultImpact
 from tests.chaos.faults.damage import DamagedFile
-from tests.chaos.faults.sickness import Sickness
-from tests.chaos.schedule import Planned
+from tests.chaos.faults.sickness import SlowNodeFault
+from tests.chaos.schedule import ScheduledFault
 from tests.chaos.screen import Screen
-from tests.chaos.stage import Disorder, FaultContext, PartitionLeader
+from tests.chaos.stage import ClusterMisbehaved, FaultContext, PartitionLeader
 from tests.chaos.targets import TargetError
 from tests.chaos.workloads import Running, WorkloadError
 
@@ -26,21 +26,21 @@ SICK_S = 7.0
 """After this time, producers must not wait for a slow node, also for the partitions that it led."""
 WAITS_S = 3.0  # the shortest period whose median is compared
 
-FAILURES = (Disorder, TargetError, WorkloadError, KafkaException, OSError, AssertionError)
+FAILURES = (ClusterMisbehaved, TargetError, WorkloadError, KafkaException, OSError, AssertionError)
 """What faults and work raise when the cluster does not do what it must; the last from clients that are never answered."""
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
-    """A fault as it happened; times on the history's clock, in seconds.
+class FaultMeasurement:
+    """An injected fault and its measured effect on clients, in seconds on the history's clock.
 
-    `silence_s` is the longest time in which some partition acknowledged nothing, from the fault until the next one;
-    `others_silence_s` the same of the partitions that no victim led, acknowledgments and reads, where that can be judged.
-    `waits_s` are the median times of a send before a node became slow, and `SICK_S` later, where that can be judged.
+    `silence_s` is the longest time without an acknowledgment on any one partition, from this fault until the next.
+    `others_silence_s` is the same for acknowledgments and reads on partitions that no affected node led. `waits_s` holds the
+    median send latency before a node became slow, and `SICK_S` later. The last two are None if they cannot be measured.
     """
 
     name: str
-    struck: Struck
+    struck: FaultImpact
     begin: float
     end: float
     in_sync_s: float | None
@@ -50,27 +50,30 @@ class Made:
 
 
 @dataclass
-class Course:
-    """What came of a round so far. `complaints` say what the cluster, or the round itself, did not do."""
+class RoundLog:
+    """The faults injected so far in a chaos round, and in `complaints` the failures of the cluster or the harness."""
 
-    made: list[Made] = field(default_factory=list)
+    made: list[FaultMeasurement] = field(default_factory=list)
     complaints: list[str] = field(default_factory=list)
     in_sync_s: float | None = None
     ended_early: str = ""
 
 
 class Round:
-    """Owns nothing: target and work belong to the caller."""
+    """A chaos round that injects faults into a cluster under load. The caller owns the target and the workload."""
 
     def __init__(self, stage: FaultContext, work: Running, screen: Screen) -> None:
         self._stage = stage
         self._work = work
         self._screen = screen
         self._damaged: set[int] = set()
-        self.course = Course()
+        self.course = RoundLog()
 
-    def play(self, plan: Iterable[Planned], seconds: float) -> Course:
-        """Make the faults for so long, heal, wait for everything that is under way. Raises nothing: it is in the complaints."""
+    def play(self, plan: Iterable[ScheduledFault], seconds: float) -> RoundLog:
+        """Inject the planned faults for `seconds`, heal the cluster, and let the workload finish.
+
+        Failures are returned in `complaints` instead of being raised.
+        """
         ends = self._now() + seconds
         time.sleep(min(WARM_UP_S, seconds / 4))
         for planned in plan:
@@ -78,18 +81,18 @@ class Round:
                 break
             self._attempt(planned)
         self._screen.doing("healing")
-        self._complain_of(self._heal)
+        self._record_failure_of(self._heal)
         self._screen.doing("reading everything")
         self._screen.say("the faults are over; the consumers and groups read to the end")
-        self._complain_of(lambda: self._work.finish(FINISH_S))
+        self._record_failure_of(lambda: self._work.finish(FINISH_S))
         return self.course
 
-    def _attempt(self, planned: Planned) -> None:
+    def _attempt(self, planned: ScheduledFault) -> None:
         self._screen.doing(planned.fault.name)
-        self._complain_of(lambda: self._make(planned), planned.fault.name)
+        self._record_failure_of(lambda: self._make(planned), planned.fault.name)
 
-    def _make(self, planned: Planned) -> None:
-        if _is_long_sickness(planned.fault):  # its waits are compared with a time that no earlier fault affects
+    def _make(self, planned: ScheduledFault) -> None:
+        if _is_long_slowdown(planned.fault):  # its waits are compared with a time that no earlier fault affects
             self._stage.wait_in_sync(IN_SYNC_S)
             time.sleep(WAITS_S)
         fault, before = planned.fault, self._stage.places()
@@ -105,8 +108,8 @@ class Round:
         in_sync_s = self._stage.wait_in_sync(IN_SYNC_S) if planned.settles else None
         end = self._now()
         time.sleep(planned.pause_s)
-        others = self._others(before, struck)
-        made = Made(
+        others = self._unaffected_partitions(before, struck)
+        made = FaultMeasurement(
             *(fault.name, struck, begin, end, in_sync_s),
             silence_s=self._silence([place.key for place in before], begin),
             others_silence_s=self._silence(others, begin, reads=True) if others else None,
@@ -116,7 +119,10 @@ class Round:
         self._judge(made, fault)
 
     def _wait_ready(self) -> None:
-        """Every node that may run runs, and serves. One that ends by itself after its files were damaged is lost."""
+        """Wait until all nodes that are not lost serve clients.
+
+        A node that exits after its files were damaged is marked as lost; any other exit fails the round.
+        """
         exited = [node for node in self._stage.living if not self._stage.target.is_running(node)]
         try:
             self._stage.target.wait_ready(READY_TIMEOUT_S)
@@ -126,7 +132,7 @@ class Round:
                 raise
         for node in exited:
             if node not in self._damaged:
-                raise Disorder(f"node {node} has ended by itself:\n{self._stage.target.log_tails()[node]}")
+                raise ClusterMisbehaved(f"node {node} has ended by itself:\n{self._stage.target.log_tails()[node]}")
             self._stage.lost.add(node)
             self.course.ended_early = f"node {node} has stopped over its damaged files, and stays down"
             self._screen.say(self.course.ended_early)
@@ -141,11 +147,11 @@ class Round:
         self._wait_ready()
         self.course.in_sync_s = self._stage.wait_in_sync(IN_SYNC_S)
 
-    def _judge(self, made: Made, fault: Fault) -> None:
+    def _judge(self, made: FaultMeasurement, fault: Fault) -> None:
         if made.others_silence_s is not None and made.others_silence_s > FAILOVER_S:
             waited = f"held up what the others lead for {made.others_silence_s:.1f} s"
             self.course.complaints.append(f"{made.name} of {made.struck}, at {made.begin:.1f} s, {waited}")
-        if made.waits_s is not None and isinstance(fault, Sickness):
+        if made.waits_s is not None and isinstance(fault, SlowNodeFault):
             before_s, sick_s = made.waits_s
             self._screen.say(f"  a send took {before_s:.2f} s before, and {sick_s:.2f} s with the slow node")
             if sick_s > 2 * before_s + fault.delay_s / 2:  # a busy machine raises both times
@@ -153,14 +159,17 @@ class Round:
                 self.course.complaints.append(f"{made.name} of {made.struck}, at {made.begin:.1f} s, {waited}")
 
     def _waits(self, fault: Fault, begin: float, struck_at: float) -> tuple[float, float] | None:
-        if not _is_long_sickness(fault):
+        if not _is_long_slowdown(fault):
             return None
         median = self._work.waits.slowest_median
         before_s = median(begin - WAITS_S, begin)
         return (before_s, median(struck_at + SICK_S, struck_at + fault.hold_s)) if before_s < math.inf else None
 
-    def _others(self, before: Sequence[PartitionLeader], struck: Struck) -> list[str]:
-        """What one victim must not hold up: nothing to be judged where an earlier fault may do so."""
+    def _unaffected_partitions(self, before: Sequence[PartitionLeader], struck: FaultImpact) -> list[str]:
+        """Return the partitions that must stay available because the fault's single victim did not lead them.
+
+        The list is empty if there are several victims, or if replicas were still out of sync after an earlier fault.
+        """
         if len(struck.victims) != 1 or any(len(place.in_sync) < len(place.replicas) for place in before):
             return []
         return [place.key for place in before if place.leader not in struck.victims]
@@ -171,7 +180,7 @@ class Round:
         known = [(mark, key) for mark in marks for key in set(mark.keys()).intersection(keys)]
         return max((mark.silence(key, begin, now) for mark, key in known), default=0.0)
 
-    def _complain_of(self, deed: Callable[[], object], what: str = "") -> None:
+    def _record_failure_of(self, deed: Callable[[], object], what: str = "") -> None:
         try:
             deed()
         except FAILURES as error:
@@ -182,5 +191,5 @@ class Round:
         return time.monotonic() - self._work.started
 
 
-def _is_long_sickness(fault: Fault) -> bool:
-    return isinstance(fault, Sickness) and fault.hold_s >= SICK_S + WAITS_S
+def _is_long_slowdown(fault: Fault) -> bool:
+    return isinstance(fault, SlowNodeFault) and fault.hold_s >= SICK_S + WAITS_S

@@ -1,4 +1,4 @@
-"""What will be done to a cluster, and when, drawn from a seed before anything is started."""
+"""Generates the random fault schedule of a chaos round from a seed, before the cluster starts."""
 
 import itertools
 import random
@@ -10,13 +10,15 @@ from tests.chaos.targets import Ability
 
 SETTLE_SHARE = 0.75
 PAUSE_S = (0.5, 3.0)
-LEAST_FAULT_S = 2.0  # no fault with its healing takes less: so a schedule that is drawn by it is never too short
+LEAST_FAULT_S = 2.0  # the least time for a fault and its recovery, so that a schedule is never too short
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
-    """A fault, the pause after it, and whether all replicas must be in sync before the next one. Without `settles` it may strike
-    while the cluster still mends the last one."""
+class ScheduledFault:
+    """A scheduled fault, the pause after it, and whether all replicas must be in sync before the next fault.
+
+    Without `settles`, the next fault may begin while the cluster is still recovering.
+    """
 
     fault: Fault
     pause_s: float
@@ -27,21 +29,21 @@ class Planned:
 
 
 def possible(abilities: frozenset[Ability]) -> list[str]:
-    """The names of the faults that a target with these abilities can suffer."""
+    """Return the names of the faults that a target with these abilities supports."""
     return [name for name, fault in FAULTS.items() if fault.needs <= abilities]
 
 
-def draw(seed: int, *, seconds: float, names: Sequence[str]) -> list[Planned]:
-    """Enough for a round of that length. Every fault comes once, in drawn order, before any comes again."""
+def random_schedule(seed: int, *, seconds: float, names: Sequence[str]) -> list[ScheduledFault]:
+    """Return enough random faults for a round of `seconds`, using every fault in `names` once before any repeats."""
     rng = random.Random(f"faults {seed}")
-    planned: list[Planned] = []
-    for name in itertools.islice(_decks(rng, names), max(1, int(seconds / LEAST_FAULT_S))):
+    planned: list[ScheduledFault] = []
+    for name in itertools.islice(_shuffled_repeatedly(rng, names), max(1, int(seconds / LEAST_FAULT_S))):
         fault = FAULTS[name].draw(rng)
-        planned.append(Planned(fault, pause_s=rng.uniform(*PAUSE_S), settles=rng.random() < SETTLE_SHARE))
+        planned.append(ScheduledFault(fault, pause_s=rng.uniform(*PAUSE_S), settles=rng.random() < SETTLE_SHARE))
     return planned
 
 
-def _decks(rng: random.Random, names: Sequence[str]) -> Iterator[str]:
+def _shuffled_repeatedly(rng: random.Random, names: Sequence[str]) -> Iterator[str]:
     while True:
         deck = list(names)
         rng.shuffle(deck)

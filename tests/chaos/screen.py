@@ -1,4 +1,4 @@
-"""What a round shows while it runs: a line for each fault, and beneath them how far it is."""
+"""The progress display of a chaos round: a line for each fault, and a status line below them."""
 
 import time
 
@@ -10,7 +10,7 @@ from tests.chaos.workloads import Running
 
 
 class Screen:
-    """Lines on standard error; where that is a terminal, a status line that renews itself. From `with` to its end."""
+    """A context manager that prints a round's progress to stderr, with a live status line on a terminal."""
 
     def __init__(self, seconds: float) -> None:
         self._console = Console(stderr=True, highlight=False, soft_wrap=True)
@@ -29,7 +29,7 @@ class Screen:
         self._live.stop()
 
     def begin(self, work: Running) -> None:
-        """The clients are at work from now on."""
+        """Start showing the elapsed time and the workload's record counts."""
         self._began, self._work = time.monotonic(), work
 
     def doing(self, what: str) -> None:

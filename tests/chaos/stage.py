@@ -1,4 +1,4 @@
-"""Where faults are made: the target, what its clients are told of leaders and replicas, and who is meant by "the leader"."""
+"""The context in which faults are injected: the target cluster, its metadata, and the choice of a node by role."""
 
 import random
 import time
@@ -21,12 +21,12 @@ POLL_S = 0.1
 TRANSACTIONS_TOPIC = "__transaction_state"
 
 
-class Disorder(Exception):
-    """The cluster did not do what it must; the round has failed."""
+class ClusterMisbehaved(Exception):
+    """The error that fails a chaos round because the cluster did not behave as required."""
 
 
 class Role(StrEnum):
-    """Whom a fault strikes, as drawn beforehand; which node that is turns out when it strikes."""
+    """The role of the node that a fault affects. It is chosen in advance, and resolved to a node at injection time."""
 
     LEADER = "leader"
     """The node that leads most partitions."""
@@ -38,7 +38,10 @@ class Role(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Victim:
-    """A role; `number` picks the node where the role is nobody's, and other things that a fault has to choose."""
+    """The choice of a fault's node: a role, and a random `number` that selects among several candidates.
+
+    Faults also use `number` for other choices, such as a peer or a topic.
+    """
 
     role: Role
     number: int
@@ -53,7 +56,7 @@ class Victim:
 
 @dataclass(frozen=True, slots=True)
 class PartitionLeader:
-    """One partition as metadata has it; `leader` is -1 for none."""
+    """The leader, replicas and ISR of one partition, from the metadata. `leader` is -1 if there is none."""
 
     topic: str
     partition: int
@@ -63,12 +66,15 @@ class PartitionLeader:
 
     @property
     def key(self) -> str:
-        """As histories name it."""
+        """The partition's name in a history, in the form "topic-partition"."""
         return f"{self.topic}-{self.partition}"
 
 
 class FaultContext:
-    """One for a round. `lost` holds the nodes that must not come back, since their quorum's state is damaged."""
+    """The target cluster of one chaos round, with the metadata queries and waits that faults need.
+
+    `lost` holds the nodes that must not restart, because their quorum state is damaged.
+    """
 
     def __init__(self, target: Target) -> None:
         self.target = target
@@ -79,17 +85,17 @@ class FaultContext:
         return tuple(node for node in self.target.nodes if node not in self.lost)
 
     def places(self) -> list[PartitionLeader]:
-        """Every partition of every topic. Raises Disorder if no node answers for long."""
+        """Return the metadata of all partitions. Raises ClusterMisbehaved if no node responds in time."""
         deadline = time.monotonic() + METADATA_TRIES_S
         while True:
             try:
                 return _places(self.target.bootstrap)
             except KafkaException as error:
                 if time.monotonic() > deadline:
-                    raise Disorder(f"no metadata within {METADATA_TRIES_S:g} s: {error}") from error
+                    raise ClusterMisbehaved(f"no metadata within {METADATA_TRIES_S:g} s: {error}") from error
 
     def leader(self) -> int:
-        """The node that leads most partitions, the lowest id of several."""
+        """Return the node that leads the most partitions, or the lowest id in a tie."""
         counts = Counter(place.leader for place in self.places() if place.leader >= 0)
         return min(counts, key=lambda node: (-counts[node], node), default=self.target.nodes[0])
 
@@ -105,7 +111,7 @@ class FaultContext:
                 return self.living[victim.number % len(self.living)]
 
     def coordinator(self, number: int) -> int:
-        """The leader of one of the partitions that hold the states of transactions; the busiest leader while there are none."""
+        """Return the transaction coordinator that `number` selects, or the busiest leader if there is no coordinator."""
         leaders = [place.leader for place in self.places() if place.topic == TRANSACTIONS_TOPIC and place.leader >= 0]
         return leaders[number % len(leaders)] if leaders else self.leader()
 
@@ -113,7 +119,10 @@ class FaultContext:
         return tuple(other for other in self.target.nodes if other != node)
 
     def wait_in_sync(self, timeout_s: float) -> float:
-        """Wait until every replica that is not lost is in sync; the seconds it took. Raises Disorder."""
+        """Wait until all replicas are in sync, except on lost nodes, and return the seconds waited.
+
+        Raises ClusterMisbehaved on a timeout.
+        """
         started = time.monotonic()
         while True:
             behind = [place for place in self.places() if set(place.in_sync) != {*place.replicas} - self.lost]
@@ -123,11 +132,13 @@ class FaultContext:
             if took > timeout_s:
                 shown = [f"node {node} is on probation: {evidence}" for node, evidence in self.on_probation().items()]
                 shown += [f"{place.key} led by {place.leader}, in sync {place.in_sync}" for place in behind[:6]]
-                raise Disorder(f"{len(behind)} partitions are not in sync {timeout_s:g} s after healing: {'; '.join(shown)}")
+                raise ClusterMisbehaved(
+                    f"{len(behind)} partitions are not in sync {timeout_s:g} s after healing: {'; '.join(shown)}"
+                )
             time.sleep(POLL_S)
 
     def on_probation(self) -> Mapping[int, str]:
-        """The nodes that count as slow, with the evidence. Empty if the cluster does not say."""
+        """Return the nodes that the cluster considers slow, each with the evidence, or nothing if the request fails."""
         try:
             with Admin(self.target.bootstrap, timeout_s=METADATA_TIMEOUT_S) as admin:
                 return admin.nodes.on_probation()
@@ -135,18 +146,18 @@ class FaultContext:
             return {}
 
     def wait_for(self, what: str, is_so: Callable[[], bool], timeout_s: float) -> None:
-        """Raises Disorder if it is not so in time."""
-        wait_until(is_so, what, timeout_s=timeout_s, pause_s=POLL_S, raises=Disorder)
+        """Wait until `is_so` returns true, and raise ClusterMisbehaved on a timeout."""
+        wait_until(is_so, what, timeout_s=timeout_s, pause_s=POLL_S, raises=ClusterMisbehaved)
 
     def has_exited(self, node: int, timeout_s: float = EXIT_TIMEOUT_S) -> bool:
-        """Whether the node's process ends by itself in time."""
+        """Wait up to `timeout_s` for the node's process to exit, and return whether it did."""
         deadline = time.monotonic() + timeout_s
         while self.target.is_running(node) and time.monotonic() < deadline:
             time.sleep(POLL_S)
         return not self.target.is_running(node)
 
     def starts(self, node: int) -> bool:
-        """Start a node on data that may be damaged; whether it became ready. It does not run if it did not."""
+        """Start a node whose data may be damaged, and return whether it became ready. If it did not, kill it."""
         try:
             self.target.start_node(node)
         except TargetError:
@@ -156,7 +167,7 @@ class FaultContext:
 
 
 def _places(bootstrap: str) -> list[PartitionLeader]:
-    # A client of its own for each question: one that has met a silent node would ask it again.
+    # Use a new client for each request, because an old one would keep trying an unresponsive node.
     metadata = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0}).list_topics(timeout=METADATA_TIMEOUT_S)
     return [
         PartitionLeader(name, index, partition.leader, tuple(partition.replicas), tuple(partition.isrs))

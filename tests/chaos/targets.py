@@ -1,6 +1,6 @@
-"""What chaos strikes: a running cluster, its processes, its links and its disks.
+"""The interfaces through which chaos tests control a cluster's processes, links and disks.
 
-A target says by its abilities which faults can be made on it; a fault names the abilities that it needs.
+A target lists its abilities, and each fault names the abilities that it needs.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from typing import Protocol
 
 
 class Ability(StrEnum):
-    """What a target can do besides starting, stopping, killing and pausing nodes, which all of them can."""
+    """An optional capability of a chaos target, beyond starting, stopping, killing and pausing nodes."""
 
     ISOLATE = "isolate"
     """Take a node off the network altogether: neither nodes nor clients reach it (`isolate`, `rejoin`)."""
@@ -27,45 +27,48 @@ class Ability(StrEnum):
 
 
 class TargetError(Exception):
-    """The cluster did not do what it was told; the message says what, and ends in a node's last words where there are any."""
+    """A failed operation on the target cluster. The message ends with the tail of the node's log, if there is one."""
 
 
 class Links(Protocol):
-    """The network between the nodes. Clients always reach every node."""
+    """The interface for cutting network links between nodes. Clients can still reach every node."""
 
     def cut(self, sender: int, receiver: int) -> None:
-        """Drop every packet from one node to another; the other way is left as it is."""
+        """Drop every packet from `sender` to `receiver`, without affecting the opposite direction."""
 
     def heal(self) -> None:
-        """Undo every cut; fine if there is none."""
+        """Restore all links that were cut, if any."""
 
 
 class Disks(Protocol):
-    """One file system a node."""
+    """The interface for disk faults on a target in which each node has its own file system."""
 
     def fill(self, node: int) -> None:
-        """Leave no free byte on the node's file system."""
+        """Use up all free space on the node's file system."""
 
     def free(self, node: int) -> None:
-        """Give back what `fill` took; fine if it took nothing."""
+        """Release the disk space that `fill` allocated on the node, if any."""
 
     def cut_power(self, *nodes: int) -> None:
-        """What was not synced is gone, and every later write fails with EIO, on all these at once."""
+        """Cut the power of these nodes' disks at once: unsynced data is lost, and later writes fail with EIO."""
 
     def mount_again(self, *nodes: int) -> None:
-        """What is there after the power is back. The nodes must not run."""
+        """Remount the nodes' disks after a power cut. The nodes must not be running."""
 
 
 class Target(Protocol):
-    """A cluster of three or more nodes, from `start` to `close`. Every call has a bound, and raises TargetError past it."""
+    """The interface of a cluster of three or more nodes into which chaos tests inject faults.
+
+    The cluster exists from `start` to `close`. Every call has a timeout, after which it raises TargetError.
+    """
 
     @property
     def name(self) -> str:
-        """As the command line calls it: local, compose."""
+        """The target's name on the command line, such as "local" or "compose"."""
 
     @property
     def bootstrap(self) -> str:
-        """host:port of every node, reachable by clients in this process."""
+        """The comma-separated host:port addresses at which clients in this process reach the nodes."""
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -73,70 +76,70 @@ class Target(Protocol):
 
     @property
     def abilities(self) -> frozenset[Ability]:
-        """Fixed once the target is made; what is missing was said loudly (`shortcomings`)."""
+        """The optional kinds of faults that the target supports, fixed at its creation; `shortcomings` explains gaps."""
 
     @property
     def shortcomings(self) -> tuple[str, ...]:
-        """One sentence for each ability that this machine cannot give though the target has it elsewhere."""
+        """A message for each ability that the target normally has, but that this machine does not support."""
 
     @property
     def links(self) -> Links | None:
-        """None without Ability.LINKS."""
+        """The controller of the links between nodes, or None if the target lacks `Ability.LINKS`."""
 
     @property
     def disks(self) -> Disks | None:
-        """None without Ability.DISKS."""
+        """The controller of the nodes' disks, or None if the target lacks `Ability.DISKS`."""
 
     def start(self) -> None:
-        """Set the cluster up, empty, and wait until every node is ready."""
+        """Start an empty cluster, and wait until every node is ready."""
 
     def stop(self) -> None:
-        """Stop every node cleanly; their data stays for `data_dirs`. Fine if some or all do not run."""
+        """Stop every running node cleanly, and keep its data for `data_dirs`."""
 
     def close(self) -> None:
-        """End every process, and remove all that `start` made. Never raises because something is gone already."""
+        """End all node processes, and remove everything that `start` created and that still exists."""
 
     def data_dirs(self) -> Mapping[int, Path]:
-        """Each node's data directory on this machine, to be read after `stop`, before `close`."""
+        """Return each node's local data directory, which can be read between `stop` and `close`."""
 
     def keep(self, directory: Path) -> None:
-        """Copy what the nodes logged, and what lies on their disks, for whoever looks into a round that went wrong."""
+        """Copy the nodes' logs and data into `directory`, for investigating a failed round."""
 
     def log_tails(self) -> Mapping[int, str]:
-        """The last lines of each node's log."""
+        """Return the last lines of each node's log, by node id."""
 
     def wait_ready(self, timeout_s: float) -> None:
-        """Wait until every node that runs says that it serves clients; raises TargetError if one exits or time runs out."""
+        """Wait until every running node is ready for clients. Raises TargetError if a node exits, or on a timeout."""
 
     def active_controller(self) -> int:
-        """The node that leads the quorum; waits for one, TargetError after ten seconds."""
+        """Wait for an active controller, and return its node id. Raises TargetError after ten seconds."""
 
     def is_running(self, node: int) -> bool:
-        """Whether the node's process exists, paused or not."""
+        """Return whether the node's process exists, even if it is paused."""
 
     def kill(self, *nodes: int) -> None:
-        """SIGKILL, one right after the other; returns when they are gone. A paused node too. Fine if it does not run."""
+        """Send SIGKILL to those of the nodes that are running or paused, and wait until their processes have ended."""
 
     def pause(self, node: int) -> None:
-        """SIGSTOP: it stands still with its connections open."""
+        """Suspend the node with SIGSTOP, which leaves its connections open."""
 
     def resume(self, node: int) -> None:
-        """SIGCONT; fine if it was not paused."""
+        """Resume the node with SIGCONT if it is paused."""
 
     def stop_node(self, node: int) -> None:
-        """A clean stop, which hands over leadership first; returns when the process is gone."""
+        """Stop the node cleanly, so that it hands over its leaderships, and wait until its process has ended."""
 
     def start_node(self, node: int, *, wait: bool = True) -> None:
-        """Start a node that does not run, on the data it has, and (with `wait`) wait until it is ready."""
+        """Start a stopped node on its existing data, and wait until it is ready if `wait` is true."""
 
     def replace_disk(self, node: int) -> None:
-        """Give a node that does not run an empty disk, formatted as an operator does it (Ability.FILES)."""
+        """Give a stopped node an empty, newly formatted disk. Requires `Ability.FILES`."""
 
     def delay(self, node: int, *, sync_s: float = 0, link_s: float = 0) -> None:
-        """Add these times to each sync, and to each direction of the links to other nodes (Ability.DELAYS)."""
+        """Delay each fsync of the node by `sync_s`, and each direction of its links by `link_s`. Requires `Ability.DELAYS`."""
 
     def isolate(self, node: int) -> None:
-        """Take a node off the network (Ability.ISOLATE)."""
+        """Disconnect the node from all other nodes and clients. Requires `Ability.ISOLATE`."""
 
     def rejoin(self, node: int) -> None:
-        """Put it back; fine if it was not isolated."""
+        """Reconnect the node to the network if it is isolated."""

@@ -1,4 +1,4 @@
-"""The compose target tells when the containers did not do what they must."""
+"""Tests that the Compose chaos target reports containers that exit unexpectedly or stop uncleanly."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -15,7 +15,7 @@ NODES = (1, 2, 3)
 
 
 class FakeStack:
-    """Containers as the engine would describe them."""
+    """A fake Compose stack that keeps container states in memory, in the format of `docker inspect`."""
 
     def __init__(self, _compose: Sequence[str], *, overrides: Path, **_: object) -> None:
         self.settings = json.loads(overrides.read_text())
@@ -64,7 +64,7 @@ class FakeStack:
 
 @pytest.fixture
 def stack(monkeypatch: pytest.MonkeyPatch) -> FakeStack:
-    """The fake that the next target takes."""
+    """The fake Compose stack that every `ComposeTarget` in the test uses."""
     made: list[FakeStack] = []
 
     def make(*arguments: Any, **options: Any) -> FakeStack:
@@ -83,7 +83,7 @@ def stack(monkeypatch: pytest.MonkeyPatch) -> FakeStack:
 
 @pytest.fixture
 def target(stack: FakeStack) -> Iterator[Target]:
-    """Three containers that run and are ready."""
+    """A started `ComposeTarget` with three fake containers."""
     target = ComposeTarget({"segment_bytes": "4096"})
     target.start()
     yield target
@@ -91,14 +91,14 @@ def target(stack: FakeStack) -> Iterator[Target]:
 
 
 def test_every_node_has_the_settings(stack: FakeStack) -> None:
-    """As the environment variables that a container reads."""
+    """The target passes its settings to every node's container as environment variables."""
     environment = {"QUORUMLOG_SEGMENT_BYTES": "4096"}
     assert stack.settings["services"] == {f"node-{node}": {"environment": environment} for node in NODES}
 
 
 @pytest.mark.parametrize("state", [{"RestartCount": 2}, {"State": {"Running": False, "Paused": False, "ExitCode": 3}}])
-def test_a_node_that_ended_by_itself_does_not_pass_unseen(target: Target, stack: FakeStack, state: dict[str, Any]) -> None:
-    """Whether the engine has started it again or not, before the next fault on another node hides it."""
+def test_an_unexpected_node_exit_is_reported(target: Target, stack: FakeStack, state: dict[str, Any]) -> None:
+    """An unexpected node exit is reported before the next fault, even if the engine has restarted the container."""
     stack.found[2] |= state
     with pytest.raises(TargetError, match=r"node 2 ended by itself.*\nlast words of 2"):
         target.wait_ready(1)
@@ -106,8 +106,8 @@ def test_a_node_that_ended_by_itself_does_not_pass_unseen(target: Target, stack:
         target.kill(1)
 
 
-def test_what_was_killed_or_stopped_may_lie(target: Target, stack: FakeStack) -> None:
-    """And what lies already is not killed again."""
+def test_a_killed_node_is_neither_reported_nor_killed_again(target: Target, stack: FakeStack) -> None:
+    """A node that the target has killed is not reported as failed, and a second kill skips it."""
     target.kill(1, 2)
     target.kill(2, 3)
     target.wait_ready(1)
@@ -116,7 +116,7 @@ def test_what_was_killed_or_stopped_may_lie(target: Target, stack: FakeStack) ->
 
 
 def test_a_node_is_resumed_only_if_it_was_paused(target: Target) -> None:
-    """Healing resumes every node, and a killed one is not paused any more."""
+    """`resume` is safe on every node: it unpauses a paused container, and ignores running and killed ones."""
     target.pause(1)
     target.pause(2)
     target.kill(2)
@@ -127,8 +127,8 @@ def test_a_node_is_resumed_only_if_it_was_paused(target: Target) -> None:
 
 
 @pytest.mark.parametrize("code", [137, 1])
-def test_a_stop_that_was_not_clean_is_told(target: Target, stack: FakeStack, code: int) -> None:
-    """137 is the engine's SIGKILL after the grace period."""
+def test_an_unclean_stop_is_reported(target: Target, stack: FakeStack, code: int) -> None:
+    """`stop` raises an error for an unclean exit code, such as 137 from the engine's SIGKILL after the grace period."""
     stack.code_of_stop = code
     with pytest.raises(TargetError, match=rf"exit codes after a clean stop: .*{code}"):
         target.stop()
@@ -136,15 +136,14 @@ def test_a_stop_that_was_not_clean_is_told(target: Target, stack: FakeStack, cod
 
 @pytest.mark.parametrize("code", [0, 143])
 def test_a_clean_stop_is_silent(target: Target, stack: FakeStack, code: int) -> None:
-    """143 is a node that SIGTERM met before it had started."""
+    """`stop` accepts exit code 0, and 143 from a node that got SIGTERM while it was still starting."""
     stack.code_of_stop = code
     target.stop_node(2)
     target.stop()
     assert not any(target.is_running(node) for node in NODES)
 
 
-def test_without_an_engine_it_says_so(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Nothing is left out in silence."""
+def test_the_target_raises_an_error_without_a_container_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(TargetError, match="no container engine"):
         ComposeTarget()

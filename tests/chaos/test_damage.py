@@ -1,4 +1,4 @@
-"""What chaos damages is damaged: one bit or a cut, at a place that a reader must notice."""
+"""Tests that the corruption faults cause detectable damage, and restore files only when that is safe."""
 
 import shutil
 from pathlib import Path
@@ -8,8 +8,16 @@ from typing import Any
 import pytest
 
 from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
-from tests.chaos.faults.damage import DamagedSnapshot, DamagedStore, fresh_lines, harm, pick, places_of_batches, position_in
-from tests.chaos.stage import Disorder
+from tests.chaos.faults.damage import (
+    DamagedSnapshot,
+    DamagedStore,
+    batch_byte_ranges,
+    corrupt_file,
+    fresh_lines,
+    pick,
+    position_in,
+)
+from tests.chaos.stage import ClusterMisbehaved
 from tests.partitions.stage import batch_of, changed
 
 BATCHES = [changed(batch_of([b"value"] * 3), base_offset=3 * number, leader_epoch=0) for number in range(4)]
@@ -24,7 +32,7 @@ def segment(tmp_path: Path) -> Path:
 
 
 def is_sound(path: Path) -> bool:
-    """As whoever reads it judges: whole batches, one after the other without a gap, whose CRC matches, up to the known end."""
+    """Return whether the segment has complete, contiguous batches with valid CRCs, up to the expected end offset."""
     log, offset = path.read_bytes(), 0
     try:
         for position, header in iterate_headers(log):
@@ -37,13 +45,13 @@ def is_sound(path: Path) -> bool:
     return offset == 12
 
 
-def test_every_flip_is_one_that_must_be_noticed(segment: Path) -> None:
-    """Wherever the share falls, and it falls into every batch, into headers and records; one bit differs then."""
+def test_every_bit_flip_in_a_segment_is_detectable(segment: Path) -> None:
+    """The fault flips exactly one bit, can hit any batch of the segment, and always makes the segment invalid."""
     sound, struck = segment.read_bytes(), set()
     assert is_sound(segment)
     for share in SHARES:
         position = position_in(segment, share)
-        harm(segment, position, cut=False)
+        corrupt_file(segment, position, cut=False)
         damaged = segment.read_bytes()
         assert [place for place in range(len(sound)) if sound[place] != damaged[place]] == [position]
         assert (sound[position] ^ damaged[position]).bit_count() == 1
@@ -53,35 +61,35 @@ def test_every_flip_is_one_that_must_be_noticed(segment: Path) -> None:
     assert struck == {0, 1, 2, 3}
 
 
-def test_a_cut_loses_records(segment: Path) -> None:
-    """What is left is the beginning, and not all."""
+def test_truncating_a_segment_always_loses_records(segment: Path) -> None:
+    """The truncation fault always leaves a strict prefix of the segment."""
     sound = segment.read_bytes()
     for share in SHARES[::10]:
-        harm(segment, position_in(segment, share), cut=True)
+        corrupt_file(segment, position_in(segment, share), cut=True)
         assert sound.startswith(segment.read_bytes())
         assert not is_sound(segment)
         segment.write_bytes(sound)
 
 
-def test_a_torn_segment_is_damaged_where_it_is_whole(segment: Path) -> None:
-    """A crash may have torn the end; of a file without one whole batch the first byte is struck."""
+def test_only_complete_batches_of_a_torn_segment_are_damaged(segment: Path) -> None:
+    """The fault ignores a torn last batch, and damages the first byte if the segment has no complete batch."""
     with segment.open("r+b") as file:
         file.truncate(len(BATCHES[0]) * 3 + 20)
-    assert places_of_batches(segment) == [
+    assert batch_byte_ranges(segment) == [
         range(start, start + len(BATCHES[0])) for start in (0, len(BATCHES[0]), 2 * len(BATCHES[0]))
     ]
     segment.write_bytes(BATCHES[0][:20])
     assert position_in(segment, 0.9) == 0
 
 
-def test_picking() -> None:
-    """First to last, and nothing from nothing."""
+def test_pick_maps_a_fraction_to_an_element() -> None:
+    """`pick` maps fractions from 0 to 1 to the first through last element, and returns None for an empty sequence."""
     assert [pick("abc", share) for share in (0.0, 0.5, 0.999)] == ["a", "b", "c"]
     assert pick("", 0.5) is None
 
 
-class FakeStage:
-    """One node, down, with a store and a snapshot; whether it starts on damaged files is the test's choice."""
+class FakeFaultContext:
+    """A fake `FaultContext` with one stopped node, which starts on a damaged store or snapshot only if `does_start`."""
 
     living = (1,)
 
@@ -114,9 +122,9 @@ class FakeStage:
 
 @pytest.mark.parametrize("fault", [DamagedStore, DamagedSnapshot])
 @pytest.mark.parametrize("cut", [True, False])
-def test_refused_the_old_files_are_laid_back(tmp_path: Path, fault: type[DamagedStore], cut: bool) -> None:
-    """All of them as they were before, and no copy stays."""
-    stage: Any = FakeStage(tmp_path, does_start=False)
+def test_the_files_are_restored_if_the_node_refuses_to_start(tmp_path: Path, fault: type[DamagedStore], cut: bool) -> None:
+    """If the node refuses to start on damaged files, the fault restores all files and deletes its backup copy."""
+    stage: Any = FakeFaultContext(tmp_path, does_start=False)
     for share in (0.1, 0.4, 0.6, 0.9):
         struck = fault(0.0, 0, clean=True, cut=cut, place=share).begin(stage)
         assert "start refused" in struck.detail
@@ -124,9 +132,9 @@ def test_refused_the_old_files_are_laid_back(tmp_path: Path, fault: type[Damaged
     assert not (tmp_path / "lost+found" / "kept").exists()
 
 
-def test_a_node_without_a_snapshot(tmp_path: Path) -> None:
-    """It has none before its quorum has decided much: the store alone is laid back, and there is no snapshot to damage."""
-    stage: Any = FakeStage(tmp_path, does_start=False)
+def test_damage_faults_handle_a_node_without_a_snapshot(tmp_path: Path) -> None:
+    """If a node has no snapshot yet, the snapshot fault damages nothing, and the store fault restores only the store."""
+    stage: Any = FakeFaultContext(tmp_path, does_start=False)
     shutil.rmtree(tmp_path / "raft")
     assert "nothing damaged" in DamagedSnapshot(0.0, 0, clean=True, cut=True, place=0.5).begin(stage).detail
     del stage.sound["snapshot"]
@@ -134,18 +142,18 @@ def test_a_node_without_a_snapshot(tmp_path: Path) -> None:
     assert stage.files() == stage.sound
 
 
-def test_started_the_node_goes_on_with_what_it_has(tmp_path: Path) -> None:
-    """What it has promised since must not be forgotten."""
-    stage: Any = FakeStage(tmp_path, does_start=True)
+def test_a_node_that_starts_keeps_its_damaged_files(tmp_path: Path) -> None:
+    """If the node starts despite the damage, the old files are not restored, because that would erase newer writes."""
+    stage: Any = FakeFaultContext(tmp_path, does_start=True)
     struck = DamagedStore(0.0, 0, clean=False, cut=False, place=0.5).begin(stage)
     assert struck.detail.endswith("started")
     assert stage.files()["000012.log"] == b"new"
     assert stage.files() != stage.sound
 
 
-def test_a_node_that_died_at_work_keeps_what_it_has_written(tmp_path: Path) -> None:
-    """It may have voted and acknowledged before it read the damage: only the bit is mended."""
-    stage: Any = FakeStage(tmp_path, does_start=False)
+def test_a_node_that_crashes_after_starting_keeps_what_it_has_written(tmp_path: Path) -> None:
+    """If the node starts and then crashes, only the flipped bit is repaired, because it may have voted or acknowledged."""
+    stage: Any = FakeFaultContext(tmp_path, does_start=False)
     stage.dies_at_work = True
     struck = DamagedStore(0.0, 0, clean=False, cut=False, place=0.5).begin(stage)
     assert "flipped back" in struck.detail
@@ -153,9 +161,12 @@ def test_a_node_that_died_at_work_keeps_what_it_has_written(tmp_path: Path) -> N
 
 
 def test_a_damaged_snapshot_must_be_refused(tmp_path: Path) -> None:
-    """The store may have rotted where nothing lies; a snapshot has a CRC over all of it."""
-    stage: Any = FakeStage(tmp_path, does_start=True)
-    with pytest.raises(Disorder, match="snapshot"):
+    """The fault fails the round if a node starts on a damaged snapshot, because a CRC covers the entire snapshot.
+
+    Damage to the store, in contrast, may hit unused bytes.
+    """
+    stage: Any = FakeFaultContext(tmp_path, does_start=True)
+    with pytest.raises(ClusterMisbehaved, match="snapshot"):
         DamagedSnapshot(0.0, 0, clean=False, cut=False, place=0.5).begin(stage)
 
 
@@ -167,6 +178,6 @@ def test_a_damaged_snapshot_must_be_refused(tmp_path: Path) -> None:
         ("long ago\n", "all\nof it\nis new\n", "all\nof it\nis new\n"),
     ],
 )
-def test_only_what_was_logged_since_counts(before: str, after: str, fresh: str) -> None:
-    """A node that died of an earlier fault has not died of this one."""
+def test_fresh_lines_returns_only_new_log_output(before: str, after: str, fresh: str) -> None:
+    """`fresh_lines` returns only new log output, so that an earlier crash is not attributed to the current fault."""
     assert fresh_lines(before, after) == fresh

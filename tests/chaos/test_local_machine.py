@@ -1,4 +1,4 @@
-"""The machine's faults are sharp: a cut link drops one direction, a full disk takes nothing. Needs root."""
+"""Tests that the local network and disk faults have exactly their intended effect. They require root."""
 
 import json
 import subprocess
@@ -11,7 +11,7 @@ import pytest
 
 from tests.chaos.disks import LocalDisks
 from tests.chaos.local_target import LocalTarget
-from tests.chaos.network import Network
+from tests.chaos.network import NamespaceNetwork
 from tests.support.waiting import wait_until
 
 CONNECT = """
@@ -38,40 +38,52 @@ receiver.recv(1)
 
 
 @pytest.fixture
-def network() -> Iterator[Network]:
-    made = Network([1, 2])
+def network() -> Iterator[NamespaceNetwork]:
+    made = NamespaceNetwork([1, 2])
     try:
         # The kernel can take a second to put a new link into service.
-        wait_until(lambda: {asked(made, 1, 2), asked(made, None, 1), asked(made, None, 2)} == {"reached"})
+        wait_until(
+            lambda: (
+                {probe_connection(made, 1, 2), probe_connection(made, None, 1), probe_connection(made, None, 2)} == {"reached"}
+            )
+        )
         yield made
     finally:
         made.close()
 
 
-def asked(network: Network, asker: int | None, asked: int) -> str:
-    """What comes of connecting to a node, from another one or from where the clients are."""
+def probe_connection(network: NamespaceNetwork, asker: int | None, asked: int) -> str:
+    """Connect to node `probe_connection` from node `asker`, or from the clients if that is None; return "reached" or "silence"."""
     place = network.command_prefix(asker) if asker else []
     command = [*place, sys.executable, "-I", "-S", "-c", CONNECT, network.address(asked)]
     return subprocess.run(command, capture_output=True, text=True, timeout=20, check=True).stdout.strip()
 
 
 @pytest.mark.needs("networks")
-def test_cuts_and_isolation(network: Network) -> None:
-    """A cut of one direction leaves packets of the other; clients go on; an isolated node hears nobody; healing heals all."""
-    assert [asked(network, 1, 2), asked(network, None, 2)] == ["reached", "reached"]
+def test_a_cut_blocks_one_direction_and_isolation_blocks_everything(network: NamespaceNetwork) -> None:
+    """A cut blocks only one direction between two nodes, isolation also blocks clients, and `heal` undoes both."""
+    assert [probe_connection(network, 1, 2), probe_connection(network, None, 2)] == ["reached", "reached"]
     network.cut(1, 2)
-    assert [asked(network, 1, 2), asked(network, None, 2), asked(network, None, 1)] == ["silence", "reached", "reached"]
+    assert [probe_connection(network, 1, 2), probe_connection(network, None, 2), probe_connection(network, None, 1)] == [
+        "silence",
+        "reached",
+        "reached",
+    ]
     assert is_received(network, sender=2, receiver=1)
     assert not is_received(network, sender=1, receiver=2)
     network.heal()
     network.isolate(2)
-    assert [asked(network, 1, 2), asked(network, None, 2), asked(network, None, 1)] == ["silence", "silence", "reached"]
+    assert [probe_connection(network, 1, 2), probe_connection(network, None, 2), probe_connection(network, None, 1)] == [
+        "silence",
+        "silence",
+        "reached",
+    ]
     network.heal()
-    assert [asked(network, 1, 2), asked(network, None, 2)] == ["reached", "reached"]
+    assert [probe_connection(network, 1, 2), probe_connection(network, None, 2)] == ["reached", "reached"]
 
 
-def is_received(network: Network, *, sender: int, receiver: int) -> bool:
-    """Whether one datagram arrives."""
+def is_received(network: NamespaceNetwork, *, sender: int, receiver: int) -> bool:
+    """Send one UDP datagram from node `sender`, and return whether node `receiver` gets it."""
     send = f"import socket; socket.socket(type=socket.SOCK_DGRAM).sendto(b'x', ('{network.address(receiver)}', 7))"
     python = [sys.executable, "-I", "-S", "-c"]
     with subprocess.Popen(
@@ -88,25 +100,25 @@ def is_received(network: Network, *, sender: int, receiver: int) -> bool:
 
 
 @pytest.mark.needs("networks")
-def test_two_networks_live_side_by_side(network: Network) -> None:
-    """Two rounds on one machine do not meet, and the end of one leaves the other alone."""
-    other = Network([1, 2])
+def test_two_networks_live_side_by_side(network: NamespaceNetwork) -> None:
+    """Two test networks on one machine get different addresses, and closing one does not affect the second."""
+    other = NamespaceNetwork([1, 2])
     assert other.address(1) != network.address(1)
     other.close()
-    assert asked(network, 1, 2) == "reached"
+    assert probe_connection(network, 1, 2) == "reached"
 
 
 @pytest.mark.needs("networks")
-def test_a_network_adds_no_address_to_the_machine(network: Network) -> None:
-    """A new address, of IPv4 or IPv6, would abort the requests of the browser tests that run at the same time."""
+def test_a_network_adds_no_address_to_the_machine(network: NamespaceNetwork) -> None:
+    """The test network adds no IP address to the host, because that would abort requests of concurrent browser tests."""
     [route] = json.loads(subprocess.check_output(["ip", "-json", "route", "get", network.address(1)], timeout=20))
     [interface] = json.loads(subprocess.check_output(["ip", "-json", "address", "show", route["dev"]], timeout=20))
     assert interface["addr_info"] == []
 
 
 @pytest.mark.needs("mounts")
-def test_a_full_disk(tmp_path: Path) -> None:
-    """Nothing can be written until there is room again, and the other node's disk has room all the time."""
+def test_a_filled_disk_refuses_writes_until_it_is_freed(tmp_path: Path) -> None:
+    """A filled disk refuses writes until it is freed, while another node's disk stays writable."""
     disks = LocalDisks(tmp_path, {node: tmp_path / "data" / f"node-{node}" for node in (1, 2)})
     try:
         full, free = (tmp_path / "data" / f"node-{node}" / "file" for node in (1, 2))
@@ -122,7 +134,7 @@ def test_a_full_disk(tmp_path: Path) -> None:
 
 @pytest.mark.process
 def test_the_target_does_not_wait_for_a_node_that_stays_down() -> None:
-    """A round goes on without a node that has stopped because of its damaged files."""
+    """`wait_ready` ignores a stopped node, so that a round can continue without a node whose files are damaged."""
     with closing(LocalTarget()) as target:
         target.start()
         target.kill(1)

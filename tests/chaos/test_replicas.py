@@ -1,4 +1,4 @@
-"""Replicas of stopped nodes are the same below the high watermark, or it is said which differ, where and how."""
+"""Tests of the check that the replicas of stopped nodes are identical below the high watermark."""
 
 import shutil
 from collections.abc import Callable, Sequence
@@ -25,7 +25,7 @@ Nodes = dict[int, Path]
 
 
 def batches(values: Sequence[list[bytes]] = LOG) -> list[bytes]:
-    """As a leader of epoch 0 would have stored them."""
+    """Return a record batch for each list of values, with consecutive offsets and leader epoch 0."""
     stored, offset = [], 0
     for some in values:
         stored.append(changed(batch_of(some), base_offset=offset, leader_epoch=0))
@@ -38,7 +38,7 @@ def segment_path(data_dir: Path, base_offset: int = 0) -> Path:
 
 
 def put_replica(data_dir: Path, segments: dict[int, list[bytes]], *, high_watermark: int) -> None:
-    """What a node leaves that held one replica: base offset of each segment -> its batches."""
+    """Create the data directory of a stopped node with one replica. `segments` maps base offsets to batches."""
     data_dir.mkdir()
     for base_offset, stored in segments.items():
         segment_path(data_dir, base_offset).parent.mkdir(parents=True, exist_ok=True)
@@ -60,26 +60,26 @@ def sound(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def nodes(sound: Path, tmp_path: Path) -> Nodes:
-    """Two nodes with the same four batches. Node 1 knows that all of them are committed, node 2 that the first three are."""
+    """The data directories of two nodes with the same four batches; node 2's high watermark covers only three."""
     return {node_id: Path(shutil.copytree(sound / str(node_id), tmp_path / str(node_id))) for node_id in (1, 2)}
 
 
 def files_of(nodes: Nodes) -> dict[Path, bytes]:
-    """All but the lock, which each who opens a directory writes its process id to."""
+    """Return the contents of all files of the nodes, except the lock file, which changes whenever a directory is opened."""
     paths = (path for data_dir in nodes.values() for path in data_dir.rglob("*"))
     return {path: path.read_bytes() for path in paths if path.is_file() and path.name != LOCK_NAME}
 
 
 def test_equal_replicas_pass_and_stay_as_they_are(nodes: Nodes) -> None:
-    """Their segments end at different places, which is no difference; nothing on the disks is changed."""
+    """Replicas with the same batches but different segment boundaries are equal, and comparing them changes no file."""
     before = files_of(nodes)
     assert compare(nodes) == compare(nodes, in_sync=True) == []
     assert files_of(nodes) == before
 
 
 @pytest.mark.parametrize("in_sync", [False, True])
-def test_what_is_not_committed_may_differ(nodes: Nodes, in_sync: bool) -> None:
-    """Node 2 has another last batch: wrong only if it was in sync, for node 1 knows the batch there as committed."""
+def test_batches_above_the_lowest_high_watermark_may_differ_unless_in_sync(nodes: Nodes, in_sync: bool) -> None:
+    """A differing batch that only one node knows as committed is reported only if the replicas were in sync."""
     segment_path(nodes[2], 3).write_bytes(b"".join(batches([*LOG[:3], [b"x"]])[2:]))
     found = compare(nodes, in_sync=in_sync)
     assert len(found) == in_sync
@@ -87,22 +87,22 @@ def test_what_is_not_committed_may_differ(nodes: Nodes, in_sync: bool) -> None:
 
 
 @pytest.mark.parametrize("in_sync", [False, True])
-def test_a_replica_that_is_behind_is_told_if_it_was_in_sync(nodes: Nodes, in_sync: bool) -> None:
+def test_a_replica_that_is_behind_is_reported_only_if_it_was_in_sync(nodes: Nodes, in_sync: bool) -> None:
     segment_path(nodes[2], 3).write_bytes(batches()[2])
     found = compare(nodes, in_sync=in_sync)
     assert [complaint.partition(",")[0] for complaint in found] == ["orders-0 on node 2: the log ends at offset 6"] * in_sync
 
 
 def test_retention_may_have_come_further_on_one_node(nodes: Nodes) -> None:
-    """What both have is compared; a damaged batch of it is found all the same."""
+    """If retention has deleted more on one node, the common range is still compared, and damage in it is found."""
     segment_path(nodes[2], 0).unlink()
     assert compare(nodes, in_sync=True) == []
     flip_last_byte(segment_path(nodes[2], 3))
     assert len(compare(nodes, in_sync=True)) == 1
 
 
-def test_a_log_that_begins_behind_the_end_of_the_comparison(tmp_path: Path) -> None:
-    """Then there is nothing to compare."""
+def test_replicas_without_a_common_offset_range_pass(tmp_path: Path) -> None:
+    """No difference is reported if one replica's log starts at the other replica's high watermark."""
     put_replica(tmp_path / "1", {0: batches()[:2]}, high_watermark=3)
     put_replica(tmp_path / "2", {3: batches()[2:]}, high_watermark=7)
     assert compare({1: tmp_path / "1", 2: tmp_path / "2"}) == []
@@ -119,7 +119,7 @@ def cut_to_one_batch(path: Path) -> None:
 
 
 def put_other_epoch(path: Path) -> None:
-    """The epoch is outside the CRC: the batch is sound, and still another one."""
+    """Rewrite the segment with a different leader epoch, which leaves the batches valid because the CRC excludes it."""
     first, *others = batches()
     path.write_bytes(b"".join([changed(first, leader_epoch=1), *(changed(one, leader_epoch=1) for one in others)]))
 
@@ -129,7 +129,7 @@ def put_other_record(path: Path) -> None:
 
 
 def put_other_boundaries(path: Path) -> None:
-    """The same records in other batches."""
+    """Rewrite the segment with the same records, split into different batches."""
     path.write_bytes(b"".join(batches([[b"a"], [b"b"], *LOG[1:]])))
 
 
@@ -149,28 +149,28 @@ def leave_a_gap(path: Path) -> None:
         (leave_a_gap, "orders-0 on node 1: damaged at"),
     ],
 )
-def test_what_is_wrong_is_told(nodes: Nodes, damage: Callable[[Path], None], told: str) -> None:
-    """Each damage to one replica, once, with the node that has it."""
+def test_each_kind_of_replica_damage_is_reported(nodes: Nodes, damage: Callable[[Path], None], told: str) -> None:
+    """Each kind of damage to a replica is reported once, with the affected node."""
     damage(segment_path(nodes[1]))
     (complaint,) = compare(nodes, in_sync=True)
     assert complaint.startswith(told)
 
 
 def test_a_missing_segment_is_damage(nodes: Nodes) -> None:
-    """A hole between segments, and the last one gone."""
+    """The comparison reports an offset gap between segments, and a missing last segment."""
     segment_path(nodes[2], 3).rename(segment_path(nodes[2], 4))
     assert "the segment before it ends at offset 3" in compare(nodes)[0]
     segment_path(nodes[2], 4).unlink()
     assert "the log ends at offset 3" in compare(nodes)[0]
 
 
-def test_a_missing_replica_is_told_to_who_asks(nodes: Nodes) -> None:
+def test_a_missing_replica_is_reported_if_a_replica_count_is_given(nodes: Nodes) -> None:
     assert compare(nodes, replicas_of={"orders": 2, "others": 3}) == []
     assert compare(nodes, replicas_of={"orders": 3}) == ["orders-0: 3 replicas wanted, there is one on each of the nodes [1, 2]"]
 
 
 def test_a_running_node_is_refused(nodes: Nodes) -> None:
-    """Its log would change while it is read."""
+    """The comparison refuses the directory of a running node, because the log could change while it is read."""
     disk = RealDisk(nodes[1])
     try:
         with pytest.raises(StorageError):

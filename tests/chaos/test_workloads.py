@@ -1,4 +1,4 @@
-"""A short run of all workloads on real nodes is clean and complete, and the checker notices what is done to its history."""
+"""Tests that all chaos workloads run cleanly on real nodes, and that the checker finds bugs planted in the history."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -30,9 +30,11 @@ SHAPES: set[Shape] = {
 }
 
 
-class Watched(HistoryWriter):
-    """A history that tells which processes were acknowledged something, which have committed a transaction, and of what shapes
-    the transactions were."""
+class ProgressTrackingHistory(HistoryWriter):
+    """A history writer that also tracks which processes have had a send acknowledged or a transaction committed.
+
+    `shapes` collects the kinds of committed transactions.
+    """
 
     def __init__(self, path: Path) -> None:
         super().__init__(path)
@@ -50,7 +52,7 @@ class Watched(HistoryWriter):
 
 
 def shape_of(transaction: Operation) -> Shape:
-    """What it did, and the topic that it wrote to."""
+    """Return the types of a transaction's steps, and the workload name of the topic that it last wrote to."""
     return frozenset(map(type, transaction.steps)), transaction.steps[-1].key.rpartition("-")[0].partition("-")[0]
 
 
@@ -67,10 +69,10 @@ class Run:
 
 @pytest.fixture(scope="module")
 def run(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run]:
-    """Three nodes that nothing happens to, a moment of every workload, and the disks afterwards."""
+    """The history and the replica differences of a short run of all workloads on three healthy nodes."""
     path = tmp_path_factory.mktemp("workloads") / "history.jsonl"
     with LocalCluster(nodes=3) as cluster:
-        with Watched(path) as history:
+        with ProgressTrackingHistory(path) as history:
             running = start(cluster.bootstrap_servers, history=history, seed=1, partitions=PARTITIONS, records_per_s=2_000)
             wait_until(lambda: len(history.acknowledged) == sum(PROCESSES.values()))
             wait_until(lambda: len(history.committed) >= TRANSACTIONS and history.shapes >= SHAPES)
@@ -93,13 +95,13 @@ def polls_in(operations: list[Operation]) -> Iterator[tuple[int, Poll]]:
 
 
 def test_a_healthy_run_is_clean(run: Run) -> None:
-    """No anomaly, nothing that could not be judged, and the same bytes on all disks."""
+    """A run without faults has no anomalies, no inconclusive checks, and identical replicas on all nodes."""
     verdict = check(run.operations)
     assert (verdict.anomalies, verdict.notes, run.differences) == ((), (), [])
 
 
 def test_the_counts_add_up(run: Run) -> None:
-    """Each record sent ended one way, and the history tells of as many."""
+    """The workload's counts of acknowledged, failed, unknown and read records match its history."""
     counts = run.counts
     outcomes = Counter(operation.outcome for operation, _ in sends_in(run.operations))
     assert counts.acknowledged > 0
@@ -109,7 +111,7 @@ def test_the_counts_add_up(run: Run) -> None:
 
 
 def test_each_process_does_one_thing_at_a_time(run: Run) -> None:
-    """No operation begins before the one before it ended; only the parts of one batch, which differ in outcome, go together."""
+    """The operations of one process never overlap, except parts of one batch that have different outcomes."""
     last: dict[int, Operation] = {}
     for operation in run.operations:
         before = last.get(operation.process)
@@ -120,7 +122,7 @@ def test_each_process_does_one_thing_at_a_time(run: Run) -> None:
 
 
 def test_every_client_of_every_kind_works(run: Run) -> None:
-    """All processes were acknowledged something, and two readers of each topic read all of it."""
+    """Every producer process gets an acknowledgment, and two readers read each acknowledged non-transactional record."""
     processes = {topic.partition("-")[0]: processes_of(run, topic) for topic in plain_topics(run)}
     assert {kind: len(some) for kind, some in processes.items()} == PROCESSES
     readers = readers_of(run)
@@ -136,14 +138,14 @@ def plain_topics(run: Run) -> list[str]:
 
 
 def test_transactions_are_read_and_moved(run: Run) -> None:
-    """Writers and movers have committed, writers have read what others wrote, and each record was moved exactly once."""
+    """Write-only, read-write and copying transactions all commit, and each record is copied exactly once."""
     committed = [operation for operation in run.operations if operation.kind == "txn" and operation.outcome is Outcome.OK]
     assert set(map(shape_of, committed)) >= SHAPES
     assert run.running.unprocessed(run.operations) == []
 
 
-def test_each_key_that_is_timed_was_heard_of(run: Run) -> None:
-    """Those of the idempotent topic: acknowledged and read."""
+def test_each_timed_partition_has_acknowledgment_and_read_times(run: Run) -> None:
+    """The workload records acknowledgment times and read times for each partition of the idempotent topic."""
     topic = next(topic for topic in run.running.topics if topic.startswith("idempotent"))
     wanted = [f"{topic}-{partition}" for partition in range(PARTITIONS)]
     assert run.running.acks.keys() == run.running.reads.keys() == wanted
@@ -151,7 +153,7 @@ def test_each_key_that_is_timed_was_heard_of(run: Run) -> None:
 
 
 def test_groups_of_both_protocols_process_everything(run: Run) -> None:
-    """What was acknowledged in their topics, and they have committed as far."""
+    """Groups with the classic and the consumer protocol process every acknowledged record, and commit offsets."""
     assert run.running.unprocessed(run.operations) == []
     assert [kind.protocol for kind in GROUPS] == ["classic", "consumer"]
     for protocol, counts in run.running.group_counts.items():
@@ -180,8 +182,8 @@ def readers_of(run: Run) -> dict[tuple[str, str], set[int]]:
     return readers
 
 
-def test_keys_have_one_order(run: Run) -> None:
-    """A process of the keyed topic, which alone sends its keys, is told ever higher offsets in each partition."""
+def test_a_keyed_producer_gets_increasing_offsets(run: Run) -> None:
+    """Each producer process of the keyed topic gets strictly increasing offsets in each partition."""
     topic = next(topic for topic in run.running.topics if topic.startswith("keyed"))
     told: dict[tuple[int, str], list[int]] = {}
     for operation, send in sends_in(run.operations):
@@ -194,8 +196,8 @@ def test_keys_have_one_order(run: Run) -> None:
 # --- bugs planted between a client and its history
 
 
-def long_poll(operations: list[Operation]) -> tuple[int, Poll]:
-    """The poll with most records of one key."""
+def largest_poll(operations: list[Operation]) -> tuple[int, Poll]:
+    """Return the poll step with the most records, preceded by the index of its operation."""
     return max(polls_in(operations), key=lambda found: len(found[1].records))
 
 
@@ -204,7 +206,7 @@ def with_step(operation: Operation, old: Send | Poll, new: Send | Poll) -> Opera
 
 
 def drop_a_read_record(operations: list[Operation]) -> None:
-    place, poll = long_poll(operations)
+    place, poll = largest_poll(operations)
     middle = len(poll.records) // 2
     fewer = Poll(poll.key, poll.records[:middle] + poll.records[middle + 1 :])
     operations[place] = with_step(operations[place], poll, fewer)
@@ -224,7 +226,7 @@ def call_a_success_a_failure(operations: list[Operation]) -> None:
 
 
 def hide_the_last_value(operations: list[Operation]) -> None:
-    """As if the cluster had lost it, and its readers had found the end before it."""
+    """Remove one partition's last record from all polls in the history, as if the cluster had lost it."""
     key = next(poll.key for _, poll in polls_in(operations))
     offset, value = max(record for _, poll in polls_in(operations) if poll.key == key for record in poll.records)
     for place, poll in list(polls_in(operations)):
@@ -247,7 +249,7 @@ def forget_the_acceptances(operations: list[Operation]) -> None:
     ],
 )
 def test_the_checker_notices_a_planted_bug(run: Run, plant: Callable[[list[Operation]], None], kind: str) -> None:
-    """One for each sort of operation that the clients record. `tests/checker` has all anomalies."""
+    """The checker finds a bug planted in each kind of operation of a real history. `tests/checker` covers all anomalies."""
     operations = list(run.operations)
     plant(operations)
     assert kind in {anomaly.kind for anomaly in check(operations).anomalies}

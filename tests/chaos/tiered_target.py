@@ -1,4 +1,4 @@
-"""The local target with tiered topics and a real S3 server. The server listens on loopback, so the nodes do, too."""
+"""A local chaos target with tiered topics and a real S3 server. The server and the nodes listen on loopback."""
 
 import os
 import shutil
@@ -47,5 +47,5 @@ class TieredTarget(LocalTarget):
             self.objects.close()
         super().close()
 
-    def _made_network(self) -> None:
+    def _try_create_network(self) -> None:
         return None

@@ -1,4 +1,4 @@
-"""Histories in a notation that fits on a line.
+"""A parser for test histories in a compact notation, with one operation per line.
 
     "1 send ok x:a@0 x:b"          process 1 sent a to key x and was told offset 0, and b without being told an offset
     "2 poll ok x:[0a,1b] y:[]"     process 2 polled a at offset 0 and b at 1 of x, and nothing of y

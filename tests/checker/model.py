@@ -1,7 +1,7 @@
-"""A model log and clients on it: histories that are right by construction, and anomalies planted in them one at a time.
+"""A model cluster that generates correct histories, and functions that plant one anomaly in a history.
 
-Everything takes effect at one instant, in the order of the calls; the log has gaps, as transactions leave them. What a plant
-breaks is the cluster of the model, or what one client was told: the rest of the history goes on from there.
+Each operation takes effect instantly, in call order. The logs have offset gaps, like those of transactions. A planted anomaly
+changes the model's log or one client's response, and the history then continues normally.
 """
 
 from collections.abc import Callable
@@ -24,8 +24,8 @@ Record = tuple[int, str]
 
 
 @dataclass
-class Cluster:
-    """Logs, and clients that ask for them. `history` is what they saw."""
+class ModelCluster:
+    """An in-memory model of partition logs with random clients, whose operations it records in `history`."""
 
     rng: Random
     history: list[Operation] = field(default_factory=list)
@@ -51,14 +51,17 @@ class Cluster:
         self.history.append(Operation(process, kind, now, now + 0.5, outcome, steps, keys))
 
     def send(self, process: int, key: str, value: str, outcome: Outcome = Outcome.OK) -> None:
-        """Of unknown outcome: done or not done. Of an ok one the offset is sometimes not told."""
+        """Send one value with the given outcome, and record the operation.
+
+        An unknown send is appended at random. A successful send sometimes omits its offset.
+        """
         happens = outcome is Outcome.OK or (outcome is Outcome.UNKNOWN and self.rng.random() < 0.5)
         offset = self.append(key, value) if happens else None
-        is_told = outcome is Outcome.OK and self.rng.random() < 0.8
-        self.tell(process, "send", outcome, Send(key, value, offset if is_told else None))
+        has_offset = outcome is Outcome.OK and self.rng.random() < 0.8
+        self.tell(process, "send", outcome, Send(key, value, offset if has_offset else None))
 
     def two_batches(self) -> None:
-        """Two producers send two records each to one key, and they interleave: int-send-skip, which is allowed."""
+        """Interleave two producers' batches in one partition, which causes the allowed anomaly int-send-skip."""
         key, values = self.key(), [self.value() for _ in range(4)]
         sends = [Send(key, value, self.append(key, value)) for value in values]
         self.tell(0, "send", Outcome.OK, sends[0], sends[2])
@@ -71,7 +74,10 @@ class Cluster:
         return Poll(key, tuple(records))
 
     def poll(self, process: int, key: str) -> None:
-        """Of unknown outcome the records may or may not be told; a failed one reads nothing, and has to be done again."""
+        """Record a poll of one partition with a random outcome.
+
+        An unknown poll may omit its records from the history. A failed poll does not advance the position.
+        """
         outcome = self.rng.choice((Outcome.OK, Outcome.OK, Outcome.OK, Outcome.UNKNOWN, Outcome.FAIL))
         place = self.places.get((process, key), 0)
         poll = self.read(process, key)
@@ -82,7 +88,7 @@ class Cluster:
             self.tell(process, "poll", outcome, *((poll,) if outcome is Outcome.OK or self.rng.random() < 0.5 else ()))
 
     def assign(self, process: int) -> None:
-        """A key that is kept goes on or starts over, others start over."""
+        """Assign random partitions to the process, rewinding all other partitions and some of the assigned ones."""
         keys = tuple(self.rng.sample(KEYS, self.rng.randint(1, len(KEYS))))
         for key in KEYS:
             if key not in keys or self.rng.random() < 0.3:
@@ -90,11 +96,11 @@ class Cluster:
         self.tell(process, "assign", Outcome.OK, keys=keys)
 
     def rebalance(self, process: int) -> None:
-        """A subscriber is thrown back to somewhere."""
+        """Rewind the subscriber to the start of a random partition, as a rebalance can."""
         self.places[process, self.key()] = 0
 
     def transact(self, process: int) -> None:
-        """Consume, then produce; what an aborted one consumed is consumed again."""
+        """Record a transaction that polls and then sends. If it aborts, the read position is restored."""
         outcome = self.rng.choice((Outcome.OK, Outcome.OK, Outcome.FAIL))
         source, target, value = self.key(), self.key(), self.value()
         place = self.places.get((process, source), 0)
@@ -127,10 +133,10 @@ class Cluster:
             self.step()
 
     def settle(self) -> None:
-        """What is still under way comes to its end."""
+        """Complete any operations in progress before the final reads. The base model has none."""
 
     def read_all(self) -> None:
-        """The final reads: everyone starts over and reads to the end."""
+        """Record the final reads, in which each final reader reads every partition from start to end."""
         self.settle()
         for process in FINAL_READERS:
             for key, log in self.logs.items():
@@ -144,7 +150,7 @@ def is_planter(process: int) -> bool:
     return process >= FIRST_PLANTER
 
 
-def clean_history(seed: int, steps: int = 60, make: Callable[[Random], Cluster] = Cluster) -> list[Operation]:
+def clean_history(seed: int, steps: int = 60, make: Callable[[Random], ModelCluster] = ModelCluster) -> list[Operation]:
     cluster = make(Random(seed))
     cluster.run(steps)
     cluster.read_all()
@@ -152,16 +158,18 @@ def clean_history(seed: int, steps: int = 60, make: Callable[[Random], Cluster] 
 
 
 @dataclass(frozen=True)
-class Plant:
-    """How to break a cluster before its final reads, or what the clients were told after them; and what must follow from it."""
+class PlantedAnomaly:
+    """A recipe for one anomaly: changes to make before or after the final reads, and the other anomalies that it implies."""
 
-    before: Callable[[Cluster, int], None] = lambda cluster, process: None
-    after: Callable[[Cluster, int], None] = lambda cluster, process: None
+    before: Callable[[ModelCluster, int], None] = lambda cluster, process: None
+    after: Callable[[ModelCluster, int], None] = lambda cluster, process: None
     implies: frozenset[str] = frozenset()
     may_imply: frozenset[str] = frozenset()
 
 
-def planted_history(seed: int, plant: Plant, steps: int = 60, make: Callable[[Random], Cluster] = Cluster) -> list[Operation]:
+def planted_history(
+    seed: int, plant: PlantedAnomaly, steps: int = 60, make: Callable[[Random], ModelCluster] = ModelCluster
+) -> list[Operation]:
     cluster = make(Random(seed))
     process = next(cluster.planters)
     cluster.run(steps)
@@ -177,37 +185,37 @@ def planted_history(seed: int, plant: Plant, steps: int = 60, make: Callable[[Ra
     return cluster.history
 
 
-def _at_random(cluster: Cluster) -> tuple[str, int]:
-    """A key, and the number of a record in its log that is not the first or the last."""
+def _at_random(cluster: ModelCluster) -> tuple[str, int]:
+    """Return a random partition, and the index of a random record in it that is neither the first nor the last."""
     key = cluster.key()
     return key, cluster.rng.randrange(1, len(cluster.logs[key]) - 1)
 
 
-def two_values(cluster: Cluster, process: int) -> None:
+def two_values(cluster: ModelCluster, process: int) -> None:
     key, number = _at_random(cluster)
     value = cluster.value()
     cluster.tell(process, "send", Outcome.UNKNOWN, Send(key, value))
     cluster.tell(process, "poll", Outcome.OK, Poll(key, ((cluster.logs[key][number][0], value),)))
 
 
-def one_value_twice(cluster: Cluster, process: int) -> None:
+def one_value_twice(cluster: ModelCluster, process: int) -> None:
     key, number = _at_random(cluster)
     cluster.append(key, cluster.logs[key][number][1])
 
 
-def failed_but_there(cluster: Cluster, process: int) -> None:
+def failed_but_there(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     cluster.append(key, value)
     cluster.tell(process, "send", Outcome.FAIL, Send(key, value))
 
 
-def own_send(cluster: Cluster, process: int) -> None:
+def own_send(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     offset = cluster.append(key, value)
     cluster.tell(process, "txn", Outcome.OK, Send(key, value, offset), Poll(key, ((offset, value),)))
 
 
-def lost(cluster: Cluster, process: int) -> None:
+def lost(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     offset = cluster.append(key, value)
     cluster.logs[key].pop()
@@ -216,16 +224,16 @@ def lost(cluster: Cluster, process: int) -> None:
     cluster.tell(process, "send", Outcome.OK, Send(key, behind, offset + 1))
 
 
-def tail_lost(cluster: Cluster, process: int) -> None:
+def tail_lost(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     cluster.tell(process, "send", Outcome.OK, Send(key, value, cluster.logs[key][-1][0] + 1))
     cluster.read_all()
 
 
-def told(*edit: Callable[[list[Record]], list[list[Record]]]) -> Callable[[Cluster, int], None]:
-    """A reader who is told four records of a log, edited: one poll for each list."""
+def edited_polls(*edit: Callable[[list[Record]], list[list[Record]]]) -> Callable[[ModelCluster, int], None]:
+    """Return a function that takes four consecutive records, applies `edit`, and records each resulting list as a poll."""
 
-    def tell(cluster: Cluster, process: int) -> None:
+    def tell(cluster: ModelCluster, process: int) -> None:
         key = cluster.key()
         begin = cluster.rng.randrange(len(cluster.logs[key]) - 3)
         for records in edit[0](cluster.logs[key][begin : begin + 4]):
@@ -234,25 +242,25 @@ def told(*edit: Callable[[list[Record]], list[list[Record]]]) -> Callable[[Clust
     return tell
 
 
-def told_subscribed(cluster: Cluster, process: int) -> None:
+def skip_while_subscribed(cluster: ModelCluster, process: int) -> None:
     cluster.tell(process, "subscribe", Outcome.OK, keys=("x", "y"))
-    told(lambda four: [four[:1], four[2:]])(cluster, process)
+    edited_polls(lambda four: [four[:1], four[2:]])(cluster, process)
 
 
-def reversed_batch(cluster: Cluster, process: int) -> None:
+def reversed_batch(cluster: ModelCluster, process: int) -> None:
     key = cluster.key()
     sends = [Send(key, value, cluster.append(key, value)) for value in (cluster.value(), cluster.value())]
     cluster.tell(process, "send", Outcome.OK, *reversed(sends))
 
 
-def reversed_sends(cluster: Cluster, process: int) -> None:
+def reversed_sends(cluster: ModelCluster, process: int) -> None:
     reversed_batch(cluster, process)
     both = cluster.history.pop()
     for step in both.steps:
         cluster.tell(process, "send", Outcome.OK, step)
 
 
-def crossed_writes(cluster: Cluster, process: int) -> None:
+def crossed_writes(cluster: ModelCluster, process: int) -> None:
     a, b, c, d = (cluster.value() for _ in range(4))
     first, second = cluster.append("x-0", a), cluster.append("x-0", b)
     cluster.tell(process, "send", Outcome.OK, Send("x-0", a, first), Send("y-0", d, (offset := cluster.append("y-0", c)) + 1))
@@ -260,14 +268,14 @@ def crossed_writes(cluster: Cluster, process: int) -> None:
     cluster.tell(next(cluster.planters), "send", Outcome.OK, Send("x-0", b, second), Send("y-0", c, offset))
 
 
-def crossed_reads(cluster: Cluster, process: int) -> None:
+def crossed_reads(cluster: ModelCluster, process: int) -> None:
     a, b = cluster.value(), cluster.value()
     first, second = cluster.append("x-0", a), cluster.append("y-0", b)
     cluster.tell(process, "txn", Outcome.OK, Send("x-0", a, first), Poll("y-0", ((second, b),)))
     cluster.tell(next(cluster.planters), "txn", Outcome.OK, Send("y-0", b, second), Poll("x-0", ((first, a),)))
 
 
-def read_and_overtaken(cluster: Cluster, process: int) -> None:
+def read_and_overtaken(cluster: ModelCluster, process: int) -> None:
     a, b, c = cluster.value(), cluster.value(), cluster.value()
     first, second, third = cluster.append("x-0", a), cluster.append("y-0", b), cluster.append("y-0", c)
     cluster.tell(process, "txn", Outcome.OK, Send("x-0", a, first), Send("y-0", c, third))
@@ -278,35 +286,35 @@ def read_and_overtaken(cluster: Cluster, process: int) -> None:
 SKIPS = frozenset({"int-poll-skip", "poll-skip"})
 
 PLANTS = {
-    "inconsistent-offsets": Plant(after=two_values),
-    "duplicate": Plant(before=one_value_twice),
-    "aborted-read": Plant(before=failed_but_there),
-    "precommitted-read": Plant(before=own_send),
-    "lost-write": Plant(before=lost, implies=frozenset({"unseen"}), may_imply=SKIPS),
-    "unseen": Plant(after=tail_lost),
-    "int-poll-skip": Plant(after=told(lambda four: [[four[0], *four[2:]]])),
-    "int-nonmonotonic-poll": Plant(after=told(lambda four: [[*four[:2], *four[1:]]])),
-    "poll-skip": Plant(after=told(lambda four: [four[:1], four[2:]])),
-    "nonmonotonic-poll": Plant(after=told(lambda four: [four[:3], four[1:]])),
-    "int-nonmonotonic-send": Plant(before=reversed_batch),
-    "nonmonotonic-send": Plant(before=reversed_sends),
-    "G1c": Plant(before=crossed_reads),
+    "inconsistent-offsets": PlantedAnomaly(after=two_values),
+    "duplicate": PlantedAnomaly(before=one_value_twice),
+    "aborted-read": PlantedAnomaly(before=failed_but_there),
+    "precommitted-read": PlantedAnomaly(before=own_send),
+    "lost-write": PlantedAnomaly(before=lost, implies=frozenset({"unseen"}), may_imply=SKIPS),
+    "unseen": PlantedAnomaly(after=tail_lost),
+    "int-poll-skip": PlantedAnomaly(after=edited_polls(lambda four: [[four[0], *four[2:]]])),
+    "int-nonmonotonic-poll": PlantedAnomaly(after=edited_polls(lambda four: [[*four[:2], *four[1:]]])),
+    "poll-skip": PlantedAnomaly(after=edited_polls(lambda four: [four[:1], four[2:]])),
+    "nonmonotonic-poll": PlantedAnomaly(after=edited_polls(lambda four: [four[:3], four[1:]])),
+    "int-nonmonotonic-send": PlantedAnomaly(before=reversed_batch),
+    "nonmonotonic-send": PlantedAnomaly(before=reversed_sends),
+    "G1c": PlantedAnomaly(before=crossed_reads),
 }
 
 ALLOWED_PLANTS = {
-    "poll-skip": Plant(after=told_subscribed),
-    "G0": Plant(before=crossed_writes),
-    "G1c": Plant(before=read_and_overtaken),
+    "poll-skip": PlantedAnomaly(after=skip_while_subscribed),
+    "G0": PlantedAnomaly(before=crossed_writes),
+    "G1c": PlantedAnomaly(before=read_and_overtaken),
 }
 
 
 def jumbled(history: list[Operation], rng: Random) -> list[Operation]:
-    """The same history, its lines in another order."""
+    """Return a copy of the history with its operations in random order."""
     return rng.sample(history, len(history))
 
 
-def without_optional(history: list[Operation]) -> list[Operation]:
-    """The same history as clients tell it who never learn an offset of their own."""
+def without_send_offsets(history: list[Operation]) -> list[Operation]:
+    """Return a copy of the history in which no send has an offset."""
     return [
         replace(
             operation,

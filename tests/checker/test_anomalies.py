@@ -1,4 +1,4 @@
-"""Each anomaly by hand, present and absent: what the checker names, and that it names nothing else."""
+"""Tests of the history checker on small histories with and without each kind of anomaly."""
 
 import pytest
 
@@ -342,8 +342,8 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_names_what_is_there_and_nothing_else(name: str) -> None:
-    """A hand-made history has the anomalies expected of it, each once for each time it occurs."""
+def test_the_checker_reports_exactly_the_expected_anomalies(name: str) -> None:
+    """For each example history, the checker reports each expected anomaly once per occurrence, and nothing else."""
     text, expected = CASES[name]
     verdict = check(given(text))
     anomalies, _, allowed = expected.partition("|")

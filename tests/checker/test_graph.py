@@ -1,4 +1,4 @@
-"""Parts and cycles of graphs, beside the simplest way to find them."""
+"""Tests of the checker's strongly connected components and shortest cycles, against brute-force searches."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,13 +10,13 @@ Graphs = st.dictionaries(st.integers(0, NODES - 1), st.sets(st.integers(0, NODES
 
 
 def reachable(graph: dict[int, set[int]], node: int) -> set[int]:
-    found: set[int] = set()
+    reached: set[int] = set()
     pending = [node]
     while pending:
-        new = graph.get(pending.pop(), set()) - found
-        found |= new
+        new = graph.get(pending.pop(), set()) - reached
+        reached |= new
         pending += new
-    return found
+    return reached
 
 
 def without_loops(graph: dict[int, set[int]]) -> dict[int, set[int]]:
@@ -24,16 +24,16 @@ def without_loops(graph: dict[int, set[int]]) -> dict[int, set[int]]:
 
 
 @given(Graphs.map(without_loops))
-def test_parts_are_what_reaches_each_other(graph: dict[int, set[int]]) -> None:
-    """Two nodes are in one part if each can be reached from the other."""
+def test_cyclic_parts_are_the_strongly_connected_components(graph: dict[int, set[int]]) -> None:
+    """`cyclic_parts` groups two nodes together exactly if each is reachable from the other."""
     reach = {node: reachable(graph, node) for node in range(NODES)}
     expected = {tuple(other for other in range(NODES) if other in reach[node] and node in reach[other]) for node in range(NODES)}
     assert {tuple(part) for part in cyclic_parts(graph)} == {part for part in expected if len(part) > 1}
 
 
 @given(Graphs.map(without_loops))
-def test_a_shortest_cycle_is_one_and_none_is_shorter(graph: dict[int, set[int]]) -> None:
-    """Its edges are there, no node comes twice, and no node of the part comes back to itself by fewer edges."""
+def test_shortest_cycle_returns_a_valid_cycle_of_minimal_length(graph: dict[int, set[int]]) -> None:
+    """`shortest_cycle` returns a simple cycle of the graph, and its component has no shorter cycle."""
     for part in cyclic_parts(graph):
         cycle = shortest_cycle(graph, part)
         assert len(set(cycle)) == len(cycle)
@@ -46,7 +46,7 @@ def test_a_shortest_cycle_is_one_and_none_is_shorter(graph: dict[int, set[int]])
 
 
 def test_a_long_chain_needs_no_recursion() -> None:
-    """As many nodes as no recursion would bear."""
+    """A cycle of 10,000 nodes is found without exceeding Python's recursion limit."""
     count = 10_000
     graph = {node: {(node + 1) % count} for node in range(count)}
     (part,) = cyclic_parts(graph)

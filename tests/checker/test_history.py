@@ -1,4 +1,4 @@
-"""The format: what is written is read again, Jepsen's events are understood, and a bad line is named with what is allowed."""
+"""Tests of the history file format: round trips, import of Jepsen events, and errors for invalid lines."""
 
 import json
 import threading
@@ -19,8 +19,8 @@ def read(tmp_path: Path, *lines: object) -> list[Operation]:
     return read_history(path)
 
 
-def test_what_is_written_is_read_again(tmp_path: Path) -> None:
-    """All kinds, outcomes and fields survive the way through a file."""
+def test_a_history_survives_a_round_trip_through_a_file(tmp_path: Path) -> None:
+    """Operations of different kinds and outcomes are read from a history file exactly as they were written."""
     history = given(
         """1 send ok x-0:a@0 x-0:ä
            2 poll unknown x-0:[0a] x-1:[] ~x-0 @3..
@@ -36,7 +36,7 @@ def test_what_is_written_is_read_again(tmp_path: Path) -> None:
 
 
 def test_a_line_is_as_the_documentation_shows_it() -> None:
-    """The form is fixed: other programs write it."""
+    """An operation is serialised to the documented JSON form, on which other programs rely."""
     operation = Operation(3, "send", 12.5, 12.75, Outcome.OK, (Send("orders-0", "p3-17", 41), Poll("orders-1", ((4, "b"),))))
     assert to_json(operation) == (
         '{"process": 3, "invoked": 12.5, "completed": 12.75, "kind": "send", "outcome": "ok", "steps": '
@@ -45,7 +45,7 @@ def test_a_line_is_as_the_documentation_shows_it() -> None:
 
 
 def test_many_threads_write_whole_lines(tmp_path: Path) -> None:
-    """Each thread's operations are all there, none torn."""
+    """Concurrent threads can write to one history without losing or interleaving lines."""
     (operation,) = given("1 send ok x:a@0")
     with HistoryWriter(tmp_path / "history.jsonl") as writer:
 
@@ -61,8 +61,8 @@ def test_many_threads_write_whole_lines(tmp_path: Path) -> None:
     assert read_history(tmp_path / "history.jsonl") == [operation] * 800
 
 
-def test_what_is_not_text_is_compared_by_its_json(tmp_path: Path) -> None:
-    """Keys and values may be anything in JSON; fields without content may be absent; blank lines are passed over."""
+def test_non_string_keys_and_values_are_read_as_their_json_text(tmp_path: Path) -> None:
+    """Non-string keys and values are read as their JSON text; optional fields may be absent, and blank lines are skipped."""
     (operation,) = read(tmp_path, "", SEND | {"steps": [{"send": 7, "value": [1, {"b": 2}]}, {"send": 7, "value": 17}]}, "")
     assert operation.steps == (Send("7", '[1, {"b": 2}]'), Send("7", "17"))
     assert read(tmp_path, "") == []
@@ -97,7 +97,7 @@ BAD_LINES: dict[str, tuple[object, str]] = {
 
 @pytest.mark.parametrize("name", BAD_LINES)
 def test_a_bad_line_is_named_with_what_is_allowed(tmp_path: Path, name: str) -> None:
-    """The error has the file, the line's number, what was seen and what is allowed."""
+    """The error for an invalid history line names the file, the line number, the wrong value and the valid values."""
     line, message = BAD_LINES[name]
     with pytest.raises(HistoryError) as caught:
         read(tmp_path, SEND, line)
@@ -106,7 +106,7 @@ def test_a_bad_line_is_named_with_what_is_allowed(tmp_path: Path, name: str) -> 
 
 
 def test_bytes_that_are_no_text_are_refused(tmp_path: Path) -> None:
-    """A compressed file, say."""
+    """A history file that is not UTF-8, such as a compressed one, is refused with the offending byte."""
     path = tmp_path / "history.jsonl.gz"
     path.write_bytes(b"\x1f\x8b\x08\x00")
     with pytest.raises(HistoryError, match="line 1: the byte 0x8b is not UTF-8"):
@@ -118,7 +118,10 @@ def event(kind: str, f: str, process: object, time_s: float, value: object = Non
 
 
 def test_jepsens_events_are_recognized(tmp_path: Path) -> None:
-    """Completions find their invocations, nanoseconds become seconds, info and what never completed is unknown."""
+    """Jepsen's invocation and completion events are paired into operations, with nanoseconds converted to seconds.
+
+    An `info` completion, or a missing one, gives an unknown outcome.
+    """
     history = read(
         tmp_path,
         event("invoke", "assign", 1, 0.5, [0, 1], **{"seek-to-beginning?": True}),
@@ -142,8 +145,8 @@ def test_jepsens_events_are_recognized(tmp_path: Path) -> None:
     ]
 
 
-def test_events_without_times_go_by_their_places(tmp_path: Path) -> None:
-    """Hand-made files often have none, nor invocations."""
+def test_a_jepsen_event_without_a_time_is_timed_by_its_position(tmp_path: Path) -> None:
+    """A Jepsen completion without a time or an invocation is accepted, and its position in the file becomes its time."""
     (operation,) = read(tmp_path, {"type": "ok", "f": "send", "process": 0, "value": [["send", "x", [0, "a"]]]})
     assert operation == Operation(0, "send", 1.0, 1.0, Outcome.OK, (Send("x", "a", 0),))
 
@@ -165,7 +168,7 @@ BAD_EVENTS: dict[str, tuple[dict[str, Any], str]] = {
 
 @pytest.mark.parametrize("name", BAD_EVENTS)
 def test_a_bad_event_is_named_with_what_is_allowed(tmp_path: Path, name: str) -> None:
-    """As for a bad line of our own format."""
+    """The error for an invalid Jepsen event names its line, and says what is wrong."""
     line, message = BAD_EVENTS[name]
     with pytest.raises(HistoryError) as caught:
         read(tmp_path, event("invoke", "send", 1, 1), line)

@@ -1,4 +1,4 @@
-"""The anomalies of queues, each with a small history, and the nearest histories that are correct."""
+"""Tests of the checker's queue anomalies, each with a small faulty history and similar correct ones."""
 
 import json
 import re
@@ -11,18 +11,19 @@ from quorumlog.checker.history import HistoryError, Operation, Outcome, Queued, 
 
 
 def given(text):
-    """One operation a second, separated by semicolons. "deliver? a2k" is an unknown delivery of a, with count 2 and order k.
+    """Parse a queue history from a compact text of semicolon-separated operations, one per second.
 
-    "!" marks a failure. The values a, b, c are at the offsets 0, 1, 2 of the key x.
+    "deliver? a2k" is a delivery of a with an unknown outcome, delivery count 2 and ordering key k. "!" marks a failure. The
+    values a, b, c are at offsets 0, 1, 2 of partition x.
     """
     history = []
     for place, words in enumerate(text.split(";")):
         kind, *names = words.split()
         outcome = {"?": Outcome.UNKNOWN, "!": Outcome.FAIL}.get(kind[-1], Outcome.OK)
-        found = [re.fullmatch(r"([abc])(\d?)(\w?)", name).groups() for name in names]
-        records = tuple(Queued("x", "abc".index(value), value, int(count or 1), order or None) for value, count, order in found)
+        parsed = [re.fullmatch(r"([abc])(\d?)(\w?)", name).groups() for name in names]
+        records = tuple(Queued("x", "abc".index(value), value, int(count or 1), order or None) for value, count, order in parsed)
         if kind.startswith("send"):
-            fields = {"steps": tuple(Send("x", one.value, one.offset) for one in records)}
+            fields = {"steps": tuple(Send("x", record.value, record.offset) for record in records)}
         else:
             fields = {"group": "g", "records": records, "keys": ("x",) if kind == "drained" else ()}
         history.append(Operation(place, kind.rstrip("?!"), place, place + 0.5, outcome, **fields))

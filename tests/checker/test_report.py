@@ -1,4 +1,4 @@
-"""The report shows the run that it was given: read back from the file that it wrote."""
+"""Tests of the checker's HTML and PNG reports, which read back the written file."""
 
 import re
 import sys
@@ -28,7 +28,10 @@ BROKEN = Verdict(
 
 
 def run() -> list[Operation]:
-    """Ten seconds, a send of two records and a poll of three each half second; nothing is acknowledged from 2.01 to 4."""
+    """Return a ten-second history with a send of two records and a poll of three every half second.
+
+    No send is acknowledged between seconds 2.01 and 4.
+    """
     operations = []
     for half in range(20):
         at = half / 2
@@ -41,7 +44,7 @@ def run() -> list[Operation]:
 
 
 class Page(HTMLParser):
-    """Tables as lists of rows, and whatever would load something from elsewhere."""
+    """A parsed HTML report, with its tables as lists of rows, and any external resources that it would load."""
 
     def __init__(self, path: Path) -> None:
         super().__init__()
@@ -80,7 +83,7 @@ class Page(HTMLParser):
         return ElementTree.fromstring(found.group())
 
     def tips(self) -> dict[str, str]:
-        """What the picture says when the mouse rests on one of its parts, by the id of the part."""
+        """Return the tooltip of each element of the report's SVG chart, by element id."""
         groups = [(group.get("id") or "", group.find(f"{SVG}title")) for group in self.svg().iter(f"{SVG}g")]
         return {name: title.text or "" for name, title in groups if title is not None}
 
@@ -94,7 +97,7 @@ def written(tmp_path: Path, verdict: Verdict, operations: Sequence[Operation], b
 
 
 def number(page: Page, name: str) -> tuple[str, str]:
-    """A number above the picture, and the words beneath it."""
+    """Return the value and the caption of the report's headline statistic with this name."""
     found = re.search(rf"<dt>{name}</dt><dd>(.*?) <small>(.*?)</small>", page.text)
     assert found is not None
     return found[1], found[2]
@@ -102,13 +105,12 @@ def number(page: Page, name: str) -> tuple[str, str]:
 
 @pytest.fixture(scope="module")
 def page(tmp_path_factory: pytest.TempPathFactory) -> Page:
-    """A broken run with faults."""
+    """The parsed HTML report of a run with three faults and several anomalies."""
     return written(tmp_path_factory.mktemp("report"), BROKEN, run(), BANDS)
 
 
 @pytest.mark.slow
-def test_the_page_stands_alone(page: Page) -> None:
-    """Nothing is loaded from anywhere, and what came from outside is text, not markup."""
+def test_the_page_loads_no_external_resources_and_escapes_its_title(page: Page) -> None:
     assert page.loads == []
     assert "@import" not in page.text
     assert "url(http" not in page.text
@@ -117,7 +119,7 @@ def test_the_page_stands_alone(page: Page) -> None:
 
 
 def test_every_fault_is_a_labelled_band(page: Page) -> None:
-    """One bar each, in a lane with its name, and a shade behind both curves."""
+    """The chart has one bar with a tooltip for each fault, and faults with the same name share one labelled lane."""
     bands = {name: tip for name, tip in page.tips().items() if name.startswith("band-")}
     assert bands == {
         "band-0": "kill node 1: 2.000 s to 3.500 s, 1.500 s long",
@@ -129,7 +131,7 @@ def test_every_fault_is_a_labelled_band(page: Page) -> None:
 
 
 def test_bars_lie_where_the_faults_were(page: Page) -> None:
-    """On the seconds of the axis: the second bar of a name begins 5 s after the first, and is two thirds as long."""
+    """Fault bars are positioned and sized in proportion to their times, and an instantaneous fault is still visible."""
     first, momentary, second = (bar_edges(page, f"band-{index}") for index in range(3))
     second_px = (second[0] - first[0]) / 5
     assert first[1] - first[0] == pytest.approx(1.5 * second_px, rel=1e-3)
@@ -145,7 +147,7 @@ def bar_edges(page: Page, name: str) -> tuple[float, float]:
 
 
 def test_every_anomaly_is_a_mark_and_a_row(page: Page) -> None:
-    """A mark at the end of its last operation; the one that names no operation is in the table alone."""
+    """Each anomaly has a table row, and a chart marker at the end of its last operation if it has any operations."""
     marks = {name: tip for name, tip in page.tips().items() if name.startswith(("anomaly-", "allowed-"))}
     assert marks == {
         "anomaly-lost-write-0": "lost-write at 2.010 s",
@@ -164,7 +166,7 @@ def test_every_anomaly_is_a_mark_and_a_row(page: Page) -> None:
 
 
 def test_the_numbers_are_those_of_the_run(page: Page) -> None:
-    """Counted by hand: 20 sends of two records, three of them unknown; 20 polls of three."""
+    """The report's counts, latencies and longest acknowledgment gap match the known values of the example run."""
     assert number(page, "operations") == ("40", "in 9.5 s")
     assert number(page, "records acknowledged") == ("34", "4 a second")
     assert number(page, "records refused") == ("0", "and 6 unknown")
@@ -180,8 +182,7 @@ def test_the_numbers_are_those_of_the_run(page: Page) -> None:
     ]
 
 
-def test_each_fault_tells_its_longest_silence(page: Page) -> None:
-    """The first one lies in the silence of 2 s, the others in steady traffic."""
+def test_the_fault_table_shows_the_longest_acknowledgment_gap_of_each_fault(page: Page) -> None:
     assert page.tables["faults"][1:] == [
         ["kill node 1", "2.00", "3.50", "1.50", "2.00"],
         ["pause node 2", "5.00", "5.00", "0.00", "0.50"],
@@ -190,7 +191,7 @@ def test_each_fault_tells_its_longest_silence(page: Page) -> None:
 
 
 def test_a_clean_run_says_so(tmp_path: Path) -> None:
-    """No marks, no lanes, no table of anomalies."""
+    """The report of a run without faults or anomalies says "no anomalies", and has no markers, lanes or anomaly table."""
     page = written(tmp_path, CLEAN, run())
     assert '<span class="verdict">no anomalies</span>' in page.text
     assert set(page.tips()) == {"longest-silence"}
@@ -198,8 +199,8 @@ def test_a_clean_run_says_so(tmp_path: Path) -> None:
     assert "Faults" not in page.labels()
 
 
-def test_one_anomaly_is_no_clean_run(tmp_path: Path) -> None:
-    """The verdict stands in the head line, in words."""
+def test_a_single_anomaly_is_shown_in_the_headline(tmp_path: Path) -> None:
+    """The report's headline marks a run with a single anomaly as broken."""
     page = written(tmp_path, Verdict(anomalies=BROKEN.anomalies[:1]), run())
     assert '<span class="verdict broken">1 anomaly</span>' in page.text
 
@@ -207,15 +208,15 @@ def test_one_anomaly_is_no_clean_run(tmp_path: Path) -> None:
 @pytest.mark.parametrize("operations", [[], [Operation(1, "assign", 3.0, None, Outcome.UNKNOWN, keys=("orders-0",))]])
 @pytest.mark.slow
 def test_a_run_without_records_has_a_report_too(tmp_path: Path, operations: list[Operation]) -> None:
-    """Nothing to divide by, nothing to draw: dashes."""
+    """The report of a run without records shows dashes for the statistics that cannot be computed."""
     page = written(tmp_path, CLEAN, operations)
     assert number(page, "latency of sends, p50") == ("–", "p99 –")
     assert number(page, "longest silence")[0] == "–"
 
 
 @pytest.mark.slow
-def test_what_is_too_many_is_counted(tmp_path: Path) -> None:
-    """Anomalies that fall together share a mark, tables and lanes end, and say what is left out."""
+def test_a_large_report_is_truncated_and_counts_what_it_omits(tmp_path: Path) -> None:
+    """Nearby anomalies share one marker, and long tables and lane lists are truncated with a note about the rest."""
     anomalies = tuple(Anomaly("duplicate", "orders-0", "again", tuple(range(20))) for _ in range(700))
     bands = [Band(f"fault {index}", index * 0.1, index * 0.1) for index in range(60)]
     page = written(tmp_path, Verdict(anomalies=anomalies), run(), bands)
@@ -230,13 +231,13 @@ def test_what_is_too_many_is_counted(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_the_same_run_makes_the_same_page(page: Page, tmp_path: Path) -> None:
-    """No date, no random id: a kept report changes only when the run does."""
+    """The HTML report is deterministic: it contains no date and no random ids."""
     assert written(tmp_path, BROKEN, run(), BANDS).text == page.text
 
 
 @pytest.mark.slow
-def test_a_png_is_a_picture(tmp_path: Path) -> None:
-    """By the suffix; wide enough to be read."""
+def test_a_png_suffix_selects_a_png_report(tmp_path: Path) -> None:
+    """A report path that ends in .png, in any letter case, gets a PNG image that is 1,800 pixels wide."""
     path = tmp_path / "report.PNG"
     write_report(path, run(), BANDS, BROKEN, title="A run")
     content = path.read_bytes()
@@ -246,14 +247,14 @@ def test_a_png_is_a_picture(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["report.pdf", "report"])
 def test_another_suffix_is_refused(tmp_path: Path, name: str) -> None:
-    """With the two that there are, before anything is written."""
+    """A report path that ends in neither .html nor .png is refused before any file is written."""
     with pytest.raises(ReportError, match=r"\.html or a \.png"):
         write_report(tmp_path / name, run(), BANDS, CLEAN, title="A run")
     assert list(tmp_path.iterdir()) == []
 
 
 def test_without_matplotlib_the_error_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The checker itself does without."""
+    """Requesting a report without matplotlib raises an error with the install command; only reports need that package."""
     monkeypatch.setitem(sys.modules, "matplotlib", None)
     with pytest.raises(ReportError, match="pip install matplotlib"):
         ensure_possible(tmp_path / "report.html")

@@ -1,4 +1,4 @@
-"""Curves, silences and times are those of the operations."""
+"""Tests of the rates, latencies and acknowledgment gaps that the timeline computes from a history."""
 
 import math
 
@@ -19,7 +19,7 @@ def poll(invoked: float, completed: float, values: int, outcome: Outcome = Outco
 
 
 def test_records_count_in_the_window_where_their_operation_ended() -> None:
-    """Acknowledged, read and unsure records a second, in windows of 0.1 s."""
+    """Acknowledged, read and uncertain records count towards the rate of the 0.1 s window in which their operation ended."""
     run = timeline(
         [
             send(0.0, 0.05, values=3),
@@ -47,7 +47,7 @@ def test_a_history_without_an_acknowledgment_has_a_timeline() -> None:
 
 
 def test_latencies_are_of_acknowledged_sends_alone() -> None:
-    """A hundred sends of 1 to 100 ms, and others that must not count."""
+    """Latency percentiles include only acknowledged sends, not polls or failed and unknown sends."""
     run = timeline(
         [
             *(send(0.0, number / 1000) for number in range(1, 101)),
@@ -65,7 +65,7 @@ def test_latencies_are_of_acknowledged_sends_alone() -> None:
 
 
 def test_the_longest_silence_lies_between_two_acknowledgments() -> None:
-    """Polls and refusals do not end it."""
+    """Only an acknowledged send ends a gap in acknowledgments; polls and refused sends do not."""
     run = timeline(
         [send(0, 0.1), send(1, 1.1), poll(2, 2.1, 1), send(2, 2.5, Outcome.FAIL), send(3, 3.6), send(4, 4.1)], [], wanted=()
     )
@@ -82,8 +82,8 @@ def test_the_longest_silence_lies_between_two_acknowledgments() -> None:
         pytest.param([], None, id="nothing was done"),
     ],
 )
-def test_silence_at_the_edges(operations: list[Operation], silence: Silence | None) -> None:
-    """A silence counts from the first call of a send to the last one."""
+def test_silence_is_measured_from_the_first_send_to_the_last(operations: list[Operation], silence: Silence | None) -> None:
+    """An acknowledgment gap can start at the first send or end at the last, and a history without sends has none."""
     assert timeline(operations, [], wanted=()).longest_silence == silence
 
 
@@ -91,27 +91,27 @@ def test_silence_at_the_edges(operations: list[Operation], silence: Silence | No
     ("begin", "end", "silence"),
     [(0.5, 0.8, Silence(0.1, 1.1)), (1.2, 2.0, Silence(1.1, 4.1)), (4.0, 4.05, Silence(1.1, 4.1)), (4.2, 9.0, Silence(4.1, 5.1))],
 )
-def test_a_silence_during_a_fault_is_told_whole(begin: float, end: float, silence: Silence) -> None:
-    """It may have begun before the fault and end after it."""
+def test_a_silence_that_overlaps_a_fault_is_reported_in_full(begin: float, end: float, silence: Silence) -> None:
+    """An acknowledgment gap that overlaps a fault is reported in full, even if it starts earlier or ends later."""
     run = timeline([send(0, 0.1), send(1, 1.1), send(4, 4.1), send(5, 5.1)], [], wanted=())
     assert run.silence_during(begin, end) == silence
 
 
 def test_wanted_operations_are_placed_in_time() -> None:
-    """By their end, or their call where they have none."""
+    """The timeline gives each requested operation its completion time, or its invocation time if it never completed."""
     run = timeline([send(0, 0.5), send(1, None, Outcome.UNKNOWN), send(2, 2.5)], [], wanted={1, 2})
     assert run.times == {1: 1, 2: 2.5}
 
 
 def test_faults_widen_the_run() -> None:
-    """A fault before the first operation and one after the last are on the picture."""
+    """The timeline extends to include faults before the first operation and after the last."""
     run = timeline([send(5, 6)], [Band("kill", 1, 2), Band("pause", 8, 9)], wanted=())
     assert (run.begin, run.end) == (1, 9)
 
 
 @pytest.mark.parametrize(("begin", "end"), [(2.0, 1.0), (math.nan, 1.0), (0.0, math.inf)])
-def test_a_band_that_cannot_be_is_refused(begin: float, end: float) -> None:
-    """An end before the beginning, and times that are none."""
+def test_a_band_with_invalid_times_is_refused(begin: float, end: float) -> None:
+    """A fault interval is refused if it ends before it begins, or if one of its times is NaN or infinite."""
     with pytest.raises(ValueError, match="'kill' lasts from"):
         Band("kill", begin, end)
 
@@ -120,13 +120,13 @@ def test_a_band_that_cannot_be_is_refused(begin: float, end: float) -> None:
     ("span_s", "width_s"), [(0, 0.1), (30, 0.1), (30.1, 0.2), (60, 0.2), (300, 1), (301, 2), (3600, 20), (86_400, 500)]
 )
 def test_windows_are_few_and_round(span_s: float, width_s: float) -> None:
-    """1, 2 or 5 times a power of ten, at most 300 of them, at least a tenth of a second."""
+    """A window is 1, 2 or 5 times a power of ten seconds wide, at least 0.1 s, and a run has at most 300 windows."""
     assert window_width(span_s) == pytest.approx(width_s)
     assert span_s / window_width(span_s) <= WINDOWS_MAX + 1e-6
 
 
-def test_the_last_window_takes_what_is_left() -> None:
-    """A sliver of a window would show a rate that never was."""
+def test_the_last_window_absorbs_the_remainder_of_the_run() -> None:
+    """The remainder of a run joins the last full window, because a very short window would show a misleading rate."""
     run = timeline([*(send(second / 10, second / 10 + 0.05) for second in range(40)), send(39.0, 40.01)], [], wanted=())
     assert len(run.windows.begins) == 200
     assert run.windows.acknowledged[-1] == pytest.approx(1 / (0.2 + 0.01))

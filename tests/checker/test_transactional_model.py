@@ -1,4 +1,4 @@
-"""Random histories with transactions under way at once are clean; what the cluster does to one transaction is named."""
+"""Tests that the checker accepts random histories of concurrent transactions, and finds planted transaction bugs."""
 
 from random import Random
 
@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from quorumlog.checker.analysis import check
 from quorumlog.checker.history import Operation, Outcome, Poll
-from tests.checker.model import clean_history, jumbled, planted_history, without_optional
+from tests.checker.model import clean_history, jumbled, planted_history, without_send_offsets
 from tests.checker.transactional_model import TRANSACTIONAL_PLANTS, WRITERS, TransactionalCluster
 
 SEEDS = st.integers(min_value=0, max_value=2**32)
@@ -20,8 +20,8 @@ def transactional_history(seed: int, steps: int = 120) -> list[Operation]:
 
 @settings(max_examples=100, deadline=None)
 @given(SEEDS)
-def test_what_correct_transactions_show_is_clean(seed: int) -> None:
-    """Open beside each other, decided, marked key after key, aborted, of unknown outcome, reading what others wrote."""
+def test_histories_of_correct_transactions_have_no_anomalies(seed: int) -> None:
+    """Concurrent transactions cause no anomalies, even with delayed markers, aborts, unknown outcomes and reads."""
     verdict = check(transactional_history(seed))
     assert verdict.anomalies == ()
     assert verdict.notes == ()
@@ -29,14 +29,17 @@ def test_what_correct_transactions_show_is_clean(seed: int) -> None:
 
 @settings(max_examples=15, deadline=None)
 @given(SEEDS)
-def test_it_is_clean_in_any_order_of_lines_and_without_offsets_of_sends(seed: int) -> None:
+def test_correct_transactions_are_clean_when_shuffled_or_without_send_offsets(seed: int) -> None:
     history = transactional_history(seed)
     assert check(jumbled(history, Random(seed))).anomalies == ()
-    assert check(without_optional(history)).anomalies == ()
+    assert check(without_send_offsets(history)).anomalies == ()
 
 
-def test_the_model_shows_what_it_is_for() -> None:
-    """Of each outcome, over several keys, with reads in them, and some of the unknown ones there."""
+def test_the_model_generates_every_kind_of_transaction() -> None:
+    """The model generates transactions with every outcome, with several partitions, and with reads.
+
+    Of those with an unknown outcome, some commit and some do not.
+    """
     operations = [operation for seed in range(20) for operation in transactional_history(seed)]
     own = [operation for operation in operations if operation.process in WRITERS]
     assert {operation.outcome for operation in own} == set(Outcome)
@@ -51,10 +54,10 @@ def test_the_model_shows_what_it_is_for() -> None:
 @pytest.mark.parametrize("name", TRANSACTIONAL_PLANTS)
 @settings(max_examples=12, deadline=None)
 @given(seed=SEEDS)
-def test_what_is_done_to_one_transaction_is_named_and_nothing_else(name: str, seed: int) -> None:
-    """Also where clients are told no offsets of what they send."""
+def test_a_planted_transaction_anomaly_is_reported_and_no_other(name: str, seed: int) -> None:
+    """The checker reports a planted transaction anomaly and only its consequences, even if sends have no offsets."""
     kind, plant = TRANSACTIONAL_PLANTS[name]
     history = planted_history(seed, plant, make=TransactionalCluster)
-    for told in (history, without_optional(history)):
+    for told in (history, without_send_offsets(history)):
         kinds = {anomaly.kind for anomaly in check(told).anomalies}
         assert {kind} | plant.implies <= kinds <= {kind} | plant.implies | plant.may_imply

@@ -1,7 +1,7 @@
-"""The model log with transactions that take their time: several are open at once, over several keys, beside all other clients.
+"""A model cluster with concurrent multi-partition transactions, and anomalies to plant in them.
 
-A transaction is decided at one instant, and known on each of its keys by a marker of its own, some time later. Who reads, reads
-below the first record whose transaction has no marker there yet; what was aborted is gone with its marker.
+A transaction is decided at one instant, and its marker reaches each partition later. Readers see only the records before the
+first one whose transaction has no marker yet. An abort marker removes the transaction's records.
 """
 
 from collections.abc import Callable
@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from random import Random
 
 from quorumlog.checker.history import Operation, Outcome, Poll, Send
-from tests.checker.model import KEYS, POLL_MAX, SKIPS, Cluster, Plant
+from tests.checker.model import KEYS, POLL_MAX, SKIPS, ModelCluster, PlantedAnomaly
 
 WRITERS = range(60, 64)
 
 
 @dataclass
 class Transaction:
-    """One that is open, or decided and not over on each of its keys. `values`: by key, where there is no marker yet."""
+    """A model transaction that is open or still lacks markers. `values` holds its records in the partitions without one."""
 
     begun: float
     steps: list[Send | Poll] = field(default_factory=list)
@@ -24,7 +24,9 @@ class Transaction:
     is_commit: bool = False
 
 
-class TransactionalCluster(Cluster):
+class TransactionalCluster(ModelCluster):
+    """A model cluster whose transactions stay open over several steps, and get their markers one partition at a time."""
+
     def __init__(self, rng: Random) -> None:
         super().__init__(rng)
         self.instant = 0
@@ -60,24 +62,24 @@ class TransactionalCluster(Cluster):
         return value
 
     def end(self, process: int, outcome: Outcome, *, is_commit: bool) -> Transaction:
-        """Decided now; `is_commit` is what the cluster does, the outcome what the client is told."""
+        """Decide the process's open transaction: `is_commit` is the real decision, and `outcome` is what the client sees."""
         transaction = self.open.pop(process)
         transaction.is_commit = is_commit
-        asked = None if outcome is Outcome.FAIL else self.now()
+        commit_requested_at = None if outcome is Outcome.FAIL else self.now()
         completed = None if outcome is Outcome.UNKNOWN else self.now()
         steps = tuple(transaction.steps)
-        self.history.append(Operation(process, "txn", transaction.begun, completed, outcome, steps, ending=asked))
+        self.history.append(Operation(process, "txn", transaction.begun, completed, outcome, steps, ending=commit_requested_at))
         self.decided.append(transaction)
         return transaction
 
     def mark(self, transaction: Transaction, key: str) -> None:
-        """The marker comes to one of its keys."""
+        """Write the transaction's marker to one partition, which removes its records there if it has aborted."""
         values = transaction.values.pop(key)
         if not transaction.is_commit:
             self.logs[key] = [record for record in self.logs[key] if record[1] not in values]
 
     def stable(self, key: str) -> int:
-        """How many records of a log can be read."""
+        """Return the number of records in the partition that are below the last stable offset."""
         pending = {value for transaction in (*self.open.values(), *self.decided) for value in transaction.values.get(key, ())}
         log = self.logs[key]
         return next((place for place, (_, value) in enumerate(log) if value in pending), len(log))
@@ -96,7 +98,7 @@ class TransactionalCluster(Cluster):
             return
         process = self.rng.choice(WRITERS)
         if self.decided and self.rng.random() < 0.4:
-            self.mark_some()
+            self.write_random_marker()
         elif process not in self.open:
             self.begin(process)
         else:
@@ -109,14 +111,14 @@ class TransactionalCluster(Cluster):
         elif chance < 0.65:
             self.open[process].steps.append(self.read(process, self.key()))
         else:
-            self.end_somehow(process)
+            self.end_with_random_outcome(process)
 
-    def end_somehow(self, process: int) -> None:
+    def end_with_random_outcome(self, process: int) -> None:
         outcome = self.rng.choice((Outcome.OK, Outcome.OK, Outcome.FAIL, Outcome.UNKNOWN))
         is_commit = outcome is Outcome.OK or (outcome is Outcome.UNKNOWN and self.rng.random() < 0.5)
         self.end(process, outcome, is_commit=is_commit)
 
-    def mark_some(self) -> None:
+    def write_random_marker(self) -> None:
         transaction = self.rng.choice(self.decided)
         if transaction.values:
             self.mark(transaction, self.rng.choice(sorted(transaction.values)))
@@ -124,7 +126,7 @@ class TransactionalCluster(Cluster):
             self.decided.remove(transaction)
 
     def settle(self) -> None:
-        """Whoever is left is aborted: its process told nobody of it, or told that it failed."""
+        """Abort all open transactions, and write all outstanding markers."""
         for process in list(self.open):
             self.end(process, Outcome.FAIL, is_commit=False)
         for transaction in self.decided:
@@ -136,8 +138,11 @@ class TransactionalCluster(Cluster):
 # --- plants: what the cluster of the model does to one transaction
 
 
-def _written(cluster: Cluster, process: int) -> tuple[TransactionalCluster, tuple[str, str]]:
-    """Values in two keys, of a transaction that is open; what is open besides is over, so that a log goes on behind them."""
+def _open_two_partition_transaction(cluster: ModelCluster, process: int) -> tuple[TransactionalCluster, tuple[str, str]]:
+    """Begin a transaction, write to two random partitions, and return the cluster and those partitions.
+
+    All other transactions are ended first, so that they do not block readers.
+    """
     assert isinstance(cluster, TransactionalCluster)
     cluster.settle()
     keys = cluster.rng.sample(KEYS, 2)
@@ -147,11 +152,11 @@ def _written(cluster: Cluster, process: int) -> tuple[TransactionalCluster, tupl
     return cluster, (keys[0], keys[1])
 
 
-def _half(outcome: Outcome) -> Callable[[Cluster, int], None]:
-    """On one key it commits, on the other it aborts; what the client is told is the same for both."""
+def _torn_transaction(outcome: Outcome) -> Callable[[ModelCluster, int], None]:
+    """Return a function that commits a transaction in one partition and aborts it in another, reporting `outcome`."""
 
-    def tear(cluster: Cluster, process: int) -> None:
-        torn, (first, second) = _written(cluster, process)
+    def tear(cluster: ModelCluster, process: int) -> None:
+        torn, (first, second) = _open_two_partition_transaction(cluster, process)
         transaction = torn.end(process, outcome, is_commit=True)
         torn.mark(transaction, first)
         transaction.is_commit = False
@@ -160,27 +165,27 @@ def _half(outcome: Outcome) -> Callable[[Cluster, int], None]:
     return tear
 
 
-def _lost(cluster: Cluster, process: int) -> None:
-    """Acknowledged, and aborted on every key."""
-    losing, _ = _written(cluster, process)
+def _lost(cluster: ModelCluster, process: int) -> None:
+    """Plant a transaction whose commit is acknowledged, but which aborts in every partition."""
+    losing, _ = _open_two_partition_transaction(cluster, process)
     transaction = losing.end(process, Outcome.OK, is_commit=True)
     transaction.is_commit = False
 
 
-def _committed_all_the_same(cluster: Cluster, process: int) -> None:
-    leaking, _ = _written(cluster, process)
+def _failed_but_committed(cluster: ModelCluster, process: int) -> None:
+    leaking, _ = _open_two_partition_transaction(cluster, process)
     leaking.end(process, Outcome.FAIL, is_commit=True)
 
 
-def _seen_early(cluster: Cluster, process: int) -> None:
-    """Somebody reads beyond what is stable."""
-    early, (key, _) = _written(cluster, process)
+def _seen_early(cluster: ModelCluster, process: int) -> None:
+    """Plant a poll that reads a record of a transaction that is still open."""
+    early, (key, _) = _open_two_partition_transaction(cluster, process)
     early.tell(next(early.planters), "poll", Outcome.OK, Poll(key, (early.logs[key][-1],)))
     early.end(process, Outcome.OK, is_commit=True)
 
 
-def _seen_by_each_other(cluster: Cluster, process: int) -> None:
-    both, (first, second) = _written(cluster, process)
+def _seen_by_each_other(cluster: ModelCluster, process: int) -> None:
+    both, (first, second) = _open_two_partition_transaction(cluster, process)
     other = next(both.planters)
     both.begin(other)
     both.write(other, second)
@@ -195,14 +200,14 @@ MISSING = frozenset({"lost-write"}) | SKIPS
 TRANSACTIONAL_PLANTS = {
     "half of an unknown one": (
         "torn-transaction",
-        Plant(before=_half(Outcome.UNKNOWN), may_imply=MISSING),
+        PlantedAnomaly(before=_torn_transaction(Outcome.UNKNOWN), may_imply=MISSING),
     ),
     "half of an acknowledged one": (
         "torn-transaction",
-        Plant(before=_half(Outcome.OK), implies=frozenset({"unseen"}), may_imply=MISSING),
+        PlantedAnomaly(before=_torn_transaction(Outcome.OK), implies=frozenset({"unseen"}), may_imply=MISSING),
     ),
-    "an acknowledged one that is lost": ("unseen", Plant(before=_lost, may_imply=MISSING)),
-    "an aborted one that is there": ("aborted-read", Plant(before=_committed_all_the_same)),
-    "one that is read while it is open": ("intermediate-read", Plant(before=_seen_early)),
-    "two that read each other": ("G1c", Plant(before=_seen_by_each_other, implies=frozenset({"intermediate-read"}))),
+    "an acknowledged one that is lost": ("unseen", PlantedAnomaly(before=_lost, may_imply=MISSING)),
+    "an aborted one that is there": ("aborted-read", PlantedAnomaly(before=_failed_but_committed)),
+    "one that is read while it is open": ("intermediate-read", PlantedAnomaly(before=_seen_early)),
+    "two that read each other": ("G1c", PlantedAnomaly(before=_seen_by_each_other, implies=frozenset({"intermediate-read"}))),
 }

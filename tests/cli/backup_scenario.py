@@ -1,4 +1,4 @@
-"""A topic with everything that a backup must keep, and what its readers get."""
+"""Helpers that fill a topic with every kind of record that a backup must preserve, and read it back."""
 
 import time
 from typing import Any
@@ -13,7 +13,7 @@ PARTITIONS = 2
 
 
 def fill(servers: str, topic: str) -> None:
-    """Headers, tombstones, empty values, old times; aborted records, and the markers of transactions between the others."""
+    """Write committed and aborted transactions with headers, tombstones, empty values and old timestamps to the topic."""
     settings = {"bootstrap.servers": servers, "transactional.id": f"fill-{topic}", "log_level": 2}
     producer, began_ms = Producer(settings), round(1000 * time.time()) - 3_600_000
     producer.init_transactions(TIMEOUT_S)
@@ -33,30 +33,30 @@ def fill(servers: str, topic: str) -> None:
 
 
 def read(servers: str, topic: str) -> dict[int, list[Message]]:
-    """All committed records of each partition."""
-    found: dict[int, list[Message]] = {number: [] for number in range(PARTITIONS)}
+    """Read all committed records of the topic, and return them by partition."""
+    records: dict[int, list[Message]] = {number: [] for number in range(PARTITIONS)}
     with_ends = {"bootstrap.servers": servers, "group.id": "unused", "enable.partition.eof": True, "enable.auto.commit": False}
-    consumer, open_ones = Consumer(with_ends), set(found)
+    consumer, unfinished = Consumer(with_ends), set(records)
     try:
-        consumer.assign([TopicPartition(topic, number, 0) for number in found])
+        consumer.assign([TopicPartition(topic, number, 0) for number in records])
         deadline = time.monotonic() + TIMEOUT_S
-        while open_ones:
-            assert time.monotonic() < deadline, (topic, open_ones)
+        while unfinished:
+            assert time.monotonic() < deadline, (topic, unfinished)
             for message in consumer.consume(500, 0.2):
                 number = message.partition() or 0
                 if message.error():
-                    open_ones.discard(number)
+                    unfinished.discard(number)
                 else:
-                    found[number].append(message)
+                    records[number].append(message)
     finally:
         consumer.close()
-    return found
+    return records
 
 
 def content(found: dict[int, list[Message]]) -> dict[int, list[Any]]:
-    """What a restored record has in common with its origin: all but the offset."""
+    """Return each record's key, value, headers and timestamp, by partition: the fields that a restore must preserve."""
     return {
-        number: [(one.key(), one.value(), one.headers(), one.timestamp()) for one in messages]
+        number: [(message.key(), message.value(), message.headers(), message.timestamp()) for message in messages]
         for number, messages in found.items()
     }
 

@@ -1,4 +1,4 @@
-"""What the tests of the commands share: a runner that sees the errors as main() prints them, and librdkafka's mock cluster."""
+"""Fixtures for the command-line tests: an in-process command runner, and librdkafka's mock cluster."""
 
 from collections.abc import Callable, Iterator
 
@@ -15,7 +15,7 @@ Run = Callable[..., Result]
 
 @pytest.fixture
 def run() -> Run:
-    """Runs `quorumlog` with words, and optionally a standard input."""
+    """A function that runs `quorumlog` in this process with the given arguments and optional standard input."""
 
     def call(*words: object, text: str | bytes | None = None) -> Result:
         return CliRunner().invoke(quorumlog, [str(word) for word in words], input=text, prog_name="quorumlog")
@@ -25,7 +25,7 @@ def run() -> Run:
 
 @pytest.fixture(scope="module")
 def mock_cluster() -> Iterator[str]:
-    """Bootstrap servers of librdkafka's own mock brokers, which live as long as this producer: produce, fetch, list offsets."""
+    """The bootstrap servers of three librdkafka mock brokers, which support produce, fetch and offset lookups."""
     owner = Producer({"test.mock.num.brokers": 3, "log_level": 2})
     brokers = owner.list_topics(timeout=10).brokers.values()
     yield ",".join(f"{broker.host}:{broker.port}" for broker in brokers)

@@ -7,7 +7,7 @@ HOUR = "3600000"
 
 
 def send(cluster, topic, *records, producer=None):
-    """Each record is a value and its headers. Returns the errors."""
+    """Produce each (value, headers) pair to the topic, and return the delivery errors."""
     errors = []
     producer = producer if producer is not None else Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
     for value, headers in records:

@@ -1,4 +1,4 @@
-"""Commands on several nodes. Each command may reach another node, which must know the changes of the commands before it."""
+"""A command runner that waits for metadata to propagate, because consecutive commands may reach different nodes."""
 
 from contextlib import suppress
 
@@ -9,7 +9,7 @@ from tests.cluster.barriers import wait_for_metadata
 
 
 def in_step(run: Run, servers: str, *, is_kafka: bool = False) -> Run:
-    """A runner that returns when all nodes know what the command has changed. While a node is down, it does not wait."""
+    """Wrap `run` so that each command returns only when all nodes have its metadata changes, unless a node is down."""
 
     def call(*words: object, text: str | bytes | None = None) -> Result:
         result = run(*words, text=text)

@@ -22,7 +22,7 @@ def worker(cluster, topic, group=None):
 
 
 def finish(consumer, how, count=1):
-    """Acknowledge at least so many jobs, and return them."""
+    """Receive at least `count` jobs, acknowledge each with the type `how`, and return them."""
     jobs = []
     while len(jobs) < count:
         for job in receive(consumer).values():

@@ -1,4 +1,4 @@
-"""Schema registries without a node: the real decisions, behind a small HTTP server."""
+"""A schema registry for tests that serves the real registry logic from a small HTTP server, without a node."""
 
 import contextlib
 import threading
@@ -10,7 +10,7 @@ from quorumlog.registry.state import RegistryState
 
 
 class FakeRegistry(ThreadingHTTPServer):
-    """`requests` are the methods and paths that it has received."""
+    """An in-memory schema registry server that records the method and path of each request in `requests`."""
 
     daemon_threads = True
 

@@ -1,4 +1,4 @@
-"""What `quorumlog acls` understands, and how it says why."""
+"""Tests of `quorumlog acls`: parsing resources, refusing ineffective rules, and explaining access decisions."""
 
 import click
 import pytest
@@ -26,19 +26,19 @@ DENIED = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:*", "10.0.
     ],
 )
 def test_resources_have_a_type_and_a_name(text: str, expected: tuple[ResourceType, str]) -> None:
-    """The cluster needs no name."""
+    """A resource argument is parsed as TYPE:NAME, except for `cluster`, which needs no name."""
     assert acls.resource(text) == expected
 
 
 @pytest.mark.parametrize("text", ["orders", "topics:orders", "topic:", "any:x"])
-def test_other_resources_are_wrong_usage(text: str) -> None:
-    """Before anything is sent."""
+def test_a_malformed_resource_is_a_usage_error(text: str) -> None:
+    """A resource argument with an unknown type or no name is refused during argument parsing."""
     with pytest.raises(click.BadParameter):
         acls.resource(text)
 
 
 def test_an_operation_without_meaning_is_refused(run: Run) -> None:
-    """Nobody writes to a group: such a rule would never apply."""
+    """`acls create` refuses an operation that does not apply to the resource type, such as writing to a group."""
     result = run("acls", "create", "--user", "alice", "--operation", "write", "--resource", "group:g")
     assert result.exit_code == 2
     assert "write has no meaning for a group" in result.output
@@ -56,7 +56,7 @@ def test_an_operation_without_meaning_is_refused(run: Run) -> None:
         ("bob", "1.2.3.4", None, [], "denied: there is no ACL for this resource, unless the user is a super user"),
     ],
 )
-def test_the_reason_is_given(
+def test_explain_gives_the_reason_for_an_access_decision(
     run: Run,
     monkeypatch: pytest.MonkeyPatch,
     user: str,
@@ -65,7 +65,7 @@ def test_the_reason_is_given(
     rules: list[Acl],
     expected: str,
 ) -> None:
-    """The rule that decides, or why none does; scripts read the exit status."""
+    """`acls explain` names the deciding rule or says why none applies, and exits with 1 if access is denied."""
     asked: list[AclFilter] = []
 
     def described(_self: object, wanted: AclFilter) -> list[Acl]:
@@ -84,7 +84,7 @@ def test_the_reason_is_given(
 
 @pytest.fixture
 def held(monkeypatch: pytest.MonkeyPatch) -> list[Acl]:
-    """The ACLs of a cluster that enforces them."""
+    """The mutable list of ACLs of a fake cluster that enforces them."""
     rules: list[Acl] = []
     for module in (acls, access):
         monkeypatch.setattr(module, "read_policy", lambda _admin: ENFORCED)
@@ -108,7 +108,7 @@ def held(monkeypatch: pytest.MonkeyPatch) -> list[Acl]:
     ],
 )
 def test_a_rule_that_would_not_apply_is_refused(run: Run, held: list[Acl], words: tuple[str, ...]) -> None:
-    """Unless the name is meant so. A list points such rules out."""
+    """`acls create` refuses a rule that would probably never match, unless `--as-written` is given; `acls list` flags it."""
     command = ("acls", "create", "--user", "ann", "--deny", "--operation", "all", *words)
     assert (run(*command).exit_code, held) == (2, [])
     assert run(*command, "--as-written").exit_code == 0

@@ -1,4 +1,4 @@
-"""A node responds at the bootstrap address, and advertises another one, as behind a port that Docker maps."""
+"""Tests of how commands diagnose a node that advertises a wrong address, as happens behind a Docker port mapping."""
 
 import queue
 import socket
@@ -33,7 +33,7 @@ def started():
 
 @pytest.fixture(scope="module")
 def misled(closed):
-    """The bootstrap address of a node that advertises `closed`."""
+    """The bootstrap address of a running node that advertises a closed port."""
     with Cluster(nodes=1) as cluster:
         bootstrap = cluster.bootstrap_servers
         cluster.create_topic("orders")
@@ -137,7 +137,10 @@ def test_one_wrong_node_is_named_and_stops_nothing(run, started, closed):
 
 @pytest.mark.process
 def test_a_second_container_sends_nothing_to_the_first_and_names_its_other_listener(run, tmp_path, request):
-    """Two nodes have the ids and the listeners of the image, and both advertise the port of the first."""
+    """If a node advertises another cluster's port, `produce` sends nothing there, and suggests the node's other listener.
+
+    Both nodes have the ids and listeners of the container image, and advertise the first node's port.
+    """
     ports = ReservedPorts(4)
     request.addfinalizer(ports.release)
     first, second, *inner = (f"127.0.0.1:{ports.base_port + index}" for index in range(4))

@@ -1,4 +1,4 @@
-"""The files of a backup without a cluster: what is written comes back, and what is damaged is named."""
+"""Tests of the backup file format without a cluster: round trips, and detection of damage."""
 
 import errno
 from pathlib import Path
@@ -29,9 +29,9 @@ record = st.tuples(
 
 
 def block_of(records: list[tuple[Any, ...]], start: int = 0) -> Block:
-    """A block whose offsets have gaps."""
-    offsets = [start + sum(one[0] for one in records[: index + 1]) for index in range(len(records))]
-    return Block(0, offsets, *([one[column] for one in records] for column in range(1, 5)))
+    """Return a backup block of the records, each of which begins with its distance from the previous offset."""
+    offsets = [start + sum(record_fields[0] for record_fields in records[: index + 1]) for index in range(len(records))]
+    return Block(0, offsets, *([record_fields[column] for record_fields in records] for column in range(1, 5)))
 
 
 def rows_of(block: Block) -> list[tuple[Any, ...]]:
@@ -42,7 +42,7 @@ def rows_of(block: Block) -> list[tuple[Any, ...]]:
 def test_records_come_back_and_are_counted_as_in_a_list(
     tmp_path_factory: pytest.TempPathFactory, found: list[list[tuple[Any, ...]]], data: st.DataObject
 ) -> None:
-    """Any range by index, the translation of any offset, and any time: as a plain list has them."""
+    """Range reads, and counts of records before an offset or a time, match those of a plain list of the records."""
     root = tmp_path_factory.mktemp("backup")
     blocks: list[Block] = []
     for records in found:
@@ -67,7 +67,7 @@ def test_records_come_back_and_are_counted_as_in_a_list(
 
 
 def test_verify_names_what_is_damaged(run: Run, tmp_path: Path) -> None:
-    """Any flipped byte in any file, a missing file, and one that is too short: exit status 1, and the file's name."""
+    """`backup verify` names any file that has a flipped bit, is truncated, or is missing."""
     write(tmp_path, [block_of([(1, 5, b"k", b"v" * 50, None)] * 3)])
     assert run("backup", "verify", tmp_path).output.startswith("valid: 1 topic, 3 records, ")
     for path in sorted(tmp_path.rglob("*.*")):
@@ -84,8 +84,8 @@ def test_verify_names_what_is_damaged(run: Run, tmp_path: Path) -> None:
     assert run("backup", "verify", tmp_path).exit_code == 0
 
 
-def test_a_full_disk_keeps_what_was_there(tmp_path: Path) -> None:
-    """A block that is only half written does not count, and the next run removes it."""
+def test_a_full_disk_leaves_the_existing_backup_valid(tmp_path: Path) -> None:
+    """A backup stays valid after a failed write: a half-written block is ignored, and the next run removes it."""
     topic = write(tmp_path, [block_of([(1, 5, None, b"first", None)])])
     catalogue, (file,) = Catalogue(tmp_path), topic.partitions[0].files
     path = catalogue.folder("orders") / file.name
@@ -101,8 +101,8 @@ def test_a_full_disk_keeps_what_was_there(tmp_path: Path) -> None:
     assert path.stat().st_size == file.size
 
 
-def test_the_format_of_a_block(tmp_path: Path) -> None:
-    """The head is as docs/architecture/backup.md describes it, so that old backups can always be read."""
+def test_a_block_header_has_the_documented_layout(tmp_path: Path) -> None:
+    """A block header has the layout in docs/architecture/backup.md, so that old backups stay readable."""
     block = Block(0, [7, 9], [1000, 900], [b"k", None], [None, b""], [(("h", b"1"), ("h", None)), None])
     path = tmp_path / "0-000001.records"
     path.write_bytes(b"QLRECS\x00\x01" + encode(block))
@@ -119,7 +119,7 @@ def test_the_format_of_a_block(tmp_path: Path) -> None:
     assert (list(read.offsets), list(read.values), list(read.headers)) == ([7, 9], [None, b""], list(block.headers))
 
 
-def test_one_command_at_a_time(run: Run, tmp_path: Path) -> None:
+def test_a_locked_backup_directory_is_refused(run: Run, tmp_path: Path) -> None:
     with locked(tmp_path):
         refused = run("backup", "restore", tmp_path)
     assert refused.exit_code == 1 and "another command uses" in refused.output

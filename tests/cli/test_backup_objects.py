@@ -1,4 +1,4 @@
-"""`quorumlog backup` on an object store. A `file://` URL takes the same path as `s3://`."""
+"""Tests of `quorumlog backup` on an object store. A `file://` URL runs the same code as `s3://`."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""What `quorumlog balance` shows of the controller's description. The whole way is in test_nodes.py."""
+"""Tests of how `quorumlog balance` displays the controller's plan. test_nodes.py has the end-to-end test."""
 
 import json
 from typing import Any
@@ -16,7 +16,7 @@ def load(node: int, replicas: int) -> dict[str, int]:
 
 
 def described(moves: int = 0, **others: Any) -> dict[str, Any]:
-    """Two nodes, and a plan of so many moves, a MiB each."""
+    """Return a balancer report for two nodes, with a plan of `moves` reassignments of 1 MiB each."""
     move = {"topic": "orders", "replicas": [1], "target": [2], "copied_bytes": 1 << 20, "reason": "replicas: because"}
     return {
         "is_continuous": False,
@@ -32,7 +32,7 @@ def described(moves: int = 0, **others: Any) -> dict[str, Any]:
 
 @pytest.fixture
 def answer(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
-    """What the cluster describes: the test fills it in. An empty one is a cluster without a balancer."""
+    """The balancer report that the fake cluster returns, to be filled by the test. Empty means there is no balancer."""
     state: dict[str, Any] = {}
     monkeypatch.setattr(Transport, "persist", lambda _self, attempt: attempt())
     monkeypatch.setattr(Configs, "state", lambda *_: json.loads(json.dumps(state)) or None)
@@ -40,7 +40,7 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 def test_a_long_plan_is_shortened(run: Run, answer: dict[str, Any]) -> None:
-    """Nodes before and after, twenty moves, and how much is copied; JSON has them all."""
+    """`balance plan` prints the node loads, the first 20 moves and the bytes to copy; its JSON output has all moves."""
     answer |= described(25, is_complete=False)
     shown = run("balance", "plan").output
     assert "30 -> 5" in shown and "orders-19" in shown and "orders-20" not in shown
@@ -60,8 +60,8 @@ def test_the_reason_for_waiting_is_given(run: Run, answer: dict[str, Any]) -> No
     assert "moving orders-1:2; 2 reassignments follow" in run("balance", "status").output
 
 
-def test_another_cluster_has_no_balancer(run: Run, answer: dict[str, Any]) -> None:
-    """Apache Kafka, for example."""
+def test_a_cluster_without_a_balancer_is_an_error(run: Run, answer: dict[str, Any]) -> None:
+    """`balance status` fails with an explanation on a cluster without a balancer, such as Apache Kafka."""
     assert not answer
     refused = run("balance", "status")
     assert refused.exit_code == 1 and "this cluster does not describe its balance" in refused.output

@@ -1,4 +1,4 @@
-"""`quorumlog capacity`: rules that hold for any load, and the page that shows its figures."""
+"""Tests of the estimates of `quorumlog capacity`, and of the example on its reference page."""
 
 import json
 import re
@@ -36,8 +36,8 @@ def test_the_page_shows_what_the_command_prints(run: Run) -> None:
     assert [line.rstrip() for line in printed.splitlines()] == shown.splitlines()
 
 
-def test_it_predicts_a_load_from_which_no_cost_is_derived() -> None:
-    """The costs come from four producers. The benchmark with one producer is an independent measurement."""
+def test_the_estimate_matches_a_benchmark_that_it_was_not_fitted_to() -> None:
+    """The CPU and memory estimates, derived from four producers, roughly match the separate benchmark with one producer."""
     data = Data.load(ROOT / DATA)
     megabytes, ms_per_mb, peak_mib = (
         data.median("throughput", "1 KiB, one producer", what)
@@ -50,21 +50,21 @@ def test_it_predicts_a_load_from_which_no_cost_is_derived() -> None:
     assert 0.6 < 3 * node_mib / peak_mib < 1.7
 
 
-def test_it_gives_the_measured_cost_of_the_ordinary_load() -> None:
+def test_the_estimate_matches_the_measured_cpu_of_the_ordinary_load() -> None:
     load = replace(SMALL, bytes_per_s=50 * 300, partitions=300, batch_bytes=300, reads=3)
     cores = Data.load(ROOT / DATA).median("ordinary", "50 records/s", "brokers' CPU time")
     assert processor_ms(load) / 1000 == pytest.approx(cores, rel=0.2)
 
 
-def test_each_group_pays_for_its_partitions() -> None:
+def test_the_cpu_cost_of_partitions_grows_with_the_number_of_groups() -> None:
     few, many = (replace(SMALL, batch_bytes=1000, partitions=count) for count in (10, 3000))
     none, one, three = (processor_ms(replace(many, reads=n)) - processor_ms(replace(few, reads=n)) for n in (0, 1, 3))
     assert none == 0 < one and three == pytest.approx(3 * one)
 
 
 @given(loads)
-def test_no_node_has_more_than_it_can_do(load: Workload) -> None:
-    """And no machine has more nodes than another one."""
+def test_the_recommended_nodes_stay_within_their_limits(load: Workload) -> None:
+    """The recommended node count keeps CPU and replicas per node within their limits, and divides evenly among hosts."""
     cores = processor_ms(load) / 1000
     nodes = node_count(load, cores)
     assert nodes % load.hosts == 0
@@ -86,11 +86,11 @@ def test_more_load_never_needs_less(load: Workload) -> None:
         (("--rate", "fast"), "'fast' is no rate"),
     ],
 )
-def test_mistakes_are_named(run: Run, words: tuple[object, ...], complaint: str) -> None:
+def test_invalid_options_are_explained(run: Run, words: tuple[object, ...], complaint: str) -> None:
     result = run("capacity", "--rate", "1MB/s", "--partitions", 1, *words)
     assert result.exit_code == 2 and complaint in result.output
 
 
-def test_programs_get_numbers(run: Run) -> None:
+def test_json_output_has_plain_numbers(run: Run) -> None:
     found = json.loads(run("capacity", "--rate", "1MB/s", "--partitions", 10, "--output", "json").output)
     assert found["nodes"] == 3 and found["written_per_machine"] == 10**6

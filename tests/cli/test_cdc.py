@@ -1,4 +1,7 @@
-"""`quorumlog cdc`: what it says about wrong files. tests/cluster/test_transactions.py runs it on a real database."""
+"""Tests of the errors of `quorumlog cdc` for invalid configuration files.
+
+tests/cluster/test_transactions.py runs the command on a real database.
+"""
 
 from pathlib import Path
 

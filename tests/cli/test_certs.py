@@ -1,4 +1,4 @@
-"""Certificates: the names that the nodes rely on, the chain, the modes, and what happens to files that are there."""
+"""Tests of `quorumlog certs`: certificate names, chains, file permissions, and the handling of existing files."""
 
 import datetime
 import ipaddress
@@ -33,7 +33,7 @@ def make(run: Run, directory: Path, *more: str, nodes: str = "1,2,3", cluster_id
 
 
 def test_node_certificates_name_the_node_and_its_cluster(run: Run, tmp_path: Path) -> None:
-    """Common name, organisation, alternative names and key as the nodes check them."""
+    """A node certificate has the common name, organisation, alternative names, key type and usages that nodes expect."""
     make(run, tmp_path, "--host", "log-2.example", "--host", "10.1.2.3", "--days", "30")
     certificate = load(tmp_path / "node-2.pem")
     assert subject(certificate, NameOID.COMMON_NAME) == ["node-2"]
@@ -50,7 +50,7 @@ def test_node_certificates_name_the_node_and_its_cluster(run: Run, tmp_path: Pat
 
 
 def test_chain_verifies_as_server_and_as_client(run: Run, tmp_path: Path) -> None:
-    """A strict verifier takes each node certificate in both roles, and OpenSSL loads the pairs."""
+    """Each node certificate passes strict verification as a server and as a client, and OpenSSL loads it with its key."""
     make(run, tmp_path)
     policy = PolicyBuilder().store(Store([load(tmp_path / "ca.pem")]))
     for node_id in (1, 2, 3):
@@ -62,7 +62,7 @@ def test_chain_verifies_as_server_and_as_client(run: Run, tmp_path: Path) -> Non
 
 
 def test_keys_are_readable_by_their_owner_only(run: Run, tmp_path: Path) -> None:
-    """Whatever the umask is."""
+    """Private key files get mode 0600, even with a umask of 0."""
     before = os.umask(0)
     try:
         make(run, tmp_path)
@@ -74,7 +74,7 @@ def test_keys_are_readable_by_their_owner_only(run: Run, tmp_path: Path) -> None
 
 
 def test_existing_files_are_kept(run: Run, tmp_path: Path) -> None:
-    """A second run adds what is missing and says which is which."""
+    """A second run of `certs` creates only the missing certificates, and reports each as kept or made."""
     make(run, tmp_path, nodes="1")
     before = {path.name: path.read_bytes() for path in tmp_path.iterdir()}
     output = make(run, tmp_path, nodes="1,2")
@@ -84,8 +84,8 @@ def test_existing_files_are_kept(run: Run, tmp_path: Path) -> None:
     load(tmp_path / "node-2.pem").verify_directly_issued_by(load(tmp_path / "ca.pem"))
 
 
-def test_what_does_not_fit_is_refused(run: Run, tmp_path: Path) -> None:
-    """Another cluster's authority, half a pair, a stranger's certificate: an error that names the file."""
+def test_inconsistent_existing_files_are_refused(run: Run, tmp_path: Path) -> None:
+    """`certs` refuses another cluster's CA, a CA without its key, and a node certificate signed by another CA."""
     make(run, tmp_path, nodes="1")
     other = run("certs", "--dir", tmp_path, "--cluster-id", "cluster-b", "--nodes", "1")
     assert other.exit_code == 1 and "CA of cluster 'cluster-a'" in other.output
@@ -99,20 +99,20 @@ def test_what_does_not_fit_is_refused(run: Run, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("nodes", ["", "1,,2", "a", "1,1", "-1"])
 def test_wrong_node_ids_are_usage_errors(run: Run, tmp_path: Path, nodes: str) -> None:
-    """Nothing is made for a list that is none."""
+    """An empty, malformed or duplicate list of node ids is a usage error, and no files are created."""
     assert run("certs", "--dir", tmp_path / "new", "--cluster-id", "c", f"--nodes={nodes}").exit_code == 2
     assert not (tmp_path / "new").exists()
 
 
-def test_a_cluster_id_that_no_certificate_can_hold(run: Run, tmp_path: Path) -> None:
-    """X.509 allows 64 characters for an organisation: said in one line, and nothing is made."""
+def test_a_cluster_id_too_long_for_x509_is_refused(run: Run, tmp_path: Path) -> None:
+    """A cluster id over X.509's limit of 64 characters for an organisation is refused, and no files are created."""
     result = run("certs", "--dir", tmp_path, "--cluster-id", "c" * 65, "--nodes", "1")
     assert result.exit_code == 1 and "1 to 64 characters, not 65" in result.output
     assert not list(tmp_path.iterdir())
 
 
 def test_listeners_and_clients_have_certificates_that_no_node_accepts(run: Run, tmp_path: Path) -> None:
-    """A listener's has the names of its host, a client's can only be a client's, and neither names the cluster."""
+    """Listener and client certificates work for their own purposes, but are refused as the identity of a peer node."""
     words = ["--cluster-id", "cluster-a", "--listener", "log-2.example,10.1.2.3", "--client", "node-2"]
     result = run("certs", "--dir", tmp_path, *words)
     assert result.exit_code == 0, result.output

@@ -1,4 +1,4 @@
-"""`quorumlog check`: what it prints, what it returns, and what it says of files that are no histories."""
+"""Tests of the output and exit status of `quorumlog check`, for clean, faulty and malformed histories."""
 
 import json
 from pathlib import Path
@@ -24,14 +24,14 @@ def write(path: Path, text: str) -> None:
 
 
 def test_a_clean_history_is_status_0(run: Run, path: Path) -> None:
-    """One line says what was judged."""
+    """For a clean history, `check` prints one line with the counts of operations and processes, and exits with 0."""
     write(path, "1 send ok x:a@0 \n 2 poll ok x:[0a]")
     result = run("check", path)
     assert (result.exit_code, result.output) == (0, "2 operations of 2 processes: no anomalies\n")
 
 
-def test_an_anomaly_is_status_1_and_shown_with_the_least_of_the_history(run: Run, path: Path) -> None:
-    """What, where, the operations involved, and of them only the records that matter."""
+def test_an_anomaly_is_status_1_and_shown_with_a_minimal_excerpt(run: Run, path: Path) -> None:
+    """`check` prints an anomaly's kind, partition and operations, with only the relevant records, and exits with 1."""
     write(path, LOST)
     result = run("check", path)
     assert result.exit_code == 1
@@ -47,8 +47,8 @@ def test_an_anomaly_is_status_1_and_shown_with_the_least_of_the_history(run: Run
     )
 
 
-def test_json_has_the_same(run: Run, path: Path) -> None:
-    """For programs: kinds, keys, messages, places in the history, and the excerpt in the history's own format."""
+def test_json_output_describes_each_anomaly(run: Run, path: Path) -> None:
+    """The JSON output has each anomaly's kind, partition and operation indexes, and an excerpt in the history format."""
     write(path, LOST)
     result = run("check", path, "--output", "json")
     assert result.exit_code == 1
@@ -62,8 +62,8 @@ def test_json_has_the_same(run: Run, path: Path) -> None:
     ]
 
 
-def test_what_is_allowed_is_told_and_status_0(run: Run, path: Path) -> None:
-    """G0 and int-send-skip are how Kafka's writes are."""
+def test_an_allowed_anomaly_is_printed_with_status_0(run: Run, path: Path) -> None:
+    """An anomaly that Kafka's semantics allow, such as G0, is printed as allowed and does not fail the check."""
     write(path, "1 send ok x:a@0 y:b@1 \n 2 send ok x:c@1 y:d@0")
     result = run("check", path)
     assert result.exit_code == 0
@@ -71,7 +71,7 @@ def test_what_is_allowed_is_told_and_status_0(run: Run, path: Path) -> None:
 
 
 def test_many_of_a_kind_are_counted(run: Run, path: Path) -> None:
-    """--limit bounds what is printed, and the rest is counted."""
+    """`--limit` caps the printed anomalies of each kind, and the output says how many more there are."""
     write(path, "1 send ok x:a@0 x:b@1 x:c@2 x:d@3 \n 2 poll ok x:[3d]")
     result = run("check", path, "--limit", 2)
     assert result.output.count("was read by nobody") == 2
@@ -80,7 +80,7 @@ def test_many_of_a_kind_are_counted(run: Run, path: Path) -> None:
 
 
 def test_a_file_that_is_no_history_is_status_2(run: Run, path: Path) -> None:
-    """One line: the file, the line, what was seen and what is allowed."""
+    """A missing or malformed history gives exit status 2; the error names the malformed line and the valid values."""
     path.write_text('{"kind": "write"}\n', encoding="utf-8")
     result = run("check", path)
     assert result.exit_code == 2
@@ -92,8 +92,8 @@ def test_a_file_that_is_no_history_is_status_2(run: Run, path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_report_is_drawn_beside(run: Run, path: Path) -> None:
-    """--report writes the page of the run; a suffix that is neither page nor picture is wrong usage."""
+def test_the_report_option_writes_a_report_file(run: Run, path: Path) -> None:
+    """`check --report` writes an HTML report, and refuses a file name that ends in neither .html nor .png."""
     write(path, LOST)
     assert run("check", path, "--report", path.with_suffix(".html")).exit_code == 1
     assert "lost-write" in path.with_suffix(".html").read_text(encoding="utf-8")

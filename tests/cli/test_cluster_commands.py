@@ -1,4 +1,4 @@
-"""The commands about a cluster, on nodes in memory: without a permission, while nodes restart, and when nothing progresses."""
+"""Tests of the cluster commands on in-memory nodes, with missing permissions, restarts and stalled operations."""
 
 import json
 
@@ -39,7 +39,7 @@ def commands(text):
 
 @pytest.fixture(scope="module")
 def restricted():
-    """A cluster whose user may describe the topic `orders`, and do nothing else."""
+    """The bootstrap servers of a cluster in which the client may only describe the topic `orders`."""
 
     def rule(kind, name, operation, principal="User:other"):
         return Acl(kind, PatternType.LITERAL, name, principal, "*", operation, Permission.ALLOW)
@@ -63,7 +63,7 @@ def put_record(cluster):
 
 
 @pytest.mark.parametrize("words", commands(REFUSED))
-def test_a_missing_permission_is_a_sentence(run, restricted, words):
+def test_a_missing_permission_gives_one_error_message(run, restricted, words):
     result = run(*words.split(), "--bootstrap-server", restricted, "--timeout", 10)
     assert (result.exit_code, type(result.exception)) == (1, SystemExit), result.output
     assert result.output.count("Error: ") == 1 and "AUTHORIZATION_FAILED" in result.output, result.output
@@ -86,10 +86,10 @@ def test_top_and_health_outlive_a_rolling_restart_and_an_outage():
         cluster.create_topic("orders", partitions=3)
         reports = measurements(admin, 0.01)
 
-        def is_whole():
+        def reports_all_nodes():
             return not isinstance(report := next(reports), AdminError) and len(report.nodes) == 3
 
-        assert is_whole()
+        assert reports_all_nodes()
         for nodes in ([1], [2], [3], [1, 2, 3]):
             for node in nodes:
                 cluster.kill(node)
@@ -98,7 +98,7 @@ def test_top_and_health_outlive_a_rolling_restart_and_an_outage():
             cluster.heal()
             wait_until(lambda: check_health(admin).healthy)
             admin.moves.elect()
-            wait_until(is_whole)
+            wait_until(reports_all_nodes)
 
 
 def test_health_names_a_wrong_clock_until_it_is_corrected():
@@ -139,13 +139,13 @@ def test_a_request_that_no_replica_meets_ends_the_wait():
 
 
 def test_a_cluster_that_does_not_answer_is_not_healthy(run):
-    """Status 1, the reason, and the same JSON fields as otherwise; two ways to wait at once are a usage error."""
+    """`cluster health` exits with 1 and the reason if no node responds, and refuses `--wait` together with `--watch`."""
     result = run("cluster", "health", "--bootstrap-server", "127.0.0.1:1")
     assert result.exit_code == 1 and "not healthy:\n- no node answers" in result.output
     assert run("cluster", "health", "--wait", 1, "--watch").exit_code == 2
 
 
 def test_an_unknown_topic_is_one_line(run, mock_cluster):
-    """With status 1."""
+    """`partitions hot` prints a one-line error for an unknown topic, and exits with 1."""
     result = run("partitions", "hot", "nothing", "--bootstrap-server", mock_cluster)
     assert result.exit_code == 1 and result.output.count("\n") == 1, result.output

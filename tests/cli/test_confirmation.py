@@ -1,4 +1,4 @@
-"""A command that deletes, moves or revokes something has a dry run that changes nothing, and asks on a terminal."""
+"""Tests that commands that delete, move or revoke something offer a dry run, and ask for confirmation on a terminal."""
 
 import json
 from collections.abc import Iterator
@@ -75,7 +75,10 @@ IMPOSSIBLE = {
 
 
 def test_each_command_is_guarded_or_harmless() -> None:
-    """A new command must be added to one of the two lists."""
+    """Every command that changes something either has `--dry-run` and `--yes`, or is listed as harmless.
+
+    Add a new command to GUARDED or HARMLESS.
+    """
     guarded, harmless = ({" ".join(words.split()) for words in listed.split(",")} for listed in (GUARDED, HARMLESS))
     of_node = {shown: node_program.get_command(click.Context(node_program), name) for name, shown in USERS_NAMES.items()}
     found = {words: {name for one in of_node.get(words, command).params for name in one.opts} for words, command in commands()}
@@ -133,7 +136,7 @@ def state_of(cluster: Cluster) -> list[object]:
 
 @pytest.mark.usefixtures("terminal")
 def test_a_dry_run_and_a_refusal_change_nothing(run: Run, cluster: Cluster) -> None:
-    """Also with --yes, a dry run is only a dry run."""
+    """Destructive commands change nothing with `--dry-run`, even with `--yes`, or if the user declines the prompt."""
     before = state_of(cluster)
     for words in POSSIBLE.strip().replace("\n", ";").split(";"):
         command = [*words.split(), "-b", cluster.bootstrap_servers]
@@ -173,8 +176,8 @@ def test_an_answer_or_yes_lets_the_command_continue(run: Run, cluster: Cluster) 
         assert "deleted new" in run("groups", "delete", "new", *options, *at, text=text).output
 
 
-def test_scripts_behave_as_in_the_release(run: Run, cluster: Cluster) -> None:
-    """Without a terminal and without --yes, `groups reset` is a preview, and `acls delete` needs an answer."""
+def test_commands_without_a_terminal_keep_their_released_behaviour(run: Run, cluster: Cluster) -> None:
+    """Without a terminal or `--yes`, `groups reset` only previews, `acls delete` fails, and `users delete` proceeds."""
     before, at = state_of(cluster), ("-b", cluster.bootstrap_servers)
     assert run("groups", "reset", "billing", "--topic", "orders", "--to", "latest", *at).exit_code == 0
     assert run("acls", "delete", "--user", "ann", *at).exit_code == 1

@@ -1,4 +1,4 @@
-"""How a command finds its cluster and its credentials: properties, the environment, profiles."""
+"""Tests of how a command gets its cluster address and credentials from properties, the environment and profiles."""
 
 import stat
 from pathlib import Path
@@ -34,14 +34,14 @@ def own_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
-def test_the_format_of_java() -> None:
+def test_properties_are_parsed_as_in_java() -> None:
     """Separators, comments, continued lines and escapes are read as java.util.Properties reads them."""
     text = "! no\n\n a=1\nb : 2\nc 3\nd\\=e=\\u0041\\tb\nf=x\\\\\ng=h\\\n  i\nempty\n"
     assert parse_properties(text) == {"a": "1", "b": "2", "c": "3", "d=e": "A\tb", "f": "x\\", "g": "hi", "empty": ""}
 
 
-def test_both_kinds_of_names_mean_the_same() -> None:
-    """A file for Kafka's Java tools and the settings of librdkafka lead to the same client."""
+def test_java_and_librdkafka_property_names_are_equivalent() -> None:
+    """A properties file for Kafka's Java tools and the equivalent librdkafka settings give the same security settings."""
     expected = Security(protocol="SASL_PLAINTEXT", mechanism="SCRAM-SHA-256", user="alice", password='a"b=c;')
     assert read_security(canonical(parse_properties(JAVA))) == expected
     assert read_security(canonical(LIBRDKAFKA)) == expected
@@ -60,15 +60,15 @@ def test_both_kinds_of_names_mean_the_same() -> None:
         ({"sasl.jaas.config": 'Module required username=a password="hunter2'}, "sasl.jaas.config"),
     ],
 )
-def test_what_cannot_be_used_is_named(properties: dict[str, str], named: str) -> None:
-    """The error says what is allowed, and contains no secret."""
+def test_unusable_security_properties_are_explained(properties: dict[str, str], named: str) -> None:
+    """The error for an unsupported or incomplete security property says what is needed, and reveals no password."""
     with pytest.raises(PropertyError, match=named) as caught:
         read_security(canonical(properties))
     assert "hunter2" not in str(caught.value)
 
 
-def test_login_without_quotes() -> None:
-    """Java takes words without quotes, too."""
+def test_jaas_values_may_be_unquoted() -> None:
+    """A JAAS login line may have values without quotes, as in Java."""
     assert parse_login("M required username=a tokenauth=true;") == {
         "username": "a",
         "tokenauth": "true",
@@ -76,20 +76,20 @@ def test_login_without_quotes() -> None:
 
 
 def test_credentials_are_not_sent_in_the_clear_by_default() -> None:
-    """A user without a protocol means TLS."""
+    """If a user name is given without `security.protocol`, the protocol defaults to SASL_SSL."""
     assert read_security({"sasl.username": "a", "sasl.password": "b"}).protocol == "SASL_SSL"
     assert read_security({}).protocol == "PLAINTEXT"
 
 
-def test_options_count_more_than_the_environment() -> None:
-    """And the environment more than a profile."""
+def test_options_override_the_environment_which_overrides_a_profile() -> None:
+    """Credentials from options override environment variables, which override those of a profile."""
     named, environment = {"sasl.username": "named"}, {"QUORUMLOG_USER": "environment", "QUORUMLOG_PASSWORD": "x"}
     assert combined(named, True, environment) == {"sasl.username": "named", "sasl.password": "x"}
     assert combined(named, False, environment) == {"sasl.username": "environment", "sasl.password": "x"}
 
 
 def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
-    """Its credentials go to its addresses, or where somebody names it: never to another cluster by accident."""
+    """The current profile's credentials are sent to another address only if the user selects the profile explicitly."""
     properties = ("bootstrap.servers=prod:9092", "security.protocol=SASL_PLAINTEXT", "sasl.username=alice")
     made = run("profile", "set", "prod", *properties, "--password", text="secret\n")
     assert made.exit_code == 0 and "secret" not in made.output, made.output
@@ -101,7 +101,7 @@ def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
 
 
 def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
-    """Only the owner can read the file, and no command prints the password in it."""
+    """Only its owner can read the profiles file, and `profile show` and `profile list` hide the password."""
     properties = tmp_path / "client.properties"
     properties.write_text(JAVA)
     assert run("profile", "set", "a", "--from", properties).exit_code == 0
@@ -114,7 +114,7 @@ def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
 
 
 def test_a_misspelled_property_ends_the_command(run: Run, tmp_path: Path) -> None:
-    """At once, with the file the line and the right name."""
+    """A misspelled client property fails the command, with its line number and the closest valid name."""
     properties = tmp_path / "client.properties"
     properties.write_text("client.id=ops\nsecurity.protcol=SSL\n")
     result = run("topics", "list", "--command-config", properties)
@@ -126,6 +126,6 @@ def test_a_misspelled_property_ends_the_command(run: Run, tmp_path: Path) -> Non
 
 @pytest.mark.parametrize("servers", ["localhost", "localhost:", "localhost:0", "localhost:9092,,", "http://localhost:9092", ""])
 def test_wrong_addresses_are_wrong_usage(run: Run, servers: str) -> None:
-    """Said at once, before anything is asked."""
+    """A bootstrap address that is not HOST:PORT is a usage error."""
     result = run("topics", "list", "--bootstrap-server", servers)
     assert result.exit_code == 2 and "HOST:PORT" in result.output

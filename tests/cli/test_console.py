@@ -1,4 +1,4 @@
-"""`quorumlog console`, and the console of a local cluster."""
+"""Tests of `quorumlog console`, and of the console that a local cluster starts."""
 
 import re
 import signal
@@ -19,7 +19,7 @@ def test_the_network_is_refused_without_a_login(run):
 
 @pytest.mark.slow
 @pytest.mark.process
-def test_it_serves_until_sigterm():
+def test_the_console_serves_until_sigterm():
     with Cluster(nodes=1) as cluster:
         words = [*COMMAND, "console", "--port", "0", "--read-only", "-b", cluster.bootstrap_servers]
         with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:

@@ -1,4 +1,4 @@
-"""`quorumlog copy` keeps deletions, and says beforehand what it cannot guarantee."""
+"""Tests that `quorumlog copy` preserves tombstones, and warns about what it cannot guarantee."""
 
 import pytest
 from confluent_kafka import Producer

@@ -1,4 +1,4 @@
-"""Delayed records with confluent-kafka and `quorumlog delays`, on a cluster in memory and on processes."""
+"""Tests of delayed records with confluent-kafka and `quorumlog delays`, on in-memory nodes and real processes."""
 
 import json
 import time
@@ -38,7 +38,7 @@ def delays(run, cluster):
 
 
 def values(cluster, topic):
-    return sorted(one.value for one in cluster.records(topic))
+    return sorted(record.value for record in cluster.records(topic))
 
 
 def test_advancing_the_clocks_makes_records_due_and_no_others(cluster):
@@ -149,7 +149,7 @@ def test_restarts_of_all_nodes_deliver_nothing_early_or_again_and_lose_nothing_o
 
 @pytest.mark.slow
 def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_once(cluster):
-    """The consumer is replaced in each round."""
+    """A group that produces each consumed record again with a delay gets it once per round, with a new consumer each time."""
     topic, seen = cluster.create_topic(partitions=3, configs=ENABLED), Counter()
     common = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2}
     producer = Producer(common)
@@ -192,7 +192,7 @@ def test_share_groups_and_other_libraries_get_a_record_when_it_is_due(cluster, a
     assert (shared(1), read(2)) == ([b"later"], [b"now", b"later"])
 
 
-def test_the_setting_needs_its_level(run):
+def test_delayed_records_require_feature_level_3(run):
     with Cluster(nodes=1) as alone, Admin(alone.bootstrap_servers) as admin:
         topic, servers = alone.create_topic(configs=ENABLED), ("--bootstrap-server", alone.bootstrap_servers)
         assert "has no delayed records" in run("features", "downgrade", 2, "--yes", *servers).stderr

@@ -1,4 +1,7 @@
-"""The demo's parts by themselves: orders, their stream, and waits. tests/chaos/command/test_result.py tests the counts."""
+"""Unit tests of the demo's order generation, order stream and wait measurements.
+
+tests/chaos/command/test_result.py tests the record counts.
+"""
 
 import gzip
 import json
@@ -35,14 +38,14 @@ def ledger(tmp_path: Path):
 
 
 @pytest.mark.parametrize("value", [b"", b"nonsense", b'{"event": x, "a": 1}', b'{"event": 99, "total": 198}', b'{"event": 1}'])
-def test_bytes_that_were_never_sent_are_altered(value: bytes) -> None:
-    """A record that differs in one bit from what was sent is no proof that the order arrived."""
+def test_an_altered_record_does_not_count_as_the_sent_order(value: bytes) -> None:
+    """A record whose bytes differ from those sent gets a different name, so it does not count as the delivered order."""
     sent = order(1).value
     assert order_name(b"c1", sent) not in (order_name(b"c1", value), order_name(b"c1", sent.replace(b"2", b"3")))
 
 
 def test_wait_counts_only_while_something_is_outstanding() -> None:
-    """An idle producer does not wait; a silent cluster makes it wait from its last answer on."""
+    """The longest wait excludes idle time, and is measured from the last response while sends are outstanding."""
     wait = LongestWait()
     wait.on_sent(10.0)
     wait.on_answered(10.5)
@@ -55,7 +58,7 @@ def test_wait_counts_only_while_something_is_outstanding() -> None:
 
 
 def test_fail_over_ends_with_an_order_sent_after_it_began() -> None:
-    """An answer that was under way when the leader died proves nothing."""
+    """A partition's failover ends only when an order sent after the leader died is acknowledged."""
     fail_over = FailOver(began_s=5.0, first_order=100, pending={0, 3})
     fail_over.on_acknowledged(0, 99, 5.1)
     fail_over.on_acknowledged(1, 100, 5.2)
@@ -65,7 +68,7 @@ def test_fail_over_ends_with_an_order_sent_after_it_began() -> None:
 
 
 def test_made_up_orders_are_the_same_each_time() -> None:
-    """A seed decides them; each is unlike all others and says its number."""
+    """Generated orders are determined by the seed, and each contains its own sequence number."""
     orders = list(made_up_orders(500))
     assert orders == list(made_up_orders(500)) != list(made_up_orders(500, seed=2))
     assert [event_number(order.value) for order in orders] == list(range(500))
@@ -73,8 +76,8 @@ def test_made_up_orders_are_the_same_each_time() -> None:
     assert all(json.loads(order.value)["customer"] == int(order.customer) for order in orders)
 
 
-def test_orders_of_a_file(tmp_path: Path) -> None:
-    """All rows in order, compressed or not, with all columns, keyed by the customer, who may be missing."""
+def test_orders_are_read_from_a_csv_file(tmp_path: Path) -> None:
+    """Each row of a plain or gzipped CSV file becomes an order with all its columns, keyed by the customer if present."""
     rows = 'InvoiceNo,Description,CustomerID\n1,"Häkel, rot",17850\n1,"two\nlines",17850\n2,plain,\n'
     for path, content in ((tmp_path / "a.csv", rows.encode()), (tmp_path / "a.csv.gz", gzip.compress(rows.encode()))):
         path.write_bytes(content)
@@ -89,8 +92,8 @@ def test_orders_of_a_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "content", [b"", b"a,b\n1,2\n", b"\xff\xfe\n", gzip.compress(b"CustomerID\n" + b"1\n" * 9999, mtime=0)[:-20], b"not gzip"]
 )
-def test_files_that_are_no_orders(run: Run, tmp_path: Path, content: bytes) -> None:
-    """A usage error that names the file, before anything is started."""
+def test_an_invalid_orders_file_is_a_usage_error(run: Run, tmp_path: Path, content: bytes) -> None:
+    """`demo --events` refuses an unreadable orders file with a usage error that names the file."""
     path = tmp_path / ("events.csv.gz" if content[:2] == b"\x1f\x8b" or content == b"not gzip" else "events.csv")
     path.write_bytes(content)
     with pytest.raises(OrdersError, match=r"events\.csv"):
@@ -99,8 +102,10 @@ def test_files_that_are_no_orders(run: Run, tmp_path: Path, content: bytes) -> N
     assert result.exit_code == 2 and "events.csv" in result.output.replace("\n", "")
 
 
-def test_stream_and_read_back(mock_cluster: str, ledger: Ledger, tmp_path: Path) -> None:
-    """What the producers acknowledge is what the judge finds, in order; then a forged acknowledgment is found missing."""
+def test_acknowledged_orders_are_read_back_and_a_missing_one_is_detected(
+    mock_cluster: str, ledger: Ledger, tmp_path: Path
+) -> None:
+    """The demo reads back every acknowledged order, and counts an acknowledged record that is missing as lost."""
     Producer({"bootstrap.servers": mock_cluster}).list_topics("stream", timeout=20)  # creates it
     stream = OrderStream(mock_cluster, "stream", lambda: made_up_orders(600), ledger, partitions=4, pace=1e6)
     stream.start()
@@ -114,8 +119,8 @@ def test_stream_and_read_back(mock_cluster: str, ledger: Ledger, tmp_path: Path)
     assert tally(read_history(tmp_path / "history")).lost == 1
 
 
-def test_stream_reports_what_it_died_of(mock_cluster: str, ledger: Ledger, tmp_path: Path) -> None:
-    """An error in the thread that sends is the demo's error, not silence."""
+def test_an_error_in_the_sending_thread_is_raised_by_join(mock_cluster: str, ledger: Ledger, tmp_path: Path) -> None:
+    """An exception in the thread that sends the orders is raised again by `OrderStream.join`."""
 
     def broken() -> object:
         yield order(0)

@@ -1,4 +1,4 @@
-"""Commands that remove or revoke name what depends on it."""
+"""Tests that commands that delete or revoke something warn about the objects that depend on it."""
 
 import threading
 
@@ -80,7 +80,7 @@ def test_a_queue_and_a_subscription_have_dependents(used):
     run(used, "tenants delete ops")
 
 
-def test_a_script_goes_on_and_a_terminal_is_asked(used, monkeypatch):
+def test_confirmation_is_requested_only_on_a_terminal(used, monkeypatch):
     assert run(used, "tenants create shop --prefix db.").stdout.startswith("created the tenant")
     assert "tenant 'shop' owns 'db.public.t'" in run(used, "topics delete db.public.t --dry-run").stderr
     assert run(used, "tenants delete shop --keep-topics").stdout == "deleted the tenant shop\n"

@@ -1,4 +1,4 @@
-"""The development cluster: commands find it, and it remembers its options, can always be stopped, and can be reset."""
+"""Tests of the development cluster: how commands find it, its remembered options, and stopping and resetting it."""
 
 import json
 import os
@@ -29,7 +29,10 @@ UP = ("local", "up", "--detach", "--no-console")
 
 @pytest.fixture(autouse=True)
 def port(tmp_path, monkeypatch, run):
-    """The base port of a development cluster in `tmp_path`. The port + 50 takes the place of 19092, and + 99 of 19080."""
+    """The base port of a development cluster in `tmp_path`.
+
+    This port plus 50 replaces the default port 19092, and plus 99 replaces 19080.
+    """
     ports = ReservedPorts(3)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
@@ -44,7 +47,7 @@ def port(tmp_path, monkeypatch, run):
 
 @pytest.fixture(autouse=True)
 def docker(tmp_path_factory, monkeypatch):
-    """A fake `docker ps`, which prints the file `states` of this folder, and fails without it."""
+    """A folder on PATH with a fake `docker`, which prints the folder's file `states`, and fails if it is missing."""
     folder = tmp_path_factory.mktemp("docker")
     (folder / "docker").write_text(f"#!/bin/sh\ncat {folder}/states\n")
     (folder / "docker").chmod(0o755)
@@ -54,7 +57,7 @@ def docker(tmp_path_factory, monkeypatch):
 
 @pytest.fixture
 def standard(port):
-    """The addresses of the cluster at the default ports."""
+    """The comma-separated addresses that stand in for a three-node cluster at the default ports."""
     return ",".join(f"127.0.0.1:{port + offset}" for offset in (50, 51, 52))
 
 
@@ -81,7 +84,7 @@ def target(*words):
     return CliRunner().invoke(command, words).stdout.strip()
 
 
-def test_the_workflow_the_printed_commands_and_a_reset(must, run, port, tmp_path):
+def test_the_github_workflow_the_suggested_commands_and_a_reset_work(must, run, port, tmp_path):
     steps = yaml.safe_load((ROOT / "deploy/github/tests.yml").read_text())["jobs"]["test"]["steps"]
     assert yaml.safe_load(blocks("docs/guides/connect.md", "yaml")[1]) == steps[1:3]
     up, create = (shlex.split(line)[1:] for line in steps[2]["run"].splitlines())
@@ -101,7 +104,7 @@ def test_the_workflow_the_printed_commands_and_a_reset(must, run, port, tmp_path
     assert "orders" not in must("topics", "list")
 
 
-def test_commands_use_it_only_while_it_is_up_and_nothing_else_is_chosen(must, directory, port, standard):
+def test_the_development_cluster_is_the_default_only_while_up_and_not_overridden(must, directory, port, standard):
     assert target() == standard
     must(*UP, "--nodes", 1)
     assert target() == f"127.0.0.1:{port}"
@@ -121,7 +124,9 @@ def test_commands_use_it_only_while_it_is_up_and_nothing_else_is_chosen(must, di
     assert target() == "staging:1"
 
 
-def test_commands_for_another_local_cluster_do_not_reach_it(must, directory, port, standard, tmp_path, monkeypatch, request):
+def test_commands_for_another_local_cluster_do_not_reach_the_development_cluster(
+    must, directory, port, standard, tmp_path, monkeypatch, request
+):
     monkeypatch.setattr("quorumlog.local.running.NODE_MODULE", FAKE_NODE[-1])
     other = tmp_path / "other"
     must(*UP, "--nodes", 1)
@@ -139,7 +144,7 @@ def test_commands_for_another_local_cluster_do_not_reach_it(must, directory, por
 
 
 @pytest.mark.parametrize("stopped", ["", "Exited (137) 2 days ago\nExited (0) 1 second ago\n"], ids=["down", "stop"])
-def test_a_compose_cluster_keeps_the_commands_until_it_is_stopped(must, directory, port, standard, docker, stopped):
+def test_a_compose_cluster_stays_the_default_until_it_is_stopped(must, directory, port, standard, docker, stopped):
     must(*UP, "--nodes", 1)
     killed = "Exited (137) 2 days ago\n" * 3
     (docker / "states").write_text(killed)
@@ -153,7 +158,7 @@ def test_a_compose_cluster_keeps_the_commands_until_it_is_stopped(must, director
     assert target() == f"127.0.0.1:{port}"
 
 
-def test_with_two_clusters_commands_name_theirs_and_destroy_nothing_on_a_guess(must, run, port, standard):
+def test_with_two_clusters_an_ambiguous_destructive_command_is_refused(must, run, port, standard):
     must(*UP, "--nodes", 1)
     must("topics", "create", "orders")
     with Cluster(3, base_port=port + 50) as cluster:
@@ -294,7 +299,7 @@ def test_a_node_that_waits_for_a_quorum_keeps_running(must, run, directory, monk
     wait_until(lambda: LocalProcesses(directory, die_with_parent=False).pid(1))
 
 
-def test_a_failed_start_leaves_no_size_port_or_kind(must, run, directory, port):
+def test_a_failed_start_does_not_save_its_node_count_port_or_mode(must, run, directory, port):
     elsewhere = ("local", "up", "--detach", "--base-port", port + 10)
     with socket.create_server(("127.0.0.1", port + 99)):
         assert "--console-port" in str(run(*elsewhere, "--nodes", 1).exception)

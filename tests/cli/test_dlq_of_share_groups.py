@@ -1,4 +1,4 @@
-"""Replays and discards the dead letters of queues, share groups and subscriptions."""
+"""Tests of replaying and discarding the dead-letter records of queues, share groups and subscriptions."""
 
 import random
 import time
@@ -31,7 +31,7 @@ JOBS = TopicPartition("jobs", 0)
 
 @pytest.fixture
 def cluster():
-    """Has the queue "jobs". The share group "plain" uses the same dead-letter topic."""
+    """A single-node cluster with the queue "jobs", and a share group "plain" that uses the same dead-letter topic."""
     with Cluster(nodes=1) as cluster:
         cluster.create_queue("jobs")
         letters = {"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"}
@@ -197,7 +197,7 @@ def test_near_its_expiry_a_job_is_copied_and_another_record_causes_a_warning(clu
     wait_until(lambda: len(cluster.records("jobs")) == 2, "the copy", timeout_s=30)
 
 
-def test_a_duplicate_after_the_note_is_not_listed(cluster, admin):
+def test_a_duplicate_of_a_replayed_dead_letter_is_not_listed(cluster, admin):
     letter = failed_job(cluster, admin)
     replay(cluster)
     send(cluster, "dlq.jobs", "job", headers=letter.message.headers())

@@ -1,4 +1,4 @@
-"""What all commands do with the text of an error, and options of which one would have no effect."""
+"""Tests of command error messages: escaped control characters, conflicting options, and line numbers."""
 
 import click
 import pytest

@@ -1,4 +1,4 @@
-"""`quorumlog topics grow --keep-order` with unmodified clients."""
+"""Tests of `quorumlog topics grow --keep-order` with unmodified Kafka clients."""
 
 import json
 import time
@@ -56,9 +56,9 @@ IN_ORDER = (4, "--keep-order", "--wait-for-producers", "0s")
 
 
 def receive(consumer, count):
-    found = []
-    wait_until(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count)
-    return found
+    messages = []
+    wait_until(lambda: messages.extend(consumer.consume(count - len(messages), 0.05)) or len(messages) == count)
+    return messages
 
 
 @pytest.mark.slow
@@ -147,7 +147,7 @@ def test_an_interrupted_growth_is_continued(admin, grow, topic):
     assert sum(read_steps(admin, topic)[0].ends) == len(KEYS)
 
 
-def test_the_end_is_after_the_last_committed_record(cluster, admin):
+def test_a_growth_ends_after_the_last_committed_record(cluster, admin):
     topic = cluster.create_topic(partitions=1)
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": topic})
     producer.init_transactions(30)
@@ -183,7 +183,7 @@ def test_the_check_finds_two_producers_of_one_key_that_overlap(cluster, admin, g
     assert "the order is broken: 1 record went" in grow(topic, "--check", status=1)
 
 
-def test_a_second_growth_judges_the_partitioner_by_the_records_since_the_first(cluster, topic, grow):
+def test_a_second_growth_detects_the_partitioner_from_records_since_the_first(cluster, topic, grow):
     again = (topic, 8, "--keep-order", "--dry-run", "--output", "json")
     grow(topic, *IN_ORDER)
     assert grow(*again)["partitioner"] is None

@@ -1,4 +1,4 @@
-"""What users of Kafka's scripts type works, or leads to the command with the same meaning. The shell completes names."""
+"""Tests that command lines in the style of Kafka's tools work or give a hint, and tests of shell completion."""
 
 import socket
 
@@ -23,7 +23,7 @@ def address():
 
 
 @pytest.mark.slow
-def test_a_session_in_kafkas_words(run, address):
+def test_command_lines_in_the_style_of_kafka_tools_work(run, address):
     for line, expected in (
         ("create topic payments -b PLAINTEXT://{}", "payments"),
         ("topics --bootstrap-server {} --describe --topic payments", "payments"),
@@ -90,7 +90,7 @@ def test_own_options_and_values_are_not_translated(command, words):
         ("topics list -b SASL_SSL://a:1", "security.protocol=SASL_SSL"),
     ],
 )
-def test_a_hint_leads_to_the_same_meaning(run, typed, hint):
+def test_an_unsupported_spelling_gets_a_hint_with_the_equivalent_command(run, typed, hint):
     result = run(*typed.split())
     assert result.exit_code == 2 and hint in result.stderr, result.output
 

@@ -1,4 +1,4 @@
-"""One certificate for all nodes of a host."""
+"""Tests of host certificates, each of which identifies all nodes of one host."""
 
 import datetime
 import re
@@ -25,16 +25,16 @@ def certs(run, tmp_path):
 
 
 def accepted(pem, cluster_id=CLUSTER):
-    found = []
+    node_ids = []
     for node_id in range(-200, 2200):
         with suppress(PeerRefused):
             check_certificate(pem, cluster_id=cluster_id, node_id=node_id)
-            found.append(node_id)
-    return found
+            node_ids.append(node_id)
+    return node_ids
 
 
 async def exchange(directory, source, destination):
-    """A stream and a call, which use different implementations of TLS."""
+    """Make an RPC call and open a stream between two nodes, because the two use different TLS implementations."""
 
     async def who(caller, _request):
         return b"%d" % caller
@@ -49,7 +49,7 @@ async def exchange(directory, source, destination):
         await (await first.connect(destination, "echo", TIMEOUT_S)).close()
 
 
-def test_it_identifies_exactly_the_nodes_of_its_host(certs, tmp_path):
+def test_a_host_certificate_identifies_exactly_the_nodes_of_its_host(certs, tmp_path):
     certs("--hosts", "a.example, b.example", "--nodes", "7", "--client", "host-2")
     pem = (tmp_path / "host-2.pem").read_bytes()
     assert accepted(pem) == list(range(201, 300))
@@ -58,7 +58,7 @@ def test_it_identifies_exactly_the_nodes_of_its_host(certs, tmp_path):
         loop.run(exchange(tmp_path, source, destination))
 
 
-def test_its_names_must_agree_with_its_subject(tmp_path):
+def test_the_names_in_a_host_certificate_must_agree_with_its_subject(tmp_path):
     assert accepted(make_authority().credentials("host-1", CLUSTER).certificate_pem) == []
     make_certificates(tmp_path, cluster_id=CLUSTER, specs=[host_pair(CLUSTER, 1, ["node-201"])], validity=datetime.timedelta(1))
     assert accepted((tmp_path / "host-1.pem").read_bytes()) == []
@@ -70,7 +70,7 @@ def test_hosts_keep_their_numbers(certs):
     assert "names a twice" in str(certs("--hosts", "a,b,c,a").exception)
 
 
-def test_a_running_node_changes_to_it_and_renews_it(certs, tmp_path):
+def test_a_running_node_switches_to_a_host_certificate_and_renews_it(certs, tmp_path):
     certs("--hosts", "a", "--nodes", "101", "--days", 1)
     settings = {"node_id": "101", "cluster_id": CLUSTER, "data_dir": "unused", "voters": "101@127.0.0.1:19192"}
     held = Certificates(load_config(environment={}, overrides=settings | {"certs_dir": str(tmp_path)}))
@@ -87,7 +87,7 @@ def test_a_running_node_changes_to_it_and_renews_it(certs, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.needs("openssl")
-def test_the_request_of_the_manual_works_with_another_ca(tmp_path):
+def test_the_manuals_signing_request_works_with_an_external_ca(tmp_path):
     [request] = re.findall(r"openssl req .*?\n\n", PAGE.read_text(encoding="utf-8"), re.DOTALL)
     script = f"""{request.replace("O=prod", f"O={CLUSTER}")}
         openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -subj /O=Company/CN=Root

@@ -1,4 +1,4 @@
-"""A renewal and `quorumlog host --check` refuse the same certificates."""
+"""Tests that a running node and `quorumlog host --check` refuse the same unusable certificates at a renewal."""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -50,10 +50,10 @@ def config(tmp_path):
 
 
 def renewed(held):
-    """For the listener, HTTP and the other nodes: whether a refresh replaces the certificate."""
-    before = [one.value for one in held.all]
+    """Reload the certificates, and return whether each was replaced: the listener's, the HTTP server's and the node's."""
+    before = [certificate.value for certificate in held.all]
     held.refresh()
-    return [one.value is not old for one, old in zip(held.all, before, strict=True)]
+    return [certificate.value is not old for certificate, old in zip(held.all, before, strict=True)]
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The commands with OAUTHBEARER: they get their tokens from an identity provider."""
+"""Tests of how commands get OAUTHBEARER tokens from an identity provider."""
 
 import json
 import time
@@ -14,13 +14,13 @@ from quorumlog.admin.settings.properties import PropertyError
 from quorumlog.admin.settings.servers import canonical, librdkafka_settings, read_security
 from tests.cli.conftest import Run
 from tests.cluster.listeners import cluster_with
-from tests.fakes.identity_provider import LIFETIME_S, Provider, provider
+from tests.fakes.identity_provider import LIFETIME_S, FakeTokenEndpoint, provider
 
 __all__ = ["provider"]  # a fixture
 
 
-def test_a_token_is_used_until_shortly_before_its_end(provider: Provider) -> None:
-    """All clients of a command share it."""
+def test_a_token_is_cached_until_shortly_before_it_expires(provider: FakeTokenEndpoint) -> None:
+    """`TokenSource` reuses a token until shortly before it expires, so that all clients of a command share it."""
     source = TokenSource(provider.url, "me", "se:cret", "logs")
     assert source.token() == source.token()
     assert provider.requests == [("me:se%3Acret", "grant_type=client_credentials&scope=logs")]
@@ -29,15 +29,15 @@ def test_a_token_is_used_until_shortly_before_its_end(provider: Provider) -> Non
     assert source.token() != source.token() and len(provider.requests) == 3
 
 
-def test_a_refusal_has_no_secret(provider: Provider) -> None:
-    """An operator reads which provider gave no token."""
+def test_a_refusal_has_no_secret(provider: FakeTokenEndpoint) -> None:
+    """If the identity provider returns no token, the error says so without revealing the client secret."""
     provider.answer = lambda: {"error": "invalid_client"}
     with pytest.raises(TokenError, match="no token from") as caught:
         TokenSource(provider.url, "me", "secret", "").token()
     assert "secret" not in str(caught.value)
 
 
-def test_the_audience_is_sent_and_the_reason_of_the_provider_is_shown(provider: Provider) -> None:
+def test_the_audience_is_sent_and_the_reason_of_the_provider_is_shown(provider: FakeTokenEndpoint) -> None:
     provider.status, provider.answer = 403, lambda: {"error": "access_denied", "error_description": "hunter2 is wrong\x1b"}
     with pytest.raises(TokenError) as caught:
         TokenSource(provider.url, "me", "hunter2", "", "logs").token()
@@ -45,8 +45,8 @@ def test_the_audience_is_sent_and_the_reason_of_the_provider_is_shown(provider: 
     assert provider.requests[0][1] == "grant_type=client_credentials&audience=logs"
 
 
-def test_the_secret_needs_encryption() -> None:
-    """It goes to the provider as it is."""
+def test_a_remote_token_endpoint_must_use_https() -> None:
+    """A remote token endpoint must be an https URL, because the client secret is sent to it unhashed."""
     credentials = {"sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": 'M required clientId="a" clientSecret="b";'}
     for url in ("http://id.example/token", "file:///etc/passwd", ""):
         with pytest.raises(PropertyError, match="expected an https URL"):
@@ -55,8 +55,8 @@ def test_the_secret_needs_encryption() -> None:
 
 @pytest.mark.process
 @pytest.mark.slow
-def test_every_client_of_the_commands_has_a_token(run: Run, provider: Provider, tmp_path: Path) -> None:
-    """confluent-kafka, kafka-python and the commands' own questions."""
+def test_every_client_of_the_commands_has_a_token(run: Run, provider: FakeTokenEndpoint, tmp_path: Path) -> None:
+    """Admin commands, `produce` and `consume` all authenticate with an OAuth token, whichever client library they use."""
     key = RSAKey.generate_key(2048, auto_kid=True)
     (tmp_path / "keys.json").write_text(json.dumps(KeySet([key]).as_dict()))
     claims = {"sub": "alice", "aud": "logs", "exp": int(time.time()) + LIFETIME_S}
@@ -90,8 +90,8 @@ def test_the_login_options_of_strimzi_are_understood() -> None:
         {"sasl.oauthbearer.extensions": "logicalCluster=lkc-1, identityPoolId=pool-2"},
     ],
 )
-def test_extensions_are_sent_with_the_token(provider: Provider, given: dict[str, str]) -> None:
-    """Confluent Cloud needs them. The format is that of KIP-342."""
+def test_extensions_are_sent_with_the_token(provider: FakeTokenEndpoint, given: dict[str, str]) -> None:
+    """SASL extensions are sent with the token in the format of KIP-342, which Confluent Cloud requires."""
     own = {"mechanism": "OAUTHBEARER", "oauthbearer.client.id": "a", "oauthbearer.client.secret": "b"}
     properties = {f"sasl.{name}": value for name, value in own.items()} | {"sasl.oauthbearer.token.endpoint.url": provider.url}
     security = read_security(canonical(properties | given))

@@ -1,4 +1,4 @@
-"""A command prints what was done, and ends with status 1 if that is not all."""
+"""Tests that a command that succeeds only in part prints its results, and exits with status 1."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""`produce` reads arrays and indented objects, leaves lines as they are, and sends nothing of a file that it cannot read."""
+"""Tests that `produce` splits JSON arrays and indented objects, keeps plain lines, and refuses malformed files."""
 
 import gzip
 import io
@@ -32,7 +32,10 @@ def cluster():
 
 @pytest.fixture
 def produce(run, cluster, tmp_path):
-    """Sends a file whose name is the first word, and returns the result and the stored values."""
+    """A function that writes a file, sends it with `produce`, and returns the command's result and the stored values.
+
+    Its first argument is the file name, followed by any options.
+    """
 
     def call(words, content):
         name, *options = words.split()
@@ -66,7 +69,7 @@ def piped(file):
         ("a.txt --input json", '[\n{"key": "k",\n"value": "v"}]', [b"v"]),
     ],
 )
-def test_a_file_becomes_whole_values(produce, words, content, expected):
+def test_each_json_value_of_a_file_becomes_one_record(produce, words, content, expected):
     result, values = produce(words, content)
     assert (result.exit_code, values) == (0, expected), result.output
 
@@ -110,7 +113,7 @@ def test_a_log_from_a_pipe_is_not_cut_off_at_a_bracket(first, capsys):
 
 
 @given(st.lists(JSON, min_size=1, max_size=3), st.sampled_from([0, 2, "\t"]))
-def test_the_elements_are_those_that_python_has_written(values, indent):
+def test_the_elements_of_any_indented_json_array_are_read_back(values, indent):
     text = json.dumps(values, indent=indent, ensure_ascii=False)
     assert [json.loads(value) for value in piped(io.BytesIO(text.encode()))] == values
 

@@ -1,4 +1,4 @@
-"""Keys stay in their partitions, and the options that users of other tools expect. The cluster is in memory."""
+"""Tests of key partitioning and other options of `produce`, `consume` and `tail`, on an in-memory cluster."""
 
 import json
 import random
@@ -49,8 +49,11 @@ def placed(cluster, topic, *, tombstones=False):
 
 
 @pytest.mark.parametrize("partitioner", PARTITIONERS.values(), ids=PARTITIONERS)
-def test_new_records_follow_the_keys_of_the_topic(ask, cluster, partitioner):
-    """librdkafka is the oracle of the three hashes."""
+def test_produce_uses_the_partitioner_of_the_existing_records(ask, cluster, partitioner):
+    """`produce` detects which of the three partitioners placed a topic's keys, and uses it for new records.
+
+    librdkafka provides the expected partitions.
+    """
     topic = filled(cluster, partitioner)
     assert placed(cluster, topic) == {(key, partitioner.partition(key, 6)) for key in KEYS}
     said = ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES).stderr
@@ -79,7 +82,7 @@ def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
 @pytest.mark.parametrize("is_here", [True, False])
 @pytest.mark.parametrize("size", [4, 6, 12])
 def test_an_import_keeps_keys_where_their_producers_put_them(ask, cluster, size, is_here):
-    """Also if the exported topic is in another cluster, and had another number of partitions."""
+    """Importing exported JSON keeps the original partitioner, even from another cluster or with another partition count."""
     old, new = filled(cluster), cluster.create_topic(partitions=size)
     lines = ask("consume", old, "-e", "--output", "json").stdout
     said = ask("produce", new, "--input", "json", text=lines if is_here else lines.replace(old, "elsewhere")).stderr
@@ -94,7 +97,7 @@ def test_an_import_keeps_partitions_that_were_chosen_by_hand(ask, cluster):
 
 
 def test_markers_and_aborted_records_do_not_count(ask, cluster):
-    """For tail, and for a group that reads to the end: it leaves no lag."""
+    """`tail -n` counts only committed records, and `consume --group --until-end` commits past markers and aborted ones."""
     topic = cluster.create_topic(partitions=1)
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": topic})
     producer.init_transactions(60)
@@ -110,7 +113,7 @@ def test_markers_and_aborted_records_do_not_count(ask, cluster):
         assert admin.groups.offsets(topic) == {(topic, 0): 18}
 
 
-def test_several_topics_and_patterns(ask, cluster):
+def test_consume_and_tail_accept_several_topics_or_a_pattern(ask, cluster):
     for name in ("eu-orders", "us-orders", "us-orders-old"):
         ask("produce", cluster.create_topic(name, partitions=2), "-p", 1, text=name)
     for words in (
@@ -123,7 +126,7 @@ def test_several_topics_and_patterns(ask, cluster):
     assert "no topic matches 'orders'" in ask("consume", "-r", "orders", status=1).stderr
 
 
-def test_offsets_are_printed_and_bytes_come_back(ask, cluster, tmp_path):
+def test_produce_prints_offsets_and_preserves_binary_values(ask, cluster, tmp_path):
     topic, content = cluster.create_topic(partitions=2), bytes(range(256))
     assert ask("produce", topic, "-p", 1, "--print-offsets", text="a\n\nb\n").stdout == "1\t1:0\n3\t1:1\n"
     (tmp_path / "value").write_bytes(content)
@@ -132,15 +135,15 @@ def test_offsets_are_printed_and_bytes_come_back(ask, cluster, tmp_path):
     assert ask("consume", topic, "-p", 0, "-e", "--raw").stdout_bytes == content
 
 
-def test_rows_become_records(ask, cluster):
+def test_csv_rows_become_records_until_an_invalid_row(ask, cluster):
     topic = cluster.create_topic(partitions=1)
     failed = ask("produce", topic, "--input", "csv", "--key", "id", text="id;n\r\nc1;1,5\r\nc2\r\n".encode("utf-16"), status=1)
     assert "line 3: it has 1 field," in failed.stderr and "the 1 record before it was sent" in failed.stderr
     assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"c1", b'{"id": "c1", "n": "1,5"}')]
 
 
-def test_properties(run, ask, cluster):
-    """Those of the connection for each command, and librdkafka's where it is used. No error repeats a secret."""
+def test_client_properties_are_accepted_only_where_they_apply(run, ask, cluster):
+    """`-X` takes connection properties on any command, and librdkafka's only where it is used; errors hide secrets."""
     topic = cluster.create_topic()
     assert topic in run("topics", "list", "-X", f"bootstrap.servers={cluster.bootstrap_servers}").stdout
     assert "linger.ms" in ask("topics", "list", "-X", "linger.ms=1", status=2).stderr
@@ -152,7 +155,7 @@ def test_properties(run, ask, cluster):
 
 @pytest.mark.parametrize("words", [("consume", "-e", "--group", "full"), ("produce", "--print-offsets")])
 def test_a_full_disk_is_one_line(cluster, words):
-    """A group does not commit what was not printed."""
+    """If the output device is full, the command fails with a one-line error, and commits no offset of an unprinted record."""
     command = [sys.executable, "-m", "quorumlog.cli.main", *words, filled(cluster), "-b", cluster.bootstrap_servers]
     with Path("/dev/full").open("wb") as full:
         done = subprocess.run(command, input=b"a\n", stdout=full, stderr=subprocess.PIPE, check=False, timeout=100)
@@ -182,7 +185,7 @@ def test_records_below_the_limit_of_a_topic_are_stored_however_many_they_are(ask
 
 @pytest.mark.parametrize("words", [("--group", ""), ("-X", "group.id=")])
 def test_an_empty_group_is_refused(cluster, words):
-    """librdkafka would abort the process."""
+    """`consume` refuses an empty group name, which would make librdkafka abort the process."""
     command = [Path(sys.executable).with_name("quorumlog"), "consume", filled(cluster), "-e", "-b", cluster.bootstrap_servers]
     done = subprocess.run([*command, *words], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (1, "Error: the name of a group must not be empty\n")

@@ -1,4 +1,4 @@
-"""A time limit that cannot be kept is an error."""
+"""Tests that `consume` fails if its timeout precedes the log end, and that a token lifetime of zero is refused."""
 
 import pytest
 from click.testing import CliRunner

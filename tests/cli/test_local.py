@@ -1,4 +1,4 @@
-"""`quorumlog local`, with a fake node in the nodes' place: foreground, detached, and its other commands."""
+"""Tests of `quorumlog local` in the foreground and detached, with a fake node program."""
 
 import json
 import signal
@@ -52,7 +52,7 @@ def start_up(directory: Path, base_port: int, *more: str) -> subprocess.Popen[st
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: signal.Signals) -> None:
-    """Ctrl-C and SIGTERM stop the nodes cleanly; status 0, cluster.json gone, nothing left."""
+    """On SIGINT or SIGTERM, a foreground `local up` stops its nodes cleanly, removes cluster.json, and exits with 0."""
     with start_up(directory, base_port) as process:
         wait_until((directory / "cluster.json").exists, timeout_s=20, pause_s=0.01)
         process.send_signal(number)
@@ -64,7 +64,7 @@ def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: sig
 
 
 def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int) -> None:
-    """Whoever loses patience before the cluster is ready is not left with half of it."""
+    """Terminating `local up` before the cluster is ready leaves no node process running."""
     with start_up(directory, base_port, "--set", "fake_never_ready=1") as process:
         wait_until((directory / "node-2.log").exists, timeout_s=20, pause_s=0.01)
         process.send_signal(signal.SIGTERM)
@@ -73,7 +73,7 @@ def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int)
 
 
 def test_foreground_reports_a_lost_node_and_goes_on(run: Run, directory: Path, base_port: int) -> None:
-    """A node that was killed on purpose does not end the cluster, and what another command started again is stopped too."""
+    """A foreground `local up` reports a killed node and keeps running, and at exit also stops the restarted node."""
     with start_up(directory, base_port) as process:
         wait_until((directory / "cluster.json").exists, timeout_s=20, pause_s=0.01)
         assert run("local", "kill", 2, "--dir", directory).exit_code == 0
@@ -86,8 +86,8 @@ def test_foreground_reports_a_lost_node_and_goes_on(run: Run, directory: Path, b
     assert node_processes(directory) == []
 
 
-def test_detached_cluster_and_its_commands(run: Run, directory: Path, base_port: int) -> None:
-    """up --detach, status, kill with each signal, start, down: as the contract says."""
+def test_a_detached_cluster_is_controlled_with_status_kill_start_and_down(run: Run, directory: Path, base_port: int) -> None:
+    """The nodes of a detached cluster can be paused, stopped and restarted, and `local status` shows each state."""
     up = run("local", "up", "--nodes", 2, "--dir", directory, "--base-port", base_port, "--detach", "--set", "num_partitions=3")
     assert up.exit_code == 0, up.output
     assert json.loads((directory / "cluster.json").read_text())["nodes"][1]["kafka"] == f"127.0.0.1:{base_port + 1}"
@@ -107,8 +107,8 @@ def test_detached_cluster_and_its_commands(run: Run, directory: Path, base_port:
     assert run("local", "down", "--dir", directory).exit_code == 0
 
 
-def test_a_cluster_grows(run: Run, directory: Path, base_port: int) -> None:
-    """The new node finds the others by the first voters, can become a voter itself, and is started and stopped with them."""
+def test_local_add_adds_a_node_to_the_cluster(run: Run, directory: Path, base_port: int) -> None:
+    """`local add` starts a quorum learner with the original voter list, which later stops and starts with the cluster."""
     at = ("--dir", directory)
     assert "no cluster in" in str(run("local", "add", *at).exception)
     assert run("local", "up", "--nodes", 2, *at, "--base-port", base_port, "--detach").exit_code == 0
@@ -128,8 +128,8 @@ def test_a_cluster_grows(run: Run, directory: Path, base_port: int) -> None:
     assert tomllib.loads((directory / "node-3.toml").read_text()) == config
 
 
-def test_nodes_that_copy_for_long_are_kept(run: Run, directory: Path, base_port: int) -> None:
-    """In the foreground the command goes on with them: they would end with it."""
+def test_nodes_that_are_still_catching_up_outlive_the_start_timeout(run: Run, directory: Path, base_port: int) -> None:
+    """A foreground `local up` keeps running past its timeout while nodes catch up, because exiting would stop them."""
     copying = 'import quorumlog.local.cluster as cluster\ncluster.unready_reason = lambda _address: "catching up"\n'
     words = ["local", "up", "--nodes", "1", "--dir", str(directory), "--base-port", str(base_port), "--timeout", "0"]
     with subprocess.Popen([sys.executable, "-c", copying + FAKE_QUORUMLOG, *words], stderr=subprocess.PIPE, text=True) as process:
@@ -142,7 +142,7 @@ def test_nodes_that_copy_for_long_are_kept(run: Run, directory: Path, base_port:
 
 
 def test_local_status_fails_when_no_node_is_ready(run: Run, directory: Path, base_port: int) -> None:
-    """Nodes without a quorum run, and are of no use. Nodes that were stopped are as they should be."""
+    """`local status` exits with 1 if nodes run but none is ready, and with 0 if the cluster was stopped on purpose."""
     up = run("local", "up", "--nodes", 1, "--dir", directory, "--base-port", base_port, "--detach")
     assert up.exit_code == 0 and run("local", "status", "--dir", directory).exit_code == 0
     with pytest.MonkeyPatch.context() as patch:
@@ -154,7 +154,7 @@ def test_local_status_fails_when_no_node_is_ready(run: Run, directory: Path, bas
 
 
 def test_an_early_exit_prints_the_log_and_fails(directory: Path, base_port: int) -> None:
-    """Status 1, the node's last words on stderr, no traceback."""
+    """If a node exits during startup, `local up` prints the end of its log without a traceback, and exits with 1."""
     with start_up(directory, base_port, "--set", "fake_exit=3") as process:
         _, errors = process.communicate(timeout=20)
     assert process.returncode == 1
@@ -162,8 +162,8 @@ def test_an_early_exit_prints_the_log_and_fails(directory: Path, base_port: int)
     assert node_processes(directory) == []
 
 
-def test_errors_and_usage(run: Run, directory: Path) -> None:
-    """A wrong setting or signal is a usage error; a cluster that is not there is a failure in words."""
+def test_invalid_options_and_a_missing_cluster_are_errors(run: Run, directory: Path) -> None:
+    """A malformed setting or unsupported signal is a usage error, and a missing cluster raises LocalClusterError."""
     assert run("local", "up", "--dir", directory, "--set", "no-equals-sign").exit_code == 2
     assert run("local", "kill", 1, "--dir", directory, "--signal", "HUP").exit_code == 2
     missing = run("local", "start", 1, "--dir", directory)

@@ -1,4 +1,4 @@
-"""`quorumlog nodes log-level`, on nodes in memory and on a node process."""
+"""Tests of `quorumlog nodes log-level`, on in-memory nodes and on a node process."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""The command group: what it lists, what it hands over to the node program, how fast it answers."""
+"""Tests of the top-level `quorumlog` command: help, delegation to the node program, startup imports and errors."""
 
 import contextlib
 import os
@@ -51,7 +51,7 @@ main.main()
 
 
 def test_help_lists_every_command(run: Run) -> None:
-    """An operator finds all commands, those that are imported late too."""
+    """`quorumlog --help` lists all commands, including those that are imported lazily."""
     result = run("--help")
     assert result.exit_code == 0
     for command in [*COMMANDS, "format", "recover", "node", "rebuild", "voters"]:
@@ -59,28 +59,27 @@ def test_help_lists_every_command(run: Run) -> None:
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))
-def test_every_late_import_leads_to_a_command(run: Run, command: str) -> None:
-    """The table of commands names no module or attribute that is not there."""
+def test_every_lazily_imported_command_can_be_loaded(run: Run, command: str) -> None:
+    """Each entry in the table of lazily imported commands loads, and prints its help."""
     result = run(command, "--help")
     assert result.exit_code == 0, result.output
     assert result.output.startswith(f"Usage: quorumlog {command}")
 
 
-def test_version(run: Run) -> None:
-    """The version is the installed one."""
+def test_the_version_option_prints_a_version(run: Run) -> None:
     assert "quorumlog, version " in run("--version").output
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_completion_script(run: Run, shell: str) -> None:
-    """Each shell gets a script that asks this program for completions."""
+def test_each_shell_gets_a_completion_script(run: Run, shell: str) -> None:
+    """`quorumlog completion` prints a script for bash, zsh or fish that gets its completions from the program."""
     result = run("completion", shell)
     assert result.exit_code == 0
     assert "_QUORUMLOG_COMPLETE" in result.output
 
 
 def test_unknown_words_are_usage_errors(run: Run) -> None:
-    """Usage errors have status 2, as everywhere."""
+    """An unknown command or a missing argument gives exit status 2."""
     assert run("nonsense").exit_code == 2
     assert run("topics", "create").exit_code == 2
 
@@ -102,7 +101,7 @@ def test_unknown_words_are_usage_errors(run: Run) -> None:
 def test_node_commands_become_the_node_program(
     run: Run, monkeypatch: pytest.MonkeyPatch, words: list[str], handed_over: list[str]
 ) -> None:
-    """The same process turns into the node, with the words as they were given."""
+    """Commands such as `node` and `format` exec the node program, and pass their options on unchanged."""
     calls: list[tuple[str, list[str]]] = []
     monkeypatch.setattr(os, "execv", lambda program, command: calls.append((program, command)))
     run(*words)
@@ -113,21 +112,21 @@ def test_node_commands_become_the_node_program(
     ("word", "shown"),
     [("run", "node"), ("restore", "recover"), ("format", "format"), ("rebuild", "rebuild"), ("voters", "voters")],
 )
-def test_the_node_program_is_called_as_users_call_it(word: str, shown: str) -> None:
-    """Its help and its complaints name the command that was typed."""
+def test_the_node_program_shows_the_user_facing_command_name(word: str, shown: str) -> None:
+    """The node program's help and usage errors show the `quorumlog` command that the user typed."""
     for words in ([word, "--help"], [word, "--nonsense"]):
         assert f"Usage: quorumlog {shown} [OPTIONS]" in CliRunner().invoke(node_program, words).output
 
 
 def test_help_imports_nothing_heavy() -> None:
-    """Completion at each key press needs a quick start: no Kafka client, no rich, no certificates, no asyncio."""
+    """Importing the CLI loads no Kafka client, rich, cryptography or asyncio, so that shell completion starts quickly."""
     script = "import sys, quorumlog.cli.main; print(*sys.modules)"
     output = subprocess.run([sys.executable, "-c", script], check=True, capture_output=True, text=True).stdout
     assert not {"confluent_kafka", "rich", "cryptography", "asyncio", "tenacity"} & set(output.split())
 
 
 def test_a_command_gives_up_after_its_time(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever it waits for, and although it would try again after an error."""
+    """`--timeout` ends a command even while it is blocked in a loop that catches exceptions and retries."""
 
     def wait(*_words: object) -> None:
         while True:
@@ -141,7 +140,7 @@ def test_a_command_gives_up_after_its_time(run: Run, monkeypatch: pytest.MonkeyP
 
 
 def test_a_deletion_is_confirmed_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Scripts are not asked, and a trial deletes nothing."""
+    """A deletion prompts only on a terminal without `--yes`, and never proceeds in a dry run."""
     questions: list[str] = []
     monkeypatch.setattr(click, "confirm", lambda text, **_how: questions.append(text))
     for is_terminal, dry_run, yes, result in (
@@ -156,7 +155,7 @@ def test_a_deletion_is_confirmed_on_a_terminal(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_a_command_runs_again_while_it_is_watched(capsys: pytest.CaptureFixture[str]) -> None:
-    """Also after an error, until Ctrl-C."""
+    """With `--watch`, a command repeats until Ctrl-C, even after an error."""
     results = iter([None, click.ClickException("no answer"), None, KeyboardInterrupt()])
 
     @watch_option
@@ -171,7 +170,7 @@ def test_a_command_runs_again_while_it_is_watched(capsys: pytest.CaptureFixture[
 
 @pytest.mark.parametrize(("words", "message"), [("status", "no cluster in "), ("up", "cannot use ")])
 def test_known_failures_are_one_line(tmp_path: Path, words: str, message: str) -> None:
-    """No traceback for what an operator can get wrong; status 1."""
+    """A missing cluster or an unusable directory gives a one-line error and exit status 1, without a traceback."""
     (tmp_path / "file").touch()
     place = tmp_path if words == "status" else tmp_path / "file" / "deeper"
     command = [sys.executable, "-m", "quorumlog.cli.main", "local", words, "--dir", str(place)]
@@ -182,7 +181,10 @@ def test_known_failures_are_one_line(tmp_path: Path, words: str, message: str) -
 
 @pytest.mark.parametrize("is_closed", [False, True])
 def test_an_invalid_argument_is_silent_only_if_the_output_is_closed(is_closed: bool) -> None:
-    """Windows has the same error for a closed pipe and, for example, for a time before 1970."""
+    """On Windows, an EINVAL error is reported unless standard output is closed.
+
+    Windows uses EINVAL both for a closed pipe and for real errors, such as a time before 1970.
+    """
     command = [sys.executable, "-E", "-c", INVALID_ARGUMENT]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         if is_closed:

@@ -1,4 +1,4 @@
-"""Common mistakes with `dlq`, `produce`, `queues` and `subscriptions` do no harm, and the message has the remedy."""
+"""Tests that common mistakes with `dlq`, `produce`, `queues` and `subscriptions` are harmless, and get a remedy."""
 
 import gzip
 import re
@@ -26,7 +26,7 @@ def ask(run, cluster):
 
 
 @pytest.mark.parametrize("queue", ["jobs", "dlt-jobs"])
-def test_a_queue_is_no_dlq(ask, cluster, queue):
+def test_dlq_commands_refuse_a_queue_and_name_its_dead_letter_topic(ask, cluster, queue):
     send(cluster, cluster.create_queue(queue), "job")
     for command in ("list", "describe", "replay", "replay --to-source", "discard --yes"):
         assert f"dlq.{queue}" in ask("dlq", *command.split(), queue, status=1).stderr

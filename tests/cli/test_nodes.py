@@ -1,4 +1,4 @@
-"""Nodes leave a running cluster and return while records are produced: what an operator does, with the commands."""
+"""Tests of balancing, draining and removing nodes, and of salvaging stray logs, on a running four-node cluster."""
 
 import json
 import re
@@ -14,8 +14,8 @@ from tests.cli.backup_scenario import PARTITIONS, content, fill, read, succeed
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.cluster.leaders import active_controller
-from tests.cluster.production import ConfluentClient, produce_through
-from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.cluster.production import ConfluentClient, produce_with_faults
+from tests.support.events import compare_with_acks, create_topic, numbered, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -37,8 +37,8 @@ def listed(run: Run, cluster: LocalCluster, node_id: int) -> dict[str, object]:
     return next(row for row in json.loads(output) if row["id"] == node_id)
 
 
-def test_an_empty_node_is_filled(run: Run, cluster: LocalCluster) -> None:
-    """The plan is shown first, a failed controller does not end the work, and then there is nothing left to do."""
+def test_a_balance_moves_replicas_to_an_empty_node(run: Run, cluster: LocalCluster) -> None:
+    """`balance run` moves the planned replicas to an empty node, even if the controller is killed meanwhile."""
 
     def command(*words: object) -> str:
         result = run(*words, "--bootstrap-server", cluster.bootstrap_servers)
@@ -68,7 +68,7 @@ def test_an_empty_node_is_filled(run: Run, cluster: LocalCluster) -> None:
 
 
 def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: LocalCluster) -> None:
-    """A node that was down meanwhile still has its records, and keeps them aside."""
+    """`stray restore` recovers a deleted topic from the logs of a node that was down during the deletion."""
 
     def command(*words: object) -> str:
         return succeed(run, *words, "--bootstrap-server", cluster.bootstrap_servers)
@@ -129,8 +129,10 @@ def test_a_corrupt_log_is_salvaged_only_if_the_loss_is_allowed(run: Run, cluster
 
 
 def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> None:
-    """Drained, stopped, started, undrained; then decommissioned while the controller dies, stopped and removed. No produce fails,
-    and nothing is lost."""
+    """No write fails or is lost while one node is drained and restarted, and another is decommissioned and removed.
+
+    The controller is killed during the decommission, unless it is the node that leaves.
+    """
     topic, count = "orders", 60_000
     create_topic(cluster.bootstrap_servers, topic, partitions=8)
 
@@ -163,16 +165,16 @@ def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> N
         assert "throttled" not in left, left
 
     client = ConfluentClient(cluster.bootstrap_servers, topic)
-    promises = produce_through(client, numbered(made_up(count)), count, [restart, leave])
+    promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [restart, leave])
     assert promises.failed == {}
     cluster.stop(4)
     assert command("nodes", "remove", 4) == "node 4 is removed\n"
     found = read_all(cluster.bootstrap_servers, topic)
-    assert len(found) == count and judge(promises, found).is_clean
+    assert len(found) == count and compare_with_acks(promises, found).is_clean
 
 
-def test_what_cannot_be_done_is_refused_with_the_reason(run: Run, cluster: LocalCluster) -> None:
-    """Three nodes are left for three replicas: none of them can go for good, and each is named if it is unknown."""
+def test_unsafe_or_invalid_node_operations_are_refused_with_the_reason(run: Run, cluster: LocalCluster) -> None:
+    """Node commands refuse an unknown node, and a node that is still needed for replicas or for the quorum's majority."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     for words, reason in (
         (("nodes", "decommission", 3), "has 3 replicas, and 2 nodes would be left; add a node first"),

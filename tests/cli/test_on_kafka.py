@@ -1,4 +1,4 @@
-"""The commands that need only Kafka's protocol, on Apache Kafka itself: the same tests as on quorumlog."""
+"""Tests that the commands that need only Kafka's protocol also work against Apache Kafka."""
 
 from collections.abc import Callable, Iterator
 
@@ -14,7 +14,7 @@ from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
-from tests.support.machine import leave_out
+from tests.support.machine import skip_or_fail
 from tests.web.conftest import Api
 from tests.web.shop import write
 
@@ -28,7 +28,7 @@ def kafka() -> Iterator[KafkaCluster]:
         with cluster:
             yield cluster
     except LackingError as error:
-        leave_out(str(error))
+        skip_or_fail(str(error))
 
 
 @pytest.mark.nightly
@@ -48,13 +48,16 @@ def kafka() -> Iterator[KafkaCluster]:
     ],
     ids=lambda scenario: f"test_{scenario.__name__}",
 )
-def test_the_same_on_apache_kafka(run: Run, kafka: KafkaCluster, test: Callable[..., None]) -> None:
-    """What these commands print and their exit status do not depend on the server."""
+def test_a_command_test_also_passes_on_apache_kafka(run: Run, kafka: KafkaCluster, test: Callable[..., None]) -> None:
+    """Selected command tests that were written for quorumlog pass unchanged against Apache Kafka."""
     test(in_step(run, kafka.bootstrap_servers, is_kafka=True), kafka)
 
 
 def test_offsets_quotas_and_users_on_apache_kafka(kafka: KafkaCluster) -> None:
-    """Its brokers learn of a change shortly after the response."""
+    """`Admin` manages group offsets, quotas and SCRAM users on Apache Kafka.
+
+    The checks retry, because Kafka's brokers apply a change shortly after the response.
+    """
     with Admin(kafka.bootstrap_servers, timeout_s=60) as admin:
         first, second = admin.topics.create("offsets-by-hand", partitions=2).places()
         admin.groups.commit("by-hand", {first: 0, second: Commit(7, "note")})
@@ -72,7 +75,7 @@ def test_offsets_quotas_and_users_on_apache_kafka(kafka: KafkaCluster) -> None:
 
 
 def test_the_console_on_apache_kafka(kafka: KafkaCluster) -> None:
-    """It lacks only the facts of quorumlog, and says so."""
+    """The console works against Apache Kafka, and reports features that only quorumlog has as unsupported."""
     with Admin(kafka.bootstrap_servers, timeout_s=60) as admin:
         (place,) = admin.topics.create("shown", partitions=1, replication_factor=2).places()
         write(kafka, "shown", 3)

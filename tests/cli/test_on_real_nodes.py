@@ -1,4 +1,4 @@
-"""The commands that need processes or files of nodes, and the demo."""
+"""Tests of the demo, and of commands that need real node processes or their files."""
 
 import gzip
 import itertools
@@ -17,7 +17,7 @@ from quorumlog.host.readiness import unready_reason
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
-from tests.clients.retries.judging import Trial
+from tests.clients.retries.judging import RetryTrial
 from tests.clients.retries.service import TOO_LARGE
 from tests.support.events import create_topic
 from tests.support.waiting import wait_until
@@ -36,11 +36,11 @@ def run(run: Run, cluster: LocalCluster) -> Run:
     return in_step(run, cluster.bootstrap_servers)
 
 
-def test_a_service_with_retries_is_killed(cluster: LocalCluster) -> None:
-    """Each record has one fate, whatever the service was doing. Those of a key are handled in order."""
+def test_a_service_with_retries_survives_being_killed(cluster: LocalCluster) -> None:
+    """A retrying service that is killed twice gives each record exactly one outcome, and keeps the order per key."""
     for topic in ("planned", "handled"):
         create_topic(cluster.bootstrap_servers, topic, partitions=2)
-    with Trial(cluster.bootstrap_servers, "planned", "handled") as trial:
+    with RetryTrial(cluster.bootstrap_servers, "planned", "handled") as trial:
         trial.produce(Random(5), 200, keys=60, special={50: TOO_LARGE})
         for count in (1, 100):
             trial.start("a", is_static=True)
@@ -53,7 +53,7 @@ def test_a_service_with_retries_is_killed(cluster: LocalCluster) -> None:
 
 
 def test_verify_finds_and_repairs_a_damaged_replica(run: Run, cluster: LocalCluster) -> None:
-    """Each replica says that it is valid; after one byte has changed on one node, that replica was repaired."""
+    """`partitions verify` reports intact replicas as valid, and repairs a replica in which one bit was flipped."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "checked", "--replication-factor", 3, *at).exit_code == 0
     assert run("produce", "checked", *at, text="\n".join(map(str, range(500)))).exit_code == 0
@@ -76,7 +76,7 @@ def test_verify_finds_and_repairs_a_damaged_replica(run: Run, cluster: LocalClus
 
 
 def test_without_a_quorum_every_command_says_so(run: Run, cluster: LocalCluster) -> None:
-    """With status 1 and a reason: no crash, no silence, and nothing that looks like a cluster in order."""
+    """With two of three nodes down, each command exits with 1, and says that there is no quorum or no response."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "headless", *at).exit_code == 0
     cluster.kill(2)
@@ -104,7 +104,7 @@ def run_demo(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_the_demo_loses_nothing() -> None:
-    """The story to its end without a terminal: status 0, the verdict, and no process of its own left."""
+    """Without a terminal, the demo kills a node, reports no lost records, exits with 0, and leaves no process behind."""
     result = run_demo("--records", "10000")
     assert result.returncode == 0, result.stdout + result.stderr
     assert "lost: 0, twice: 0, out of order: 0" in result.stdout
@@ -112,8 +112,11 @@ def test_the_demo_loses_nothing() -> None:
     assert not [process for process in psutil.process_iter(["cmdline"]) if "quorumlog-demo-" in str(process.info["cmdline"])]
 
 
-def test_the_demo_with_real_orders(tmp_path: Path, real_events: str) -> None:
-    """The first lines of the real file, as a file of one's own; all of them go through tests/cluster/test_kill.py."""
+def test_the_demo_loses_none_of_the_real_orders(tmp_path: Path, real_events: str) -> None:
+    """The demo loses nothing when `--events` gives it the first 60,000 lines of the real orders file.
+
+    tests/cluster/test_kill.py uses the entire file.
+    """
     events = tmp_path / "orders.csv.gz"
     with gzip.open(real_events, "rt", encoding="utf-8") as lines, gzip.open(events, "wt", encoding="utf-8") as some:
         some.writelines(itertools.islice(lines, 60_001))

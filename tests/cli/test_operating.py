@@ -1,4 +1,4 @@
-"""The commands that change and explain a cluster, on three nodes in memory."""
+"""Tests of the commands that change and diagnose a cluster, on three in-memory nodes."""
 
 import json
 import threading
@@ -33,7 +33,7 @@ def run(run: Run, cluster: Cluster) -> Run:
 
 
 def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None:
-    """Settings of topics, brokers and groups; more partitions; records deleted."""
+    """Commands can alter topic and group settings, add partitions and delete records, and they refuse invalid settings."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
 
     def settings(kind: str, name: str) -> dict[str, tuple[str, str]]:
@@ -66,23 +66,23 @@ def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None
     assert [json.loads(line)["offset"] for line in kept] == [2]
 
 
-def test_what_fills_the_disks(run: Run, cluster: Cluster) -> None:
+def test_disk_usage_shows_free_space_and_forecasts_growth(run: Run, cluster: Cluster) -> None:
     portable_scenarios.what_fills_the_disks(run, cluster)
 
 
-def test_settings_of_all_brokers_at_once(run: Run, cluster: Cluster) -> None:
+def test_a_cluster_wide_setting_applies_to_each_broker(run: Run, cluster: Cluster) -> None:
     portable_scenarios.settings_of_all_brokers_at_once(run, cluster)
 
 
 def throttled_rates(run: Run, cluster: Cluster) -> list[str]:
-    """Of node 2."""
+    """Return the replication throttle rates that are set on node 2."""
     words = ("configs", "describe", "broker", "2", "--output", "json", "--bootstrap-server", cluster.bootstrap_servers)
     rows = json.loads(run(*words).output)
     return [row["value"] for row in rows if row["name"].endswith("replication.throttled.rate") and row["value"]]
 
 
 def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluster) -> None:
-    """To fewer nodes, throttled; then back to all, taken back half way; and who is to lead, leads."""
+    """A throttled move can finish or be cancelled, which lifts its throttle, and `topics elect` elects preferred leaders."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     created = run("topics", "create", "nomad", "--partitions", 2, "--replication-factor", 3, *at)
     assert created.exit_code == 0, created.output
@@ -113,8 +113,8 @@ def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluste
     assert run("topics", "delete", "nomad", *at).exit_code == 0
 
 
-def test_the_level_goes_down_and_up(run: Run, cluster: Cluster) -> None:
-    """A new cluster has the newest level. A preview changes nothing; a wrong direction is refused."""
+def test_the_feature_level_can_be_downgraded_and_upgraded(run: Run, cluster: Cluster) -> None:
+    """The feature level can be lowered and raised again; a dry run changes nothing, and an unsupported level is refused."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
 
     def level() -> int:
@@ -136,7 +136,7 @@ def test_the_level_goes_down_and_up(run: Run, cluster: Cluster) -> None:
 
 
 def test_status_shows_a_lost_node(run: Run, cluster: Cluster) -> None:
-    """An operator sees what is under-replicated while a node is down, and that nothing is once it is back."""
+    """`cluster status` shows under-replicated partitions while a node is down, and none after it has returned."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "status", "--partitions", 3, "--replication-factor", 3, *at).exit_code == 0
     cluster.kill(3)
@@ -148,7 +148,7 @@ def test_status_shows_a_lost_node(run: Run, cluster: Cluster) -> None:
     assert healed["controller"] in (1, 2, 3)
 
 
-def test_a_hot_partition_and_a_better_key(run: Run, cluster: Cluster) -> None:
+def test_partitions_hot_names_the_hot_key_and_proposes_a_better_one(run: Run, cluster: Cluster) -> None:
     portable_scenarios.a_hot_partition_and_a_better_key(run, cluster)
 
 
@@ -161,7 +161,7 @@ def test_a_partition_is_explained(run: Run, cluster: Cluster) -> None:
 
 
 def test_top_shows_where_records_go(run: Run, cluster: Cluster) -> None:
-    """The partition that is written to while the command measures."""
+    """`cluster top` lists the partition that receives records during the measurement, and omits an idle one."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "busy", "--partitions", 2, *at).exit_code == 0
     producer, is_over = Producer({"bootstrap.servers": cluster.bootstrap_servers}), threading.Event()
@@ -184,8 +184,8 @@ def test_top_shows_where_records_go(run: Run, cluster: Cluster) -> None:
     assert run("topics", "delete", "busy", *at).exit_code == 0
 
 
-def test_a_support_bundle_is_whole_and_has_no_secrets(run: Run, cluster: Cluster, tmp_path: Path) -> None:
-    """Every part is there; a file is never overwritten; without a cluster, the parts say so."""
+def test_a_support_bundle_is_complete_and_has_no_secrets(run: Run, cluster: Cluster, tmp_path: Path) -> None:
+    """A support bundle has all its parts and no passwords, never overwrites a file, and names any unavailable parts."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     path = tmp_path / "cluster.zip"
     assert run("configs", "alter", "broker", 1, "--set", "some.password=hunter2", *at).exit_code == 0

@@ -1,4 +1,4 @@
-"""No choice of a tenant holds back the operator."""
+"""Tests of stopping nodes, decommissioning and downgrading with tenants, whose choices must not block the operator."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def test_a_topic_that_needs_each_replica_is_a_warning_only_for_a_tenant():
         assert "without a spare replica" in run(at, "cluster safe-to-stop 1 --strict", status=1)
 
 
-def test_the_job_of_a_tenant_gets_only_the_time_of_the_wait():
+def test_a_running_job_of_a_tenant_blocks_safe_to_stop_only_if_strict():
     with Cluster(settings=SETTINGS) as cluster:
         run(at := cluster.bootstrap_servers, "tenants create shop")
         send(cluster, cluster.create_queue("shop.jobs"), "long")
@@ -52,7 +52,7 @@ def test_a_topic_on_all_nodes_shrinks_with_the_cluster_down_to_three_replicas():
         assert "add a node first" in run(at, "nodes decommission 3 --yes", status=1)
 
 
-def test_the_later_limits_need_their_level():
+def test_the_tenant_limit_on_schemas_requires_level_4():
     with Cluster(nodes=1, settings=SETTINGS) as cluster, Admin(at := cluster.bootstrap_servers) as admin:
         run(at, "tenants create shop --limit schemas.max=1")
         with pytest.raises(Refused, match="delete these limits of the tenants shop"):
@@ -62,7 +62,7 @@ def test_the_later_limits_need_their_level():
         assert "needs level 4" in run(at, "tenants alter shop --limit schemas.max=1", status=1)
 
 
-def test_the_exemption_of_kafka_streams_needs_its_level():
+def test_the_retention_exemption_for_kafka_streams_requires_level_4():
     with Cluster(nodes=1, settings=SETTINGS) as cluster, Admin(at := cluster.bootstrap_servers) as admin:
         run(at, "tenants create shop --limit retention.ms.max=1d --limit retention.exempts.compacted=true")
         run(at, "topics create shop.within-changelog")

@@ -1,4 +1,4 @@
-"""`quorumlog outbox` with SQLite and librdkafka's mock brokers."""
+"""Tests of `quorumlog outbox`, with SQLite and librdkafka's mock brokers."""
 
 import json
 import sqlite3
@@ -29,7 +29,7 @@ def store(database: Path, topic: str, count: int) -> None:
 
 
 def test_events_are_published_and_removed(run: Run, mock_cluster: str, database: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With their ids, types and order; `status` says what waits."""
+    """`outbox run` publishes events with their ids and types, in order per key, and `outbox status` counts those waiting."""
     monkeypatch.setattr(publisher, "REQUEST_TIMEOUT_S", 0.5)  # the mock does not respond to requests for settings
     Producer({"bootstrap.servers": mock_cluster}).list_topics("counts", timeout=10)  # the mock creates what is requested
     store(database, "counts", 30)
@@ -63,8 +63,8 @@ def test_wrong_use_is_explained(run: Run, mock_cluster: str, tmp_path: Path) -> 
     assert "not the name of a table" in run("outbox", "create-table", "--print", "mysql", "--table", "a b").output
 
 
-def test_sql_for_migrations(run: Run) -> None:
-    """It is complete, and needs no database."""
+def test_the_printed_sql_creates_a_usable_outbox_table(run: Run) -> None:
+    """`outbox create-table --print` needs no database, and prints SQL that creates a usable outbox table."""
     printed = run("outbox", "create-table", "--print", "sqlite", "--table", "events").output
     with closing(sqlite3.connect(":memory:")) as connection:
         connection.executescript(printed)

@@ -1,4 +1,4 @@
-"""Tables look the same with rich and without it, and quick commands import nothing heavy."""
+"""Tests that tables look the same with and without rich, and that frequent commands import no heavy modules."""
 
 import io
 import subprocess

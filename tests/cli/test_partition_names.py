@@ -1,4 +1,4 @@
-"""A partition is written as orders-3. Where a topic could be meant, a script must write orders:3."""
+"""Tests of the partition notations `orders-3` and `orders:3`. Scripts need the colon where a topic could be meant."""
 
 import pytest
 

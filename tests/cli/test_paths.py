@@ -1,4 +1,4 @@
-"""Paths that begin with a ~ which the shell has not expanded."""
+"""Tests that commands expand a leading ~ in a path if the shell has not done so."""
 
 from pathlib import Path
 
@@ -30,7 +30,7 @@ def test_each_path_can_begin_with_the_home_directory(home: Path) -> None:
 
 
 @pytest.mark.usefixtures("home")
-def test_a_backup_that_exists_as_written_is_still_found() -> None:
+def test_an_existing_backup_under_a_literal_tilde_is_still_found() -> None:
     Path("~/backup").mkdir(parents=True)
     (directory,) = (one for one in resolved("backup verify").params if one.name == "directory")
     assert directory.type("~/backup") == Path("~/backup")

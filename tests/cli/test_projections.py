@@ -1,4 +1,4 @@
-"""`quorumlog projections` with SQLite."""
+"""Tests of `quorumlog projections` on a SQLite database."""
 
 import json
 from pathlib import Path
@@ -42,7 +42,7 @@ def test_versions_are_listed_and_switched(run: Run, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("has_histories", [True, False])
 def test_a_deleted_version_leaves_no_rows(run: Run, tmp_path: Path, has_histories: bool) -> None:
-    """A database that version 0.3 has created lacks the table of histories."""
+    """Deleting a projection version removes its bookkeeping rows, even in a 0.3 database without the histories table."""
     url = f"sqlite:///{tmp_path}/shop.db"
     engine = create_engine(url)
     table = Table("order_totals", MetaData(), Column("total", Integer))

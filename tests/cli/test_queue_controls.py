@@ -1,4 +1,4 @@
-"""The creation of queues in any order, their defaults, and pauses and purges."""
+"""Tests of creating, pausing and purging queues, of their defaults, and of detecting hung workers."""
 
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""Queues from their creation to their deletion, with workers of confluent-kafka."""
+"""Tests of queues from creation to deletion, with confluent-kafka workers."""
 
 import gc
 from types import SimpleNamespace
@@ -55,7 +55,7 @@ def test_an_operator_sees_the_jobs_ends_their_locks_and_deletes_the_queue():
         assert run(cluster, "groups", "list", "--output", "json") == []
 
 
-def test_a_running_job_holds_back_only_a_drained_node():
+def test_a_running_job_blocks_safe_to_stop_only_for_a_drained_node():
     with Cluster() as cluster:
         send(cluster, cluster.create_queue("jobs"), "long")
         with worker(cluster, "jobs") as consumer:
@@ -69,7 +69,7 @@ def test_a_running_job_holds_back_only_a_drained_node():
             assert run(cluster, "cluster", "safe-to-stop", str(node), "--output", "json") == {"safe": True, "reasons": []}
 
 
-def test_a_job_that_has_ended_at_the_new_leader_holds_back_no_node():
+def test_a_job_that_has_ended_at_the_new_leader_does_not_block_safe_to_stop():
     with Cluster() as cluster:
         send(cluster, cluster.create_queue("jobs"), "hangs")
         with worker(cluster, "jobs") as consumer:
@@ -79,7 +79,7 @@ def test_a_job_that_has_ended_at_the_new_leader_holds_back_no_node():
             assert "can be stopped" in run(cluster, "cluster", "safe-to-stop", node, "--wait", "30")
 
 
-def test_a_worker_need_not_follow_its_coordinator():
+def test_a_node_that_is_not_the_coordinator_accepts_worker_heartbeats():
     def heartbeat(epoch, topics=None):
         body = {"group_id": "jobs", "member_id": "a", "member_epoch": epoch, "subscribed_topic_names": topics}
         return admin.transport.send(ApiKey.SHARE_GROUP_HEARTBEAT, body, node=other)

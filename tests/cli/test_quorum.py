@@ -1,4 +1,4 @@
-"""The voters of a real quorum change while it works; what the table says about them."""
+"""Tests of `quorumlog quorum`: its status table, and voter changes on a running cluster."""
 
 import json
 from collections.abc import Iterator
@@ -17,7 +17,10 @@ def node(node_id: int, end: int) -> Fields:
 
 
 def test_each_node_has_a_role() -> None:
-    """Voter 3 has a new disk and does not count yet. The log of node 5 is not known: it keeps none."""
+    """The quorum status classifies each node as leader, voter, uncounted, learner or observer.
+
+    Voter 3 has a new disk, so it does not count yet. Node 5 keeps no metadata log.
+    """
     partition = Fields(leader_id=2, current_voters=[node(1, 9), node(2, 10)], observers=[node(3, -1), node(4, 7), node(5, -1)])
     voters = [Fields(node_id=number, listeners=[Fields(host="h", port=number)]) for number in (1, 2, 3)]
     rows = members_of(Fields(nodes=voters, topics=[Fields(partitions=[partition])]), in_service=[1])
@@ -33,7 +36,7 @@ def test_each_node_has_a_role() -> None:
     assert [row.address for row in rows] == ["h:1", "h:2", "h:3", None, None]
 
 
-def test_an_even_number_of_voters_is_no_better() -> None:
+def test_an_even_number_of_voters_tolerates_no_additional_failure() -> None:
     assert [tolerance(count) for count in (1, 3, 4, 5)] == [
         "none can fail",
         "1 can fail",
@@ -64,13 +67,13 @@ def test_a_node_that_cannot_become_a_voter_has_its_own_reason() -> None:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LocalCluster]:
-    """Three voters and a learner."""
+    """A cluster of four node processes: three voters and a learner."""
     with LocalCluster(nodes=4, settings={"quorum_learner": True}) as running:
         yield running
 
 
-class Quorum:
-    """`quorumlog quorum` for one cluster."""
+class QuorumCommand:
+    """A callable that runs `quorumlog quorum` against one cluster, checks the exit status, and returns the output."""
 
     def __init__(self, run: Run, cluster: LocalCluster) -> None:
         self._run, self._servers = run, cluster.bootstrap_servers
@@ -81,15 +84,15 @@ class Quorum:
         return result.output
 
     def column(self, name: str) -> dict[int, str]:
-        """Of `quorum status`, by node."""
+        """Return one column of `quorum status`, by node id."""
         return {row["id"]: row[name] for row in json.loads(self("status", "--output", "json"))}
 
 
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: LocalCluster) -> None:
-    """Before that, wrong and dangerous changes are refused with the reason."""
-    command = Quorum(run, cluster)
+    """`quorum replace` swaps a dead voter for a learner, and invalid or unsafe voter changes are refused with the reason."""
+    command = QuorumCommand(run, cluster)
     # A learner can be ready before the leader knows its log. Until then it is shown as an observer.
     wait_until(lambda: sorted(command.column("role").values()) == ["leader", "learner", "voter", "voter"])
     assert "node 1 is a voter already" in command("add", 1, "--yes", status=1)
@@ -110,8 +113,8 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_voter_is_found_at_another_address(run: Run, cluster: LocalCluster) -> None:
-    """No configuration of the others has it. They find the voter there, also after a start of all."""
-    command = Quorum(run, cluster)
+    """The quorum finds a voter at a new address that no other node has configured, even after all nodes restart."""
+    command = QuorumCommand(run, cluster)
     moved = next(node_id for node_id, role in command.column("role").items() if role == "voter")
     node = next(node for node in cluster.nodes if node.node_id == moved)
     # A port in the cluster's reserved block: one that the kernel chooses can go to another process while the node is down.

@@ -1,4 +1,4 @@
-"""What `quorumlog quotas` understands."""
+"""Tests of how `quorumlog quotas` parses limits and entities."""
 
 import click
 import pytest
@@ -19,19 +19,19 @@ NOTHING = {"user": None, "client_id": None, "ip": None, "user_default": False, "
     ],
 )
 def test_limits_may_have_units(text: str, expected: tuple[str, float]) -> None:
-    """As people write them."""
+    """A quota value may have a unit, such as 10MB/s, 12.5% or 5/s."""
     assert limit_of(text) == expected
 
 
 @pytest.mark.parametrize("text", ["producer_byte_rat=5", "producer_byte_rate", "consumer_byte_rate=x", "request_percentage=half"])
-def test_other_limits_are_wrong_usage(text: str) -> None:
-    """Before anything is sent."""
+def test_an_invalid_limit_is_a_usage_error(text: str) -> None:
+    """An unknown quota name, or a missing or non-numeric value, is refused during argument parsing."""
     with pytest.raises(click.BadParameter):
         limit_of(text)
 
 
-def test_an_entity_has_names_or_means_each() -> None:
-    """Both parts of a client may be combined; an address stands alone."""
+def test_only_valid_combinations_of_entity_options_are_accepted() -> None:
+    """A quota entity may combine a user and a client id, but not a name and its default, or an IP address and a client id."""
     assert entity_of({**NOTHING, "user": "alice", "client_id_default": True}) == {"user": "alice", "client-id": None}
     for options in ({"user": "alice", "user_default": True}, {"ip": "10.0.0.1", "client_id": "app"}):
         with pytest.raises(click.UsageError):
@@ -44,6 +44,6 @@ def test_users_and_addresses_get_the_names_that_the_node_compares() -> None:
 
 
 @pytest.mark.parametrize("entity", [{"user": "*"}, {"user": "<default>"}, {"user": ""}, {"client-id": "app*"}, {"ip": "0.0.0.0"}])
-def test_a_quota_for_nobody_is_refused(entity: dict[str, str]) -> None:
+def test_a_quota_that_would_match_no_client_is_refused(entity: dict[str, str]) -> None:
     with pytest.raises(click.UsageError, match="--as-written"):
         refuse_misspelling(misspelling(entity))

@@ -1,4 +1,4 @@
-"""produce and consume against librdkafka's mock brokers: keys, start points, limits, and how failures are told."""
+"""Tests of `produce`, `consume` and `tail` against librdkafka's mock brokers: keys, ranges, filters and errors."""
 
 import json
 from collections.abc import Iterator
@@ -25,7 +25,7 @@ from tests.cli.conftest import Run
 
 @pytest.fixture
 def topic(request: pytest.FixtureRequest, mock_cluster: str) -> str:
-    """A topic of its own for each test, made by asking for it (the mock makes what is asked for, four partitions)."""
+    """The name of a new four-partition topic for this test, which the mock cluster creates on a metadata request."""
     name = str(request.node.name).replace("[", "-").replace("]", "")
     client = Producer({"bootstrap.servers": mock_cluster})
     assert client.list_topics(name, timeout=10).topics[name].error is None
@@ -39,7 +39,7 @@ def read(run: Run, topic: str, cluster: str, *more: object) -> list[dict[str, ob
 
 
 def test_lines_come_back_with_their_keys(run: Run, mock_cluster: str, topic: str) -> None:
-    """What is sent is what is read, with the key from the JSON field, and one key stays in one partition and in order."""
+    """`produce --key` takes each key from a JSON field, and the records of a key stay in one partition, in order."""
     lines = [json.dumps({"customer": f"c{number % 3}", "number": number}) for number in range(30)]
     sent = run(
         *("produce", topic, "--key", "customer", "--bootstrap-server", mock_cluster, "--output", "json"), text="\n".join(lines)
@@ -53,8 +53,8 @@ def test_lines_come_back_with_their_keys(run: Run, mock_cluster: str, topic: str
         assert [json.loads(str(record["value"]))["number"] for record in mine] == list(range(int(key[1]), 30, 3))
 
 
-def test_start_points_and_limits(run: Run, mock_cluster: str, topic: str) -> None:
-    """--from an offset, the end; --partition, --max: each cuts what it should."""
+def test_from_to_and_max_select_the_records_to_consume(run: Run, mock_cluster: str, topic: str) -> None:
+    """`consume` reads exactly the range that `--from`, `--to` and `--max` select, with absolute or relative offsets."""
     numbers = "".join(f"{number}\n" for number in range(10))
     assert run("produce", topic, "--partition", 1, "--bootstrap-server", mock_cluster, text=numbers).exit_code == 0
 
@@ -77,7 +77,7 @@ def test_start_points_and_limits(run: Run, mock_cluster: str, topic: str) -> Non
 
 
 def test_fewer_records_than_asked_for_is_a_failure(run: Run, mock_cluster: str, topic: str) -> None:
-    """A script that waits for three records learns that there were two."""
+    """`consume --max 3` exits with 1, and reports the count, if only two records arrive before the timeout."""
     run("produce", topic, "--bootstrap-server", mock_cluster, text="a\nb\n")
     is_idle, poll, polls = Reader._is_idle, Reader.poll, []
     # The time for the two records does not count: on a busy machine, they can need more than the timeout.
@@ -89,8 +89,8 @@ def test_fewer_records_than_asked_for_is_a_failure(run: Run, mock_cluster: str, 
     assert result.exit_code == 1 and "2 of 3 records within 0.1 s" in result.output
 
 
-def test_bytes_that_are_no_text_survive(run: Run, mock_cluster: str, topic: str) -> None:
-    """JSON output loses no byte: what is not UTF-8 comes in base64; a pipe gets it as it is."""
+def test_binary_values_are_printed_without_loss(run: Run, mock_cluster: str, topic: str) -> None:
+    """A value that is not UTF-8 is printed as base64 in JSON output, and unchanged in table output to a pipe."""
     assert run("produce", topic, "--bootstrap-server", mock_cluster, text=b"\xff\x00\n").exit_code == 0
     (record,) = read(run, topic, mock_cluster, "--until-end")
     assert (record["value_base64"], record["key"]) == ("/wA=", None)
@@ -99,7 +99,7 @@ def test_bytes_that_are_no_text_survive(run: Run, mock_cluster: str, topic: str)
 
 
 class FakeMessage:
-    """A record whose key and value would colour a terminal, and set its title, in two ways."""
+    """A fake Kafka message whose key and value contain terminal escape sequences and other control characters."""
 
     def topic(self) -> str:
         return "t"
@@ -123,8 +123,11 @@ class FakeMessage:
         return "\x9b31m\x7f\ta\n\u00e9".encode()
 
 
-def test_a_terminal_is_shown_control_characters_and_does_not_obey_them() -> None:
-    """Whoever may write to a topic would else write to the operator's terminal. A pipe gets what was sent."""
+def test_control_characters_are_escaped_for_a_terminal() -> None:
+    """Control characters in records are escaped on a terminal and in JSON and YAML, but not in a table sent to a pipe.
+
+    Otherwise any producer could send escape sequences to the operator's terminal.
+    """
     message: Any = FakeMessage()
     start = b"0:7\t1970-01-01T00:00:00.000+00:00\t"
     assert table_line(message, for_terminal=True) == start + b"\\x1b[31mred\t\\x9b31m\\x7f\\ta\\n\xc3\xa9"
@@ -138,7 +141,7 @@ def test_a_terminal_is_shown_control_characters_and_does_not_obey_them() -> None
 
 
 def test_records_are_sent_as_they_were_read(run: Run, mock_cluster: str, topic: str) -> None:
-    """Headers, tombstones, bytes that are no text, and times go from `consume` to `produce` and come back equal."""
+    """Headers, tombstones, binary data and timestamps survive a round trip through the JSON of `consume` and `produce`."""
     line = {"key_base64": "/w==", "value": None, "timestamp_ms": 1_700_000_000_000}
     headers = [{"key": "a", "value": "1"}, {"key": "a", "value": None}, {"key": "b", "value_base64": "/wA="}]
     at = ("--bootstrap-server", mock_cluster)
@@ -154,7 +157,7 @@ def test_records_are_sent_as_they_were_read(run: Run, mock_cluster: str, topic: 
 
 
 def test_filters_select_by_content() -> None:
-    """Each kind, for a record that has what it needs, and for one that lacks it."""
+    """Key, value, header and field filters accept only matching records, and malformed filters are refused."""
     message: Any = mock.Mock(
         **{
             "key.return_value": b"customer-7",
@@ -185,7 +188,10 @@ def test_filters_select_by_content() -> None:
 
 
 def test_consume_prints_what_matches_in_the_format_that_is_asked_for(run: Run, mock_cluster: str, topic: str) -> None:
-    """--max counts what is printed. Headers are the last column."""
+    """`consume` prints matching records in the requested format, and `--max` counts only the printed ones.
+
+    In a table, the headers are the last column.
+    """
     at = ("--bootstrap-server", mock_cluster)
     lines = "".join(f"k{number % 2}:{number}\n" for number in range(20))
     sent = run("produce", topic, "--key-separator", ":", "--header", "a=b", "--partition", 0, "--rate", 1000, *at, text=lines)
@@ -200,7 +206,7 @@ def test_consume_prints_what_matches_in_the_format_that_is_asked_for(run: Run, m
 
 
 def test_files_become_records(run: Run, mock_cluster: str, topic: str, tmp_path: Path) -> None:
-    """A value may contain line feeds, and what is no text; an empty one can be a tombstone."""
+    """Key and value files are sent byte for byte, and with `--tombstones` an empty value file becomes a tombstone."""
     at = ("--bootstrap-server", mock_cluster)
     key, first, second = (tmp_path / name for name in ("key", "first", "second"))
     key.write_bytes(b"\xff\n")
@@ -216,7 +222,7 @@ def test_files_become_records(run: Run, mock_cluster: str, topic: str, tmp_path:
 
 
 def test_tail_orders_partitions_by_time(run: Run, mock_cluster: str, topic: str) -> None:
-    """The last records of a topic are those of all its partitions, not of each."""
+    """`tail -n` prints the newest records by timestamp across all partitions, not that many per partition."""
     at = ("--bootstrap-server", mock_cluster)
     records = [{"key": f"k{number}", "value": str(number), "timestamp_ms": 1_700_000_000_000 + number} for number in range(8)]
     assert run("produce", topic, "--input", "json", *at, text="\n".join(map(json.dumps, records))).exit_code == 0
@@ -226,8 +232,8 @@ def test_tail_orders_partitions_by_time(run: Run, mock_cluster: str, topic: str)
     assert run("tail", topic, "-n", -1, *at).exit_code == 2
 
 
-def test_the_end_of_the_time_limit_waits_for_what_was_sent() -> None:
-    """As Ctrl-C does: otherwise the last records stay in the memory of the client, and nothing says how many."""
+def test_produce_flushes_its_records_when_the_timeout_expires() -> None:
+    """At its timeout, as on Ctrl-C, `produce` waits for buffered records instead of dropping them silently."""
 
     def items() -> Iterator[tuple[Piece, Record]]:
         yield Piece("the input", 1, b"a"), Record(None, b"a")
@@ -239,15 +245,15 @@ def test_the_end_of_the_time_limit_waits_for_what_was_sent() -> None:
     delivery.finish.assert_called_once()
 
 
-def test_no_record_ends_the_command() -> None:
-    """A producer can send times in microseconds, and JSON that is nested too deeply to be read."""
+def test_an_extreme_timestamp_or_nesting_depth_causes_no_error() -> None:
+    """A timestamp in microseconds is printed as a number, and JSON that is nested too deeply just fails a field filter."""
     record = mock.Mock(**{"timestamp.return_value": (1, 1_700_000_000_000_000), "value.return_value": b"[" * 100_000})
     assert time_of(record) == "1700000000000000"
     assert not by_field("a=1")(record)
 
 
 def test_reading_goes_on_after_the_present_end() -> None:
-    """`tail --follow` prints what comes later, although its consumer reports the end of each partition."""
+    """The reader behind `tail --follow` returns records that arrive after an end-of-partition event."""
     place = {"topic.return_value": "orders", "partition.return_value": 0, "offset.return_value": 7}
     end = mock.MagicMock(**{"error.return_value": KafkaError(KafkaError._PARTITION_EOF), **place})
     later = mock.MagicMock(**{"error.return_value": None, **place})
@@ -257,7 +263,7 @@ def test_reading_goes_on_after_the_present_end() -> None:
 
 
 def test_lines_of_json_are_checked() -> None:
-    """Each error names the field; what is no text is in JSON's spelling."""
+    """A JSON input line's non-string key or value is sent as JSON text, and an error names the invalid field."""
     assert read_record(b'{"value": {"a": 1}, "key": 7}') == Record(b"7", b'{"a": 1}')
     for line, reason in (
         (b"{", "is not JSON"),
@@ -271,7 +277,7 @@ def test_lines_of_json_are_checked() -> None:
 
 
 def test_a_line_without_a_key_stops_with_its_number(run: Run, mock_cluster: str, topic: str) -> None:
-    """The lines before it are sent and counted, the operator knows where to go on."""
+    """`produce --key` stops at a line without a key, and reports its number and how many records were sent before it."""
     result = run("produce", topic, "--key", "id", "--bootstrap-server", mock_cluster, text='{"id": 1}\nnonsense\n')
     assert result.exit_code == 1
     assert "line 2 is not JSON" in result.output and "the 1 record before it was sent" in result.output
@@ -279,7 +285,7 @@ def test_a_line_without_a_key_stops_with_its_number(run: Run, mock_cluster: str,
 
 
 def test_unknown_topics_and_partitions_are_named(run: Run, mock_cluster: str, topic: str) -> None:
-    """Reading never makes a topic."""
+    """An unknown topic or partition gives an error that names it, and `consume` does not create the topic."""
     missing = run("consume", "no-such-topic", "--bootstrap-server", mock_cluster, "--until-end")
     assert missing.exit_code == 1 and "there is no topic 'no-such-topic'" in missing.output
     wrong = run("consume", topic, "--bootstrap-server", mock_cluster, "--partition", 9, "--until-end")
@@ -288,8 +294,8 @@ def test_unknown_topics_and_partitions_are_named(run: Run, mock_cluster: str, to
     assert wrong.exit_code == 1 and "partitions 0 to 3, not 9" in wrong.output
 
 
-def test_usage_errors(run: Run) -> None:
-    """Status 2 for words that make no sense, before any cluster is asked."""
+def test_invalid_or_conflicting_options_are_usage_errors(run: Run) -> None:
+    """Invalid or conflicting options of `produce` and `consume` give exit status 2 without contacting a cluster."""
     assert run("produce", "t", "--key", "a", "--key-separator", ":").exit_code == 2
     assert run("produce", "t", "--key-separator", "").exit_code == 2
     assert run("produce", "t", "--acks", "2").exit_code == 2
@@ -300,13 +306,13 @@ def test_usage_errors(run: Run) -> None:
 
 
 def test_an_unreachable_cluster_is_one_line(run: Run) -> None:
-    """No traceback and no library's log lines."""
+    """An unreachable cluster gives a one-line error, without a traceback or log output from libraries."""
     result = run("topics", "list", "--bootstrap-server", "127.0.0.1:1")
     assert (result.exit_code, result.output) == (1, "Error: no node answers at 127.0.0.1:1: connection refused\n")
 
 
-def test_lists_and_status_of_the_mock(run: Run, mock_cluster: str, topic: str) -> None:
-    """Tables, JSON and YAML have the same rows."""
+def test_topics_list_and_cluster_status_agree_across_output_formats(run: Run, mock_cluster: str, topic: str) -> None:
+    """`topics list` and `cluster status` describe the mock cluster consistently in different output formats."""
     rows = json.loads(run("topics", "list", "--bootstrap-server", mock_cluster, "--output", "json").output)
     assert yaml.safe_load(run("topics", "list", "--bootstrap-server", mock_cluster, "--output", "yaml").output) == rows
     assert {"name": topic, "partitions": 4, "replication_factor": 3, "under_replicated": 0, "leaderless": 0} in rows
@@ -317,8 +323,11 @@ def test_lists_and_status_of_the_mock(run: Run, mock_cluster: str, topic: str) -
     assert "127.0.0.1" in run("cluster", "status", "--bootstrap-server", mock_cluster).output
 
 
-def test_keys_of_lines() -> None:
-    """A text is the key as it is, other values in JSON's spelling; null is no key; separators split once."""
+def test_a_key_is_taken_from_a_json_field_or_from_before_a_separator() -> None:
+    """A line's key comes from a JSON field, or from the text before the first separator.
+
+    A string field is used as it is, other values as JSON text, and null gives no key.
+    """
     assert key_from_field("id")(b'{"id": "x y"}') == (b"x y", b'{"id": "x y"}')
     assert key_from_field("id")(b'{"id": 7}')[0] == b"7"
     assert key_from_field("id")(b'{"id": null}')[0] is None

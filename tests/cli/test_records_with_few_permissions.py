@@ -1,4 +1,4 @@
-"""The commands about records for a user who lacks a permission: each says so in a sentence."""
+"""Tests that commands that read or write records report a missing permission clearly."""
 
 import pytest
 

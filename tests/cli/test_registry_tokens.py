@@ -1,4 +1,4 @@
-"""The commands at the registry of a real node whose clients have tokens of an identity provider."""
+"""Tests that schema commands authenticate at a real node's registry with an OAuth token."""
 
 import json
 import time

@@ -1,4 +1,4 @@
-"""Each command that uses a bucket outlasts S3's temporary errors, and reports the others without a traceback."""
+"""Tests that commands that use a bucket retry temporary S3 errors, and report permanent ones without a traceback."""
 
 from itertools import count
 
@@ -23,7 +23,7 @@ NUMBERS = count()
 
 @pytest.fixture(scope="module")
 def source():
-    """A cluster with one record, and the objects of its bucket."""
+    """A cluster with one uploaded record in a tiered topic, paired with a copy of the objects in its bucket."""
     store = MemoryObjects()
     with Cluster(1, settings=QUICK, object_store=store) as cluster, Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
         write(cluster, cluster.create_topic("orders", partitions=1, configs=TIERED), [(b"key", b'{"n": 1}')])
@@ -47,7 +47,7 @@ def s3(monkeypatch, source):
 
 @pytest.fixture
 def call(s3, source, tmp_path):
-    """Runs a command by its name, by default with a new target."""
+    """A function that runs a named backup, recovery or lake command against the fake S3, by default with a new target."""
 
     def run(command, target=None):
         target = target or f"new{next(NUMBERS)}"
@@ -94,7 +94,7 @@ def test_a_conflict_is_not_taken_for_another_writer(s3, call, command, key):
 
 
 @pytest.mark.parametrize("command", ["create", "verify", "restore", "recover", "parquet", "iceberg"])
-def test_a_refusal_is_reported_whenever_it_begins(s3, call, command, monkeypatch):
+def test_a_permanent_s3_error_is_reported_at_any_point_of_a_command(s3, call, command, monkeypatch):
     if command in ("verify", "restore"):
         assert call("create", "backup").exit_code == 0
     s3.take_methods()

@@ -1,4 +1,4 @@
-"""`quorumlog schema` with registries that make the real decisions, and with git."""
+"""Tests of `quorumlog schema` against in-memory registries and Git revisions."""
 
 import json
 import subprocess
@@ -23,7 +23,7 @@ CART = '{\n  "type": "object",\n  "additionalProperties": false,\n  "properties"
 
 
 def order(*fields: object) -> str:
-    """A line for each field: the first one is line 3."""
+    """Return the text of an Avro order schema with extra `fields`, one field per line, starting at line 3."""
     rows = [{"name": "id", "type": "string"}, {"name": "total", "type": "Money"}, *fields]
     return (
         '{"type": "record", "name": "Order", "namespace": "shop", "fields":\n[\n' + ",\n".join(map(json.dumps, rows)) + "\n]}\n"
@@ -40,7 +40,7 @@ def registry(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[FakeRe
 
 @pytest.fixture
 def schemas(tmp_path: Path) -> Path:
-    """A directory in which schemas of each kind use each other."""
+    """A directory of Avro, Protobuf and JSON schemas, some of which reference others."""
     files = {"orders-value.avsc": order(), "money.avsc": json.dumps(MONEY), "user.proto": USER, "account.proto": ACCOUNT}
     return write(tmp_path / "schemas", files | {"web/cart.schema.json": CART, ".hidden/x.json": "{", "README.md": "text"})
 
@@ -64,7 +64,7 @@ def data_of(run: Run, *words: object) -> Any:
 
 
 def test_a_directory_becomes_versions_in_the_order_of_their_references(run: Run, registry: FakeRegistry, schemas: Path) -> None:
-    """Each once: the second import changes nothing, and the trial before the first neither."""
+    """`schema import` registers each schema once, with its references; a dry run or a second import changes nothing."""
     trial = data_of(run, "import", schemas, "--dry-run")
     assert {row["status"] for row in trial} == {"new"} and not registry.state.subjects
     assert len(data_of(run, "import", schemas)) == 5
@@ -75,7 +75,10 @@ def test_a_directory_becomes_versions_in_the_order_of_their_references(run: Run,
 
 
 def test_nothing_is_registered_if_one_schema_is_incompatible(run: Run, registry: FakeRegistry, schemas: Path) -> None:
-    """The reason names the file, its line and the subject. A level in schemas.yaml permits the change."""
+    """One incompatible schema stops the entire import, with its file, line and subject in the error.
+
+    A compatibility level in schemas.yaml can permit the change.
+    """
     data_of(run, "import", schemas)
     write(schemas, {"orders-value.avsc": order({"name": "country", "type": "string"}), "z.avsc": '"string"'})
     result = run("schema", "import", schemas)
@@ -88,8 +91,13 @@ def test_nothing_is_registered_if_one_schema_is_incompatible(run: Run, registry:
 
 
 @pytest.mark.parametrize("is_in_hook", [False, True])
-def test_the_gate_follows_links(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_in_hook: bool) -> None:
-    """Otherwise the schema would be new each time, and pass. For the hooks of a second worktree, git sets GIT_DIR."""
+def test_the_check_against_git_follows_symbolic_links(
+    run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_in_hook: bool
+) -> None:
+    """`schema check --against` follows symbolic links in the Git revision, so that a linked schema does not pass as new.
+
+    This must also work with GIT_DIR set, as in the hooks of a second worktree.
+    """
     write(tmp_path, {"service/id.avsc": '"int"', "linked/schemas.yaml": "subjects: {orders-key: {file: key.avsc}}"})
     (tmp_path / "linked/key.avsc").symlink_to("../service/id.avsc")
     (tmp_path / "linked/broken.avsc").symlink_to("nothing")
@@ -116,8 +124,11 @@ def test_each_skipped_file_is_named(run: Run, schemas: Path) -> None:
     assert result.exit_code == 0
 
 
-def test_a_gate_against_git(run: Run, schemas: Path) -> None:
-    """It needs no registry. Each format names the same problems, and an unchanged schema has none if another one is wrong."""
+def test_the_check_against_git_reports_the_same_problems_in_each_format(run: Run, schemas: Path) -> None:
+    """`schema check --against` needs no registry, and reports the same problems as text, JSON, SARIF and JUnit.
+
+    An invalid schema does not affect the status of unchanged ones.
+    """
     for words in (("init", "-q"), ("add", "."), ("commit", "-qm", "first")):
         git(schemas, *words)
     assert run("schema", "check", schemas, "--against", "HEAD").exit_code == 0
@@ -129,29 +140,29 @@ def test_a_gate_against_git(run: Run, schemas: Path) -> None:
     assert f"{schemas}/web/cart.schema.json:5: cart: it is not valid JSON Schema" in result.stdout
     assert result.stdout.count("\n") == 2 and "4 unchanged" not in result.stderr
 
-    statuses = {one["subject"]: one["status"] for one in json.loads(gate(run, schemas, "json"))}
+    statuses = {one["subject"]: one["status"] for one in json.loads(failing_check_output(run, schemas, "json"))}
     assert statuses["user"] == "incompatible" and statuses["cart"] == "invalid" and statuses["new"] == "new"
     assert {status for subject, status in statuses.items() if subject not in ("user", "cart", "new")} == {"unchanged"}
-    (scan,) = json.loads(gate(run, schemas, "sarif"))["runs"]
+    (scan,) = json.loads(failing_check_output(run, schemas, "sarif"))["runs"]
     places = [found["locations"][0]["physicalLocation"] for found in scan["results"]]
     assert {(Path(one["artifactLocation"]["uri"]).name, one["region"]["startLine"]) for one in places} == {
         ("user.proto", 5),
         ("cart.schema.json", 5),
     }
     assert {found["ruleId"] for found in scan["results"]} == {rule["id"] for rule in scan["tool"]["driver"]["rules"]}
-    suites = ElementTree.fromstring(gate(run, schemas, "junit"))
+    suites = ElementTree.fromstring(failing_check_output(run, schemas, "junit"))
     assert suites.attrib == {"tests": "6", "failures": "2", "errors": "0"}
     assert len(suites.findall(".//failure")) == 2
 
 
-def gate(run: Run, schemas: Path, output: str) -> str:
+def failing_check_output(run: Run, schemas: Path, output: str) -> str:
     result = run("schema", "check", schemas, "--against", "HEAD", "--output", output)
     assert result.exit_code == 1
     return result.stdout
 
 
-def test_reasons_are_sentences(run: Run, schemas: Path) -> None:
-    """In both directions; the line is that of the new file."""
+def test_incompatibilities_are_explained_in_plain_sentences(run: Run, schemas: Path) -> None:
+    """Backward and forward incompatibilities are explained in sentences, with the line number in the new file."""
     for words in (("init", "-q"), ("add", "."), ("commit", "-qm", "first")):
         git(schemas, *words)
     write(schemas, {"orders-value.avsc": order().replace('"string"', '"int"').replace("Money", "long")})
@@ -164,7 +175,7 @@ def test_reasons_are_sentences(run: Run, schemas: Path) -> None:
     assert "user.proto:5: user: the schema in HEAD cannot read data of it: integer is now bytes" in shown
 
 
-def test_a_revision_that_is_not_there(run: Run, schemas: Path) -> None:
+def test_a_missing_git_revision_is_named(run: Run, schemas: Path) -> None:
     git(schemas, "init", "-q")
     result = run("schema", "check", schemas, "--against", "origin/main")
     assert result.exit_code == 1 and "'origin/main'" in result.output and "fetched" in result.output
@@ -173,9 +184,10 @@ def test_a_revision_that_is_not_there(run: Run, schemas: Path) -> None:
 def test_an_export_is_an_exact_copy(
     run: Run, registry: FakeRegistry, schemas: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Ids, deleted versions, levels and modes. A registry that has other schemas under the same ids stays as it is.
+    """Export and import preserve schema ids, deleted versions, compatibility levels and modes.
 
-    The list of the versions can be larger than a schema.
+    A registry that has other schemas under the same ids is left unchanged. The exported version list may exceed the size limit
+    for a schema file.
     """
     monkeypatch.setattr("quorumlog.admin.schemas.directory.FILE_BYTES_MAX", 500)
     data_of(run, "import", schemas)
@@ -198,8 +210,10 @@ def test_an_export_is_an_exact_copy(
         assert [row["subject"] for row in data_of(run, "list", *at)] == ["mine"]
 
 
-def test_the_latest_schemas_for_editing(run: Run, registry: FakeRegistry, schemas: Path, tmp_path: Path) -> None:
-    """The result is a directory like the one that was imported, also for names that cannot be those of files."""
+def test_an_export_of_the_latest_schemas_can_be_imported_unchanged(
+    run: Run, registry: FakeRegistry, schemas: Path, tmp_path: Path
+) -> None:
+    """`schema export --latest` writes an importable directory, even for subjects that are not valid file names."""
     data_of(run, "import", schemas)
     assert run("schema", "register", ":.eu:a/b", schemas / "money.avsc").exit_code == 0
     assert run("schema", "export", tmp_path / "copy", "--latest").exit_code == 0
@@ -209,8 +223,8 @@ def test_the_latest_schemas_for_editing(run: Run, registry: FakeRegistry, schema
     assert again.exit_code == 1 and "is not empty" in again.output
 
 
-def test_differences_say_who_can_read_what(run: Run, registry: FakeRegistry, tmp_path: Path) -> None:
-    """The latest two versions, or a file."""
+def test_diff_reports_the_compatibility_in_both_directions(run: Run, registry: FakeRegistry, tmp_path: Path) -> None:
+    """`schema diff` compares the latest version with the previous one or a file, and says which can read the other's data."""
     for number, symbols in enumerate((["A"], ["A", "B"])):
         text = json.dumps({"type": "enum", "name": "State", "symbols": symbols})
         write(tmp_path, {f"{number}.avsc": text})
@@ -223,7 +237,7 @@ def test_differences_say_who_can_read_what(run: Run, registry: FakeRegistry, tmp
 
 
 def test_deletion_shows_what_it_would_delete(run: Run, registry: FakeRegistry, schemas: Path) -> None:
-    """Softly, then for good. A schema that others use stays, and they are named."""
+    """`schema delete` supports a dry run, soft deletion and permanent deletion, and refuses a schema that is referenced."""
     data_of(run, "import", schemas)
     refused = run("schema", "delete", "money")
     assert refused.exit_code == 1 and "version 1 of orders-value" in refused.output
@@ -239,8 +253,8 @@ def test_deletion_shows_what_it_would_delete(run: Run, registry: FakeRegistry, s
     assert unknown.exit_code == 1 and "did you mean 'account'?" in unknown.output
 
 
-def test_the_level_and_a_trial(run: Run, registry: FakeRegistry, schemas: Path) -> None:
-    """The reason is a sentence, not the answer of the registry."""
+def test_a_compatibility_test_follows_the_level_of_the_subject(run: Run, registry: FakeRegistry, schemas: Path) -> None:
+    """`schema compatibility test` applies the subject's level, and explains a failure without the registry's raw JSON."""
     assert run("schema", "register", "money", schemas / "money.avsc").exit_code == 0
     other = write(schemas, {"other.avsc": json.dumps(MONEY | {"fields": [{"name": "sum", "type": "long"}]})}) / "other.avsc"
     result = run("schema", "compatibility", "test", "money", other)
@@ -251,8 +265,8 @@ def test_the_level_and_a_trial(run: Run, registry: FakeRegistry, schemas: Path) 
     assert data_of(run, "compatibility", "get", "money") == {"subject": "money", "level": "BACKWARD", "is_own": False}
 
 
-def test_the_registry_decides_where_it_can(run: Run, registry: FakeRegistry, schemas: Path) -> None:
-    """An earlier version that is registered again is compatible: this cannot be seen in the latest one."""
+def test_an_older_registered_version_passes_the_check(run: Run, registry: FakeRegistry, schemas: Path) -> None:
+    """`schema check` accepts a file that equals an older registered version, even if it is incompatible with the latest."""
     first, second = (schemas / name for name in ("1.avsc", "2.avsc"))
     write(schemas, {"1.avsc": '{"type": "fixed", "name": "F", "size": 1}', "2.avsc": '{"type": "fixed", "name": "F", "size": 2}'})
     assert run("schema", "compatibility", "set", "NONE").exit_code == 0
@@ -264,8 +278,8 @@ def test_the_registry_decides_where_it_can(run: Run, registry: FakeRegistry, sch
         assert [one["status"] for one in data_of(run, "check", alone)] == [status]
 
 
-def test_warnings_for_what_cannot_change_later(run: Run, tmp_path: Path) -> None:
-    """They fail only if this is wanted; single rules can be left out."""
+def test_lint_warns_of_choices_that_hinder_schema_evolution(run: Run, tmp_path: Path) -> None:
+    """Warnings fail `schema lint` only with `--strict`, and `--ignore` disables single rules."""
     at = {"name": "at", "type": "long", "logicalType": "timestamp-millis"}
     day = {"name": "day", "type": {"type": "string", "logicalType": "date"}}
     maybe = {"name": "maybe", "type": ["null", {"type": "enum", "name": "E", "symbols": ["A"]}]}
@@ -309,8 +323,8 @@ def record(name: str, *types: object) -> dict[str, object]:
     return {"type": "record", "name": name, "fields": [{"name": f"f{number}", "type": kind} for number, kind in enumerate(types)]}
 
 
-def test_references_by_name_and_by_mapping() -> None:
-    """JSON Schemas by path and by `$id`, imports from other roots, and what only `schemas.yaml` knows."""
+def test_references_between_schema_files_are_resolved() -> None:
+    """References are resolved from JSON Schema paths and `$id`s, Protobuf imports, Avro names, and `schemas.yaml`."""
     files = {
         "shop/order.json": json.dumps({"$id": "https://a.example/order.json", "properties": {"c": {"$ref": "customer.json#/x"}}}),
         "shop/customer.json": json.dumps({"$id": "https://a.example/customer.json", "x": {"$ref": "#/y"}}),
@@ -331,15 +345,15 @@ def test_references_by_name_and_by_mapping() -> None:
     }  # fmt: skip
 
 
-def test_lines_of_places() -> None:
-    """Strings can contain brackets. A place that is not there is where its parent is."""
+def test_a_pointer_into_a_schema_is_mapped_to_its_line() -> None:
+    """`line_of` finds a JSON pointer's line despite brackets in strings, and uses the parent's line for a missing target."""
     text = '{\n"a": "}]{[\\"",\n"b": [1, {"c":\n2}],\n"d/e": {}\n}'
     lines = {place: line_of(text, "JSON", place) for place in ("#/", "#/a", "/b/1/c", "/b/1/x", "/d~1e", "/b/7", "/none")}
     assert lines == {"#/": 1, "#/a": 2, "/b/1/c": 3, "/b/1/x": 3, "/d~1e": 5, "/b/7": 3, "/none": 1}
     assert line_of(USER, "PROTOBUF", "#/User/2") == 5
 
 
-def test_one_pattern_needs_no_list() -> None:
+def test_exclude_accepts_a_single_pattern_and_refuses_wrong_types() -> None:
     files = {"a.avsc": '"int"', "drafts/b.avsc": '"int"'}
     assert [one.subject for one in read_directory(files | {"schemas.yaml": "exclude: drafts/*"}).schemas] == ["a"]
     for text in ("exclude: 5", "exclude: [{}]", "subjects: {a: {versions: 5}}", "subjects: {a: {versions: [{references: 5}]}}"):
@@ -356,7 +370,10 @@ def test_a_protobuf_file_without_definitions_is_reported(run: Run, tmp_path: Pat
 
 @pytest.mark.usefixtures("registry")
 def test_a_failed_import_counts_the_exported_versions_that_it_has_registered(run: Run, schemas: Path, tmp_path: Path) -> None:
-    """Files that were added to an export are checked after it is imported, because they may refer to it."""
+    """If a file added to an export is invalid, the error says how many exported versions were already registered.
+
+    Added files are checked after the export is imported, because they may refer to it.
+    """
     with running_registry() as source, running_registry() as target:
         data_of(run, "import", schemas, "--registry", source.url)
         assert run("schema", "export", tmp_path / "copy", "--registry", source.url).exit_code == 0

@@ -1,4 +1,4 @@
-"""The commands on a real node whose clients must authenticate."""
+"""Tests of the commands against a real node that requires authentication."""
 
 import json
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ SETTINGS = {"super_users": "User:admin;User:ANONYMOUS", "delegation_token_secret
 
 @pytest.fixture(scope="module")
 def secured() -> Iterator[str]:
-    """Bootstrap servers of a listener with SASL. The user admin has the password `secret`."""
+    """The bootstrap servers of a SASL listener, on which the user `admin` has the password `secret`."""
     with cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, **SETTINGS) as cluster:
         credential = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
         wanted = UserScramCredentialUpsertion("admin", credential, b"secret")
@@ -39,7 +39,7 @@ def options(servers: str, directory: Path, user: str, password: str) -> tuple[st
 
 @pytest.mark.essential
 def test_every_client_of_the_commands_authenticates(run: Run, secured: str, tmp_path: Path) -> None:
-    """confluent-kafka and the admin client, with the same file."""
+    """One properties file authenticates both the commands that use confluent-kafka and those that use the admin client."""
     at = options(secured, tmp_path, "admin", "secret")
     assert run("topics", "create", "a", *at).exit_code == 0
     assert run("produce", "a", *at, text="x\n").exit_code == 0
@@ -56,16 +56,16 @@ def test_a_user_without_any_permission_finds_the_registry_and_logs_in(run, secur
     assert (listed.exit_code, listed.output) == (0, "[]\n")
 
 
-def test_what_is_wrong_with_the_credentials_is_said_at_once(run: Run, secured: str, tmp_path: Path) -> None:
-    """A client library would try again for as long as its timeout allows."""
+def test_wrong_or_missing_credentials_are_reported_immediately(run: Run, secured: str, tmp_path: Path) -> None:
+    """A command reports wrong or missing credentials, instead of retrying until its timeout as client libraries do."""
     wrong = run("topics", "list", *options(secured, tmp_path, "admin", "wrong"))
     assert wrong.exit_code == 1 and "wrong user name or password" in wrong.output
     none = run("topics", "list", "--bootstrap-server", secured)
     assert none.exit_code == 1 and "--command-config" in none.output
 
 
-def test_a_token_from_its_creation_to_its_end(run: Run, secured: str, tmp_path: Path) -> None:
-    """Any client can use it as a user name and a password, until its owner ends it."""
+def test_a_delegation_token_is_created_used_renewed_and_expired(run: Run, secured: str, tmp_path: Path) -> None:
+    """A delegation token works as a user name and password until its owner expires it, but cannot create tokens."""
     at = options(secured, tmp_path, "admin", "secret")
     token = json.loads(run("tokens", "create", "--output", "json", *at).output)
     worker = options(secured, tmp_path, token["id"], token["password"])
@@ -77,8 +77,8 @@ def test_a_token_from_its_creation_to_its_end(run: Run, secured: str, tmp_path: 
     assert run("topics", "list", *worker).exit_code == 1
 
 
-def test_a_secured_cluster_in_one_command(run: Run, tmp_path: Path) -> None:
-    """Its clients need TLS and a password, which it writes into a file for them. It stays so when it is started again."""
+def test_local_up_secure_starts_a_cluster_that_requires_a_login(run: Run, tmp_path: Path) -> None:
+    """`local up --secure` requires TLS and a password, writes a client properties file, and stays secure after a restart."""
     ports = ReservedPorts(1)
     up = ("local", "up", "--dir", tmp_path, "--base-port", ports.base_port, "--detach")
     try:

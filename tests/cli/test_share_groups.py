@@ -1,4 +1,4 @@
-"""Share groups as operators and tests see them: `groups`, `dlq`, backups, and the test kit."""
+"""Tests of share groups through the `groups`, `dlq` and `backup` commands, and through the test kit."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""What a client and an operator see of a follower with a slow disk."""
+"""Tests of how a follower with a slow disk or link affects producers and the cluster commands."""
 
 import json
 import time
@@ -37,7 +37,10 @@ def test_health_names_a_slow_node_while_producers_continue():
 
 
 def test_a_distant_follower_joins_while_records_flow():
-    """It is always behind what the other two have committed, unless commits wait for it."""
+    """A follower behind a slow link joins the ISR under continuous writes.
+
+    It would always trail the high watermark if commits did not wait for it.
+    """
     with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
         topic = cluster.create_topic("orders", partitions=1)
         leader = cluster.leader(topic)

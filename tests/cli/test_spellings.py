@@ -1,4 +1,4 @@
-"""Scripts for commit 996e0cd2 keep working, the help shows one spelling, and near misses are understood or corrected."""
+"""Tests that the command spellings of commit 996e0cd2 still work, that the help hides old ones, and that typos get hints."""
 
 import json
 import re
@@ -17,13 +17,17 @@ MOVED = {f"quorumlog.cli.capture.{name}": f"quorumlog.cli.lake.{name}" for name 
 
 
 def parsed(command: click.Command, *words: str) -> dict[str, Any]:
-    """The texts and flags that the words give to options, before any conversion."""
-    found, _, _ = command.make_parser(click.Context(command)).parse_args(list(words))
-    return {one.name: found[one.name] for one in command.params if isinstance(one, click.Option) and one.name in found}
+    """Parse the arguments, and return the raw value of each given option, before type conversion."""
+    raw_values, _, _ = command.make_parser(click.Context(command)).parse_args(list(words))
+    return {
+        parameter.name: raw_values[parameter.name]
+        for parameter in command.params
+        if isinstance(parameter, click.Option) and parameter.name in raw_values
+    }
 
 
 def test_each_released_command_calls_the_same_function() -> None:
-    """With the same arguments, and without a new parameter that is required."""
+    """Each released command still calls the same function, with the same arguments and no new required parameter."""
     old = [one for one in RELEASED if "command" in one]
     assert len(old) > 130
     for one in old:
@@ -37,7 +41,7 @@ def test_each_released_command_calls_the_same_function() -> None:
 
 
 def test_each_released_parameter_parses_as_before() -> None:
-    """Each spelling sets the same parameter, which has the same default and variable, and reads values in the same way."""
+    """Each released option spelling still sets the same parameter, with the same default, environment variable and parsing."""
     for old, words in ((one, words) for one in RELEASED for words in one.get("of", ())):
         command, facts = resolved(words), old["facts"]
         [parameter] = [one for one in command.params if one.name == facts["name"]]
@@ -56,14 +60,14 @@ def test_each_released_parameter_parses_as_before() -> None:
 
 
 def test_the_help_has_each_command_in_one_section(run: Run) -> None:
-    """The daily commands come first."""
+    """`--help` lists every command exactly once, starting with `topics`, `produce` and `consume`."""
     listed = re.findall(r"^  (\w[\w-]*)  ", run("--help").output, re.MULTILINE)
     assert listed == " ".join(SECTIONS.values()).split() and listed[:3] == ["topics", "produce", "consume"]
     assert sorted(listed) == quorumlog.list_commands(click.Context(quorumlog))
 
 
 def test_the_help_shows_no_old_spelling() -> None:
-    """One verb for one thing, and one flag for one idea."""
+    """The help lists no superseded command verbs and no option aliases."""
     for words, command in commands():
         assert words.split()[-1] not in ("show", "get", "set", "drop", "expire", "update", "capture"), words
         text = command.get_help(click.Context(command))
@@ -107,6 +111,6 @@ def test_a_typo_gets_a_suggestion(run: Run, typed: str, meant: str) -> None:
         ("groups reset-offsets g --to-datetime 2026-01-01", "Use --to"),
     ],
 )
-def test_an_option_of_kafka_leads_to_ours(run, typed, ours):
+def test_an_option_of_kafkas_tools_gets_a_hint_with_our_equivalent(run, typed, ours):
     result = run(*typed.split())
     assert result.exit_code == 2 and ours in result.stderr, result.output

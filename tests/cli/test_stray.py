@@ -1,4 +1,4 @@
-"""`quorumlog stray`: what lies aside in a data directory."""
+"""Tests of `quorumlog stray list`, which shows the logs that a node has set aside in its data directory."""
 
 import json
 import os
@@ -9,7 +9,10 @@ from tests.cli.conftest import Run
 
 
 def test_stray_logs_are_listed_with_size_time_and_reason(run: Run, tmp_path: Path) -> None:
-    """An older version has written no reason. Other files are not logs."""
+    """`stray list` shows each stray log's size, times and reason, and counts only segment files.
+
+    A log that an older version has set aside has no reason.
+    """
     assert "no stray logs" in run("stray", "list", tmp_path).output
     names = [f"{topic}-3-{UUID(int=7).hex}" for topic in ("new", "old")]
     for name in names:

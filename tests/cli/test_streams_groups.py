@@ -1,4 +1,4 @@
-"""Streams groups as operators and tests see them: `groups`, backups, and the test kit."""
+"""Tests of streams groups through the `groups` and `backup` commands, and through the test kit."""
 
 import pytest
 

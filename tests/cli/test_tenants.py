@@ -1,4 +1,4 @@
-"""Commands that create topics stay within the limits and the prefix of a tenant."""
+"""Tests that commands that create topics respect a tenant's limits and prefix."""
 
 import time
 
@@ -18,7 +18,7 @@ HOUR_MS = 3_600_000
 
 @pytest.fixture(scope="module")
 def admin():
-    """Each topic has one record, of the age that its name says."""
+    """An `Admin` for a cluster with the tenant `acme`, and four topics whose single record is 0, 5 or 50 hours old."""
     with Cluster(nodes=1, settings={"authorization": "acl", **OPEN}) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.at = cluster.bootstrap_servers
         run(admin.at, "tenants create acme --limit retention.ms.max=1d --limit retention.exempts.compacted=true")

@@ -1,4 +1,4 @@
-"""`quorumlog users` on a real node: who is created there can log in."""
+"""Tests of `quorumlog users` on a real node, including logins by the created users."""
 
 import json
 from pathlib import Path
@@ -11,8 +11,8 @@ from tests.cluster.listeners import cluster_with
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
-def test_a_user_from_its_creation_to_its_end(run: Run, tmp_path: Path) -> None:
-    """With its password it uses the other commands; with another one, or after its end, it cannot."""
+def test_a_user_can_log_in_only_with_its_current_password(run: Run, tmp_path: Path) -> None:
+    """A created user can log in with its current password, but not with a replaced one or after its deletion."""
     with cluster_with({"SASL": "SASL_PLAINTEXT"}, nodes=1, authorization="none") as cluster:
         at = ("--bootstrap-server", cluster.bootstrap_servers)
 

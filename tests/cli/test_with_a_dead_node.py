@@ -1,4 +1,4 @@
-"""What commands create while a node is down is as durable as at other times."""
+"""Tests that topics that commands create while a node is down still get the full replication factor."""
 
 from quorumlog.admin import Admin
 from quorumlog.testing import Cluster

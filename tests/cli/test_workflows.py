@@ -1,4 +1,4 @@
-"""Whole workflows with the commands for topics, groups, records and backups, on three nodes in memory."""
+"""End-to-end tests of the commands for topics, groups, records and backups, on three in-memory nodes."""
 
 import datetime
 import json
@@ -34,8 +34,8 @@ def run(run: Run, cluster: Cluster) -> Run:
 
 
 @pytest.mark.essential
-def test_a_topic_from_its_creation_to_its_end(run: Run, cluster: Cluster) -> None:
-    """create, list, describe, produce, consume by offset and by time, delete: against the real thing."""
+def test_a_topic_is_created_written_read_and_deleted(run: Run, cluster: Cluster) -> None:
+    """The commands create, describe, write, read and delete a topic, and `cluster events` lists its creation and deletion."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     settings = ("--config", "min.insync.replicas=2", "--config", "retention.ms=3600000")
     created = run("topics", "create", "life", "--partitions", 4, "--replication-factor", 3, *settings, *at)
@@ -82,8 +82,8 @@ def test_a_topic_from_its_creation_to_its_end(run: Run, cluster: Cluster) -> Non
     assert all(event["time_ms"] > 0 for event in events)
 
 
-def test_a_compacted_topic_says_the_last_of_each_key(run: Run, cluster: Cluster) -> None:
-    """topics compact: every replica does it, and tells so; who reads from the beginning gets the latest of everything."""
+def test_compaction_keeps_the_last_value_of_each_key(run: Run, cluster: Cluster) -> None:
+    """`topics compact --wait` compacts every replica, after which a consumer gets only the latest value of each key."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     settings = ("--config", "cleanup.policy=compact", "--config", "min.cleanable.dirty.ratio=0.9")
     assert run("topics", "create", "last", "--partitions", 2, "--replication-factor", 3, *settings, *at).exit_code == 0
@@ -108,8 +108,8 @@ def test_a_compacted_topic_says_the_last_of_each_key(run: Run, cluster: Cluster)
 
 
 @pytest.mark.essential
-def test_a_group_from_its_first_record_to_its_end(run: Run, cluster: Cluster) -> None:
-    """consume as a member, list, describe, go back, forget, delete: against the real thing."""
+def test_a_group_consumes_and_is_described_reset_and_deleted(run: Run, cluster: Cluster) -> None:
+    """`consume --group` resumes at its committed offsets, and the `groups` commands describe, reset and delete the group."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
 
     def described() -> Any:
@@ -154,7 +154,7 @@ def test_a_backup_continues_and_is_restored(run: Run, cluster: Cluster) -> None:
 
 
 def test_a_compacted_topic_is_copied_anew_before_deleted_keys_return(run: Run, cluster: Cluster) -> None:
-    """If its tombstones may be gone since the last run, the new records replace the old ones, and do not follow them."""
+    """A backup recopies a compacted topic, instead of appending, if tombstones may have expired since its last run."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     succeed(run, "topics", "create", "latest", "--partitions", 1, "--config", "cleanup.policy=compact", *at)
     assert run("produce", "latest", "--key-separator", ":", *at, text="a:1\nb:1").exit_code == 0
@@ -182,12 +182,12 @@ def test_a_topic_is_copied(run: Run, cluster: Cluster) -> None:
 
 
 @pytest.mark.essential
-def test_the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> None:
+def test_the_example_service_of_the_retries_page_works(run: Run, cluster: Cluster) -> None:
     portable_scenarios.the_service_of_the_page_about_retries(run, cluster)
 
 
-def test_the_recipes_of_the_page_about_backups(run: Run, cluster: Cluster) -> None:
-    """Each command of docs/features/backup.md, in its order, after the topic has been deleted."""
+def test_the_commands_of_the_backup_page_succeed(run: Run, cluster: Cluster) -> None:
+    """Each command in docs/features/backup.md succeeds in order, if the topics are deleted before each restore."""
     page = (Path(__file__).parents[2] / "docs" / "features" / "backup.md").read_text(encoding="utf-8")
     commands = [shlex.split(line, comments=True)[1:] for line in re.findall(r"^    (quorumlog .*)$", page, re.MULTILINE)]
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -205,7 +205,7 @@ def test_the_recipes_of_the_page_about_backups(run: Run, cluster: Cluster) -> No
 
 
 def delete_topics(run: Run, at: tuple[str, str]) -> None:
-    """All of the cluster, those of other tests included."""
+    """Delete all non-internal topics of the cluster, including those of other tests."""
     for topic in json.loads(succeed(run, "topics", "list", "--output", "json", *at)):
         if not topic["name"].startswith("__"):
             succeed(run, "topics", "delete", topic["name"], *at)
@@ -215,8 +215,10 @@ def test_a_backup_notices_what_the_cluster_loses(run: Run, cluster: Cluster) -> 
     portable_scenarios.a_backup_notices_what_the_cluster_loses(run, cluster)
 
 
-def test_records_with_schemas(run: Run, cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The registry is that of the nodes, which say where it is if it has another port than usual."""
+def test_produce_and_consume_use_the_registry_of_the_nodes(
+    run: Run, cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`produce --schema` and `consume --schema` find the nodes' schema registry, even on a non-default port."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     created = run("topics", "create", "typed", *at)
     assert created.exit_code == 0, created.output
@@ -230,5 +232,5 @@ def test_records_with_schemas(run: Run, cluster: Cluster, tmp_path: Path, monkey
     assert shown.stdout == '{"n": 2}\n', shown.output
 
 
-def test_what_holds_a_group_back(run: Run, cluster: Cluster) -> None:
+def test_groups_list_and_explain_show_the_lag_and_its_member(run: Run, cluster: Cluster) -> None:
     portable_scenarios.what_holds_a_group_back(run, cluster)

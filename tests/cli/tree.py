@@ -1,4 +1,7 @@
-"""The tree of commands, and what a script can rely on in it. Run with a released version, it prints released.jsonl."""
+"""Helpers that describe the commands and parameters of the CLI, for compatibility tests.
+
+Run this module with a released version to generate released.jsonl.
+"""
 
 import contextlib
 import inspect
@@ -14,7 +17,7 @@ SAMPLES = ("0", "1", "1.5", "-1", "7d", "10MB", "a", "a=7d", "retention.ms=1000"
 
 
 def commands(group: click.Group = quorumlog, *path: str) -> Iterator[tuple[str, click.Command]]:
-    """Each command that the help shows, with its words."""
+    """Yield the full name and the click command of each leaf command that the help lists."""
     context = click.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
@@ -38,14 +41,14 @@ def function_of(command: click.Command) -> str:
 
 
 def facts_of(parameter: click.Parameter) -> dict[str, Any]:
-    """Those that are not empty."""
+    """Return the parameter's non-empty attributes, such as its name, default and environment variable."""
     default = parameter.default if isinstance(parameter.default, bool | int | float | str) else None
     facts = {name: getattr(parameter, name, None) for name in ("name", "required", "multiple", "is_flag", "envvar")}
     return {name: fact for name, fact in (facts | {"default": default, "many": parameter.nargs != 1}).items() if fact}
 
 
 def values_of(parameter: click.Parameter) -> dict[str, Any]:
-    """The samples and choices that the parameter accepts, with their meaning if that is plain data."""
+    """Map each sample text or choice that the parameter accepts to its parsed value, or to that value's type name."""
     if getattr(parameter, "is_flag", False) or isinstance(parameter.type, click.File | click.Path):
         return {}
     values = {}

@@ -20,7 +20,7 @@ def run(cluster, words, status=0, answer=None):
 
 @pytest.fixture(scope="module")
 def used(tmp_path_factory):
-    """A queue, a capture's topics, and a subscription of ann. No gateway runs."""
+    """A secured cluster with a queue, change-capture topics, and a subscription of the user ann, but no gateway."""
     with (
         cluster_with(
             {"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:admin;User:ANONYMOUS", delegation_token_secret="s" * 32

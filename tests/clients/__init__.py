@@ -1,4 +1,4 @@
-"""The client matrix: what programs that speak Kafka do on a three-node cluster, each by its own usual API.
+"""The client matrix: compatibility tests that run Kafka client libraries and tools against a three-node cluster.
 
     make clients                                 every client on one local cluster, a table at the end
     make clients ONLY=java,kafkajs               these clients only

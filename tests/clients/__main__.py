@@ -1,4 +1,4 @@
-"""`python -m tests.clients`: the client matrix. Exits with 1 when a cell failed, or when one was not run and CI=true."""
+"""Run the client compatibility matrix. Exits with 1 if a scenario fails, or if one cannot run and CI=true."""
 
 import argparse
 import os
@@ -38,7 +38,7 @@ def arguments() -> argparse.Namespace:
 
 
 def start(programs: Programs, names: list[str], stack: ExitStack) -> tuple[list[Client], list[Cell]]:
-    """The clients that this machine can run, and a cell for each that it cannot."""
+    """Start the named client programs, and return them with a "not run" cell for each that this machine cannot run."""
     running: list[Client] = []
     lacking: list[Cell] = []
     for name in names:
@@ -72,12 +72,12 @@ def main() -> int:
         running, cells = start(programs, names, stack)
         tailing, tailed = start(programs, tailing_names, stack)
         versions = {client.name: client.version for client in running + tailing}
-        benches, without = find_tools(peer, tool_names, versions)
+        benches, missing_tool_cells = find_tools(peer, tool_names, versions)
         pids = [*filter(None, map(peer.pid, (1, 2, 3))), *(client.pid for client in running)]
         with stalling(pids, chosen.stall_ms / 1000), ThreadPoolExecutor(1) as pool:
-            aside = pool.submit(run_tools, benches, is_chosen)
+            tool_cells = pool.submit(run_tools, benches, is_chosen)
             cells += run_scenarios(programs, running, is_chosen, chosen.rounds)
-            cells += without + aside.result()
+            cells += missing_tool_cells + tool_cells.result()
         tailed += [] if chosen.secure else run_tails(running + tailing, peer, is_chosen)
         cells += run_faults(programs, running, benches, peer, is_chosen)
         bugs = peer.bugs()

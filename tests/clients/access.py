@@ -1,6 +1,6 @@
-"""How clients reach a cluster: by its plain listener, or by one that only the user `matrix` passes, with TLS and a password.
+"""Connection settings for the matrix clients, for a plain listener or for a TLS listener with the user `matrix`.
 
-The scenarios themselves always look at the cluster through the plain listener, on which everybody on this machine may do all.
+The scenarios always inspect the cluster through the plain listener, which gives local clients full access.
 """
 
 import re
@@ -42,7 +42,10 @@ RESOURCES = {
 
 
 def java_recipe(*, authority: str, user: str, password: str) -> dict[str, str]:
-    """The properties that docs/features/security.md recommends for Java clients, so that the clients here prove them."""
+    """Return the Java client properties from docs/features/security.md, filled in with this CA file and login.
+
+    The matrix uses them so that the documented example is tested.
+    """
     (text,) = re.findall(r"^\*\*Java\*\*.*?```properties\n(.*?)```", SECURITY_PAGE.read_text(), re.MULTILINE | re.DOTALL)
     for example, value in {"/path/to/ca.pem": authority, '"alice"': f'"{user}"', '"..."': f'"{password}"'}.items():
         assert example in text, f"{SECURITY_PAGE.name}: the properties for Java have no {example}"
@@ -52,7 +55,10 @@ def java_recipe(*, authority: str, user: str, password: str) -> dict[str, str]:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Addresses, and who connects to them. Each client gets its other settings in its own words: none for a plain listener."""
+    """A listener's addresses and credentials, with properties that express them as each client library's settings.
+
+    The settings are empty for a plain listener.
+    """
 
     bootstrap_servers: str
     authority: Path | None = None
@@ -70,7 +76,7 @@ class Access:
 
     @property
     def python(self) -> dict[str, str]:
-        """Of kafka-python and aiokafka."""
+        """The security settings for kafka-python and aiokafka."""
         return self._named("security_protocol", "ssl_cafile", "sasl_mechanism", "sasl_plain_username", "sasl_plain_password")
 
     def _named(self, *names: str) -> dict[str, str]:
@@ -96,7 +102,7 @@ class Access:
 
     @property
     def command_config(self) -> tuple[str, ...]:
-        """The option of Kafka's tools, and its file."""
+        """The `--command-config FILE` arguments for Kafka's tools, or none for a plain listener. Each access writes the file."""
         if self.authority is None:
             return ()
         file = self.authority.with_name(f"{self.user}.properties")
@@ -104,8 +110,8 @@ class Access:
         return ("--command-config", str(file))
 
 
-class Gate:
-    """The secured listener of a cluster, from its certificates to the settings of the clients."""
+class SecuredListener:
+    """The certificates, server settings and test user of a cluster's SASL_SSL listener."""
 
     def __init__(self) -> None:
         self._directory = tempfile.TemporaryDirectory(prefix="quorumlog-gate-")
@@ -145,12 +151,12 @@ class Gate:
         }
 
     def admit(self, admin: AdminClient, bootstrap_servers: str) -> Access:
-        """Create the user, with its permissions, and say how to connect as it."""
+        """Create the test user with full permissions, and return the `Access` for connecting as that user."""
         credential = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
-        wanted = UserScramCredentialUpsertion(USER, credential, self._password.encode())
-        admin.alter_user_scram_credentials([wanted])[USER].result(TIMEOUT_S)
-        may = (f"User:{USER}", "*", AclOperation.ALL, AclPermissionType.ALLOW)
-        rules = [AclBinding(kind, name, ResourcePatternType.LITERAL, *may) for kind, name in RESOURCES.items()]
-        for made in admin.create_acls(rules).values():
-            made.result(TIMEOUT_S)
+        upsertion = UserScramCredentialUpsertion(USER, credential, self._password.encode())
+        admin.alter_user_scram_credentials([upsertion])[USER].result(TIMEOUT_S)
+        permission = (f"User:{USER}", "*", AclOperation.ALL, AclPermissionType.ALLOW)
+        rules = [AclBinding(kind, name, ResourcePatternType.LITERAL, *permission) for kind, name in RESOURCES.items()]
+        for creation in admin.create_acls(rules).values():
+            creation.result(TIMEOUT_S)
         return Access(bootstrap_servers, self._authority, USER, self._password)

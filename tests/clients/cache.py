@@ -1,4 +1,4 @@
-"""What foreign programs stand on, downloaded once: Kafka's jars, compiled Java, kafkajs, Python packages that are not ours.
+"""A download and build cache for third-party clients: Kafka's jars, compiled Java, kafkajs, Go and Python packages.
 
 ~/.cache/quorumlog-clients/jars/          from Maven Central, as java/jars.sha256 pins them
 ~/.cache/quorumlog-clients/classes-HASH/  java/*.java compiled
@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).parent
-JAVA = HERE / "java"  # *.java, and the jars.sha256 that they stand on
+JAVA = HERE / "java"  # *.java, and the jars.sha256 that pins their dependencies
 MAVEN_CENTRAL = "https://repo1.maven.org/maven2"
 DOWNLOAD_TIMEOUT_S = 60
 BUILD_TIMEOUT_S = 900  # Go's first build also compiles its standard library
@@ -32,7 +32,7 @@ DEBIAN_POOL = "http://deb.debian.org/debian/pool/main"
 
 
 class LackingError(Exception):
-    """This machine cannot run a client; the message says what it lacks."""
+    """The error for a client that this machine cannot run; the message names the missing tool or download."""
 
 
 def cache_directory() -> Path:
@@ -40,9 +40,10 @@ def cache_directory() -> Path:
 
 
 def pinned_jars(*sources: Path) -> dict[str, str]:
-    """group:artifact:version[:classifier] -> sha256: Kafka's, and what the jars.sha256 of other Java sources adds.
+    """Return the SHA-256 of each jar that Kafka and the given Java source directories need, by Maven coordinates.
 
-    If these have a Kafka client or Spark, theirs are all: an engine runs with the versions that it declares.
+    Coordinates are group:artifact:version[:classifier]. If the sources pin their own Kafka client or Spark, only their pins are
+    returned, so that an engine runs with the versions that it declares.
     """
     added = _pins(sources)
     return added if any(":kafka-clients:" in name or ":spark-core" in name for name in added) else _pins([JAVA]) | added
@@ -58,7 +59,7 @@ def kafka_version() -> str:
 
 
 def classpath(*sources: Path) -> str:
-    """All jars, there and checked. Raises LackingError."""
+    """Download and verify the pinned jars, and return them as a Java classpath. Raises LackingError."""
     directory = cache_directory() / "jars"
     directory.mkdir(parents=True, exist_ok=True)
     with ThreadPoolExecutor(8) as pool:
@@ -86,7 +87,7 @@ def _download(url: str) -> bytes:
 
 
 def _write(path: Path, content: bytes) -> None:
-    """In one step, because another run may do the same."""
+    """Write the file atomically, because a concurrent test run may write it too."""
     with tempfile.NamedTemporaryFile(dir=path.parent, delete=False) as file:
         file.write(content)
     os.replace(file.name, path)
@@ -97,19 +98,23 @@ def _sha256(content: bytes) -> str:
 
 
 def java() -> str:
-    """The command. Raises LackingError if there is none, or an old one."""
+    """Return the path of the `java` executable. Raises LackingError if Java is missing or too old."""
     path = shutil.which("java")
     if path is None:
         raise LackingError("there is no java (apt-get install default-jdk-headless)")
-    told = subprocess.run([path, "-XshowSettings:properties", "-version"], capture_output=True, text=True, check=False).stderr
-    version = next((line.split("=")[1].strip() for line in told.splitlines() if "java.specification.version =" in line), "?")
+    properties = subprocess.run(
+        [path, "-XshowSettings:properties", "-version"], capture_output=True, text=True, check=False
+    ).stderr
+    version = next(
+        (line.split("=")[1].strip() for line in properties.splitlines() if "java.specification.version =" in line), "?"
+    )
     if not version.isdigit() or int(version) < JAVA_VERSION_MIN:
         raise LackingError(f"{path} is Java {version}; needed is {JAVA_VERSION_MIN} (apt-get install default-jdk-headless)")
     return path
 
 
 def java_classes(source: Path = JAVA) -> Path:
-    """The Java sources of a directory, compiled: by default the client. Raises LackingError."""
+    """Compile the Java sources in `source` unless they are cached, and return the class directory. Raises LackingError."""
     compiler = shutil.which("javac")
     if compiler is None:
         raise LackingError("there is no javac (apt-get install default-jdk-headless)")
@@ -123,7 +128,7 @@ def java_classes(source: Path = JAVA) -> Path:
 
 
 def python(requirements: Path) -> str:
-    """The interpreter of a virtual environment with these packages, apart from the project's. Raises LackingError."""
+    """Return the interpreter of a separate, cached virtual environment with these requirements. Raises LackingError."""
     name = f"venv-{sys.version_info.major}.{sys.version_info.minor}-{_sha256(requirements.read_bytes())[:16]}"
     directory = cache_directory() / name
 
@@ -145,7 +150,7 @@ def node() -> str:
 
 
 def node_modules() -> Path:
-    """kafkajs and what it needs, as package-lock.json pins it. Raises LackingError."""
+    """Install kafkajs from package-lock.json unless it is cached, and return the node_modules path. Raises LackingError."""
     npm = shutil.which("npm")
     if npm is None:
         raise LackingError("there is no npm (apt-get install nodejs npm)")
@@ -163,7 +168,7 @@ def node_modules() -> Path:
 
 
 def go_programs(module: Path) -> Path:
-    """A directory with the program of a Go module, and the tools that its go.mod names. Raises LackingError."""
+    """Build a Go module's program and tools unless they are cached, and return their directory. Raises LackingError."""
     sources = b"".join(file.read_bytes() for file in sorted(module.iterdir()) if file.suffix in (".go", ".mod", ".sum"))
     directory = cache_directory() / f"go-{_sha256(sources)[:16]}"
     if not directory.exists():
@@ -175,7 +180,7 @@ def go_programs(module: Path) -> Path:
 
 
 def pypi_source(requirement: str, digest: str) -> Path:
-    """The source distribution of `name==version`, which must have this sha256. Raises LackingError."""
+    """Download the PyPI source archive of `name==version`, verify its SHA-256, and return its path. Raises LackingError."""
 
     def download(target: Path) -> list[str]:
         pin = target / "pin.txt"
@@ -187,7 +192,7 @@ def pypi_source(requirement: str, digest: str) -> Path:
 
 
 def debian_source(path: str, digest: str) -> Path:
-    """An archive in Debian's pool, which must have this sha256. Raises LackingError."""
+    """Download an archive from Debian's pool, verify its SHA-256, and return its path. Raises LackingError."""
 
     def download(target: Path) -> list[str]:
         if not Path(APT_HELPER).exists():
@@ -206,7 +211,7 @@ def _source(digest: str, download: Callable[[Path], list[str]]) -> Path:
 
 
 def _build(directory: Path, command: Callable[[Path], list[str]]) -> None:
-    """Run a command that fills a directory, which exists only when it succeeded."""
+    """Run a build command in a temporary directory, and rename that to `directory` only if the command succeeds."""
     directory.parent.mkdir(parents=True, exist_ok=True)
     target = Path(tempfile.mkdtemp(dir=directory.parent))
     try:

@@ -1,4 +1,4 @@
-"""Which clients there are, and how the program of each is started."""
+"""The list of clients in the compatibility matrix, with the command that starts each client's program."""
 
 import json
 import sys
@@ -39,7 +39,7 @@ def _go(library: str) -> Callable[[Access], Command]:
     return lambda _access: [str(cache.go_programs(cache.HERE / "go") / "clients"), library]
 
 
-# name -> the command for the way to a cluster; it raises LackingError where the machine lacks what it needs
+# name -> a function that builds the command for an `Access`; it raises LackingError if a tool is missing
 CLIENTS: dict[str, Callable[[Access], Command]] = {
     "confluent-kafka": _python("python_confluent", lambda access: access.librdkafka),
     "kafka-python": _python("python_kafka", lambda access: access.python),

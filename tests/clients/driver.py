@@ -1,4 +1,7 @@
-"""The near end of a client program: calls, their answers, and what members tell (programs/__init__.py draws the lines)."""
+"""The driver that sends requests to a client program, and collects its responses and group member events.
+
+programs/__init__.py describes the line protocol.
+"""
 
 import base64
 import json
@@ -20,12 +23,12 @@ REPOSITORY = Path(__file__).parents[2]
 
 
 class NotSupported(Exception):
-    """By the client, whatever the cluster can."""
+    """The error for an operation that the client library does not support, regardless of the cluster."""
 
 
 @dataclass(slots=True)
 class Member:
-    """What a member of a group has told."""
+    """The assignments, records and errors that a group member in a client program has reported."""
 
     name: str
     assigned: set[tuple[str, int]] = field(default_factory=set)
@@ -36,7 +39,7 @@ class Member:
 
     @property
     def places(self) -> list[tuple[int, int]]:
-        """Partition and offset of every record that it was given."""
+        """The partition and offset of each record that the member has received."""
         return [(message.partition, offset) for offset, message in list(self.records)]
 
 
@@ -50,7 +53,7 @@ def wire_record(message: Message) -> dict[str, Any]:
     }
 
 
-def found_record(record: Mapping[str, Any]) -> tuple[int, Message]:
+def parse_wire_record(record: Mapping[str, Any]) -> tuple[int, Message]:
     headers = tuple((name, _bytes(value) or b"") for name, value in record["headers"])
     return record["offset"], Message(
         _bytes(record["value"]), _bytes(record["key"]), headers, record["timestamp"], record["partition"]
@@ -66,7 +69,10 @@ def _bytes(text: str | None) -> bytes | None:
 
 
 class Client:
-    """A running program; it ends with its input, so also when this process dies."""
+    """A client program in a subprocess, controlled by JSON lines.
+
+    The program exits when its standard input closes, so it cannot outlive this process.
+    """
 
     def __init__(self, name: str, command: Sequence[str], log: Path, environment: Mapping[str, str] | None = None) -> None:
         self.name = name
@@ -94,7 +100,7 @@ class Client:
         return self._process.pid
 
     def start(self, op: str, **arguments: Any) -> Future[Any]:
-        """Ask, and go on. The future raises Refused or NotSupported."""
+        """Send an operation to the client program, and return a future of its result, which may raise Refused or NotSupported."""
         future: Future[Any] = Future()
         with self._lock:
             self._next += 1
@@ -116,13 +122,13 @@ class Client:
         return [(partition, offset) for partition, offset in self.call("produce", topic=topic, records=records, **how)]
 
     def start_reading(self, topic: str, partition: int, steps: Sequence[tuple[int | str, int]]) -> Callable[[], Any]:
-        """Each step seeks and reads so many; the answer is a function that waits for all."""
+        """Start reading a partition in (position, count) steps, and return a function that waits for each step's records."""
         future = self.start("read", topic=topic, partition=partition, steps=steps)
-        return lambda: [[found_record(record) for record in step] for step in future.result(CALL_TIMEOUT_S)]
+        return lambda: [[parse_wire_record(record) for record in step] for step in future.result(CALL_TIMEOUT_S)]
 
     def read(self, topic: str, partition: int, *steps: tuple[int | str, int]) -> list[list[tuple[int, Message]]]:
-        found: list[list[tuple[int, Message]]] = self.start_reading(topic, partition, steps)()
-        return found
+        records: list[list[tuple[int, Message]]] = self.start_reading(topic, partition, steps)()
+        return records
 
     def join(self, member: str, group: str, topics: Sequence[str], protocol: str = "classic", **how: Any) -> Member:
         self.members[member] = Member(member)
@@ -151,9 +157,9 @@ class Client:
         for line in self._process.stdout:
             message = json.loads(line)
             if "id" in message:
-                self._answered(self._waiting.pop(message["id"]), message)
+                self._on_response(self._waiting.pop(message["id"]), message)
             elif "member" in message:
-                self._told(self.members[message["member"]], message)
+                self._on_member_event(self.members[message["member"]], message)
             else:
                 self._ready.set_result(message["ready"])
         self._ended()
@@ -165,7 +171,7 @@ class Client:
                 future.set_exception(error)
 
     @staticmethod
-    def _answered(future: Future[Any], message: Mapping[str, Any]) -> None:
+    def _on_response(future: Future[Any], message: Mapping[str, Any]) -> None:
         if "unsupported" in message:
             future.set_exception(NotSupported(message["unsupported"]))
         elif "error" in message:
@@ -176,13 +182,13 @@ class Client:
             future.set_result(message["result"])
 
     @staticmethod
-    def _told(member: Member, message: Mapping[str, Any]) -> None:
+    def _on_member_event(member: Member, message: Mapping[str, Any]) -> None:
         match message["event"]:
             case "assigned":
                 member.assigned = {(topic, partition) for topic, partition in message["partitions"]}
                 member.assignments.append(member.assigned)
             case "records":
                 member.received_at.extend([time.monotonic()] * len(message["records"]))
-                member.records.extend(found_record(record) for record in message["records"])
+                member.records.extend(parse_wire_record(record) for record in message["records"])
             case "error":
                 member.errors.append(message["text"])

@@ -1,4 +1,4 @@
-"""Apache Kafka itself as a local cluster of combined KRaft nodes, with the faults that LocalCluster has.
+"""A local Apache Kafka cluster of combined KRaft nodes, which supports the same faults as LocalCluster.
 
 `python -m tests.clients.kafka_peer` starts one, prints its bootstrap servers, and ends it with Ctrl-C.
 """
@@ -31,7 +31,7 @@ PORTS_PER_LISTENER = 10
 QUICK_JVM = ("-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 LOGGING = ("-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
 
-# What a test cannot wait for; all else is Kafka's default, or what three nodes need.
+# Short timeouts for tests, and the settings that three nodes need. All others are Kafka's defaults.
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "offsets.topic.num.partitions": "8",
@@ -56,7 +56,7 @@ SETTINGS = {
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """How the nodes run: the default is quick to start and small, for tests; benchmarks measure another."""
+    """The server settings, JVM options and placement of Apache Kafka nodes, which differ for tests and benchmarks."""
 
     settings: Mapping[str, str]
     jvm: tuple[str, ...]
@@ -70,7 +70,7 @@ QUICK = Setup(SETTINGS, QUICK_JVM)
 
 
 class KafkaCluster:
-    """Kafka's processes, all up within the `with` block; they and their data go with it."""
+    """A local Apache Kafka cluster whose processes and data exist for the duration of a `with` block."""
 
     def __init__(
         self,
@@ -81,8 +81,11 @@ class KafkaCluster:
         setup: Setup = QUICK,
         parent: Path | None = None,
     ) -> None:
-        """`protocols` are those of more listeners, by name. `parent` is where its directory is made, by default where
-        temporary files are."""
+        """Configure a Kafka cluster without starting it.
+
+        `protocols` maps the names of extra listeners to their security protocols. `parent` is where the cluster's directory is
+        created, by default the temporary directory.
+        """
         self._protocols = {"PLAINTEXT": "PLAINTEXT", **(protocols or {})}
         self._node_ids = range(1, nodes + 1)
         self._setup, self._parent = setup, parent
@@ -139,14 +142,14 @@ class KafkaCluster:
         return list(self._node_ids)
 
     def segments(self, topic: str, partition: int) -> list[Path]:
-        """The segment files of a partition on some node, by ascending offset."""
+        """Return the partition's segment files on node 1, in offset order."""
         return sorted((self.data_dir(1) / f"{topic}-{partition}").glob("*.log"))
 
     def data_dir(self, node_id: int) -> Path:
         return self.directory / f"data-{node_id}"
 
     def pid(self, node_id: int) -> int | None:
-        """The pid of a node's process, or None if it does not run."""
+        """Return the process id of the node, or None if it is not running."""
         process = self._running.get(node_id)
         return process.pid if process else None
 
@@ -154,7 +157,7 @@ class KafkaCluster:
         self._end(node_id, signal.SIGKILL)
 
     def stop(self, node_id: int) -> None:
-        """A controlled shutdown: it hands over leadership first."""
+        """Stop the node with a controlled shutdown, in which it first hands over its leaderships."""
         self._end(node_id, signal.SIGTERM)
 
     def pause(self, node_id: int) -> None:
@@ -209,7 +212,7 @@ class KafkaCluster:
         self._running[node_id] = spawn(command, log_file, os.environ, die_with_parent=True)
 
     def _wait(self, node_id: int) -> None:
-        """Until its port answers: Kafka opens it when the broker is unfenced."""
+        """Wait until the node's client port accepts connections, which happens when the broker is unfenced."""
         deadline = time.monotonic() + self._setup.ready_timeout_s
         while time.monotonic() < deadline:
             if self._running[node_id].poll() is not None:

@@ -1,4 +1,4 @@
-"""The results as a table: on the screen, as JSON, and in the docs."""
+"""Formats the results of the client matrix for the terminal, as JSON, and as tables in the docs."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -37,7 +37,7 @@ BEGIN_SECURED = '<!-- written by `make clients ARGS="--secure --write"`: do not 
 
 @dataclass(slots=True)
 class Matrix:
-    """Cells by row and client. `versions` names the clients in the order of the columns."""
+    """The outcome of each scenario for each client on one cluster. `versions` lists the clients in column order."""
 
     peer: str
     versions: dict[str, str]
@@ -48,12 +48,17 @@ class Matrix:
         return [cell for cell in self.cells if cell.outcome == Outcome.FAILED]
 
     def rows(self, clients: Sequence[str]) -> list[tuple[str, str, dict[str, Cell]]]:
-        found: dict[tuple[str, str], dict[str, Cell]] = {}
+        cells_by_row: dict[tuple[str, str], dict[str, Cell]] = {}
         for cell in self.cells + self.failed:  # of several rounds, one that failed is shown
             if cell.client in clients:
-                found.setdefault((cell.section, cell.title), {})[cell.client] = cell
-        sections = list(dict.fromkeys(section for section, _ in found))
-        return [(section, title, found[section, title]) for part in sections for section, title in found if section == part]
+                cells_by_row.setdefault((cell.section, cell.title), {})[cell.client] = cell
+        sections = list(dict.fromkeys(section for section, _ in cells_by_row))
+        return [
+            (section, title, cells_by_row[section, title])
+            for part in sections
+            for section, title in cells_by_row
+            if section == part
+        ]
 
     def show(self, clients: Sequence[str]) -> None:
         table = Table("", "", *(f"{client}\n{self.versions.get(client, '')}" for client in clients), title=self.peer)
@@ -76,12 +81,12 @@ class Matrix:
         return "\n".join(lines) + "\n"
 
     def summary(self, clients: Sequence[str]) -> str:
-        """One row per section: how many scenarios have passed, and which ones have not."""
+        """Return a Markdown table with each client's count of passed scenarios per section, naming those failed or not run."""
         head = ["", *(f"{client} {self.versions.get(client, '')}".strip() for client in clients)]
         lines = [_line(head), _line([":--", *(":-:" for _ in clients)])]
         for section in dict.fromkeys(cell.section for cell in self.cells):
-            found = [[cell for cell in self.cells if (cell.section, cell.client) == (section, client)] for client in clients]
-            lines.append(_line([section, *map(_counted, found)]))
+            columns = [[cell for cell in self.cells if (cell.section, cell.client) == (section, client)] for client in clients]
+            lines.append(_line([section, *map(_counted, columns)]))
         return "\n".join(lines) + "\n"
 
     def json(self) -> str:
@@ -90,7 +95,7 @@ class Matrix:
 
 
 def write_tables(page: Path, tables: Sequence[str], begin: str = BEGIN) -> None:
-    """Replace the text between two marks of the page by the tables."""
+    """Replace the page's text between the `begin` comment and the end comment with the tables."""
     before, _, rest = page.read_text().partition(begin)
     _, end, after = rest.partition(END)
     if not end:

@@ -1,6 +1,6 @@
-"""Asks Apache Kafka what it says to odd batches, and writes tests/partitions/kafka_answers.json.
+"""Record Apache Kafka's responses to unusual record batches in tests/partitions/kafka_answers.json.
 
-`python -m tests.clients.odd_batches` starts a cluster. With `--on BOOTSTRAP` one that runs is asked, and its answers are printed.
+`python -m tests.clients.odd_batches` starts a cluster. With `--on BOOTSTRAP` it uses a running one, and prints the responses.
 """
 
 import argparse
@@ -16,14 +16,14 @@ from quorumlog.wire.records.record import iterate_records
 from tests.clients import cache
 from tests.clients.kafka_peer import KafkaCluster
 from tests.cluster.raw import MEGABYTE, RawConnection, fetch, produce
-from tests.partitions.odd_batches import Odd, all_batches, as_answer
+from tests.partitions.odd_batches import OddBatch, all_batches, as_answer
 from tests.support.waiting import wait_until
 
 ANSWERS = Path(__file__).parents[1] / "partitions" / "kafka_answers.json"
 
 
-def ask(address: str, batches: dict[str, Odd]) -> dict[str, Any]:
-    """By name: the error, or how the batch was stored."""
+def produce_odd_batches(address: str, batches: dict[str, OddBatch]) -> dict[str, Any]:
+    """Produce each batch to the broker, and return its error or its stored form, by batch name."""
     by_settings: dict[str, list[str]] = defaultdict(list)
     for name, odd in batches.items():
         by_settings[json.dumps(odd.configs)].append(name)
@@ -48,26 +48,28 @@ def _created(node: RawConnection, prefix: str, partitions: int, configs: dict[st
             break
 
     def leads() -> bool:
-        told = node.ask("metadata", 12, topics=[{"name": name}], allow_auto_topic_creation=False).topics[0]
-        return len(told.partitions) == partitions and all(one.leader_id >= 0 for one in told.partitions)
+        described = node.ask("metadata", 12, topics=[{"name": name}], allow_auto_topic_creation=False).topics[0]
+        return len(described.partitions) == partitions and all(partition.leader_id >= 0 for partition in described.partitions)
 
     wait_until(leads)
     return name
 
 
 def _answer(node: RawConnection, topic: str, partition: int, records: bytes) -> Any:
-    def asked() -> Any:
-        told = produce(node, topic, records, partition=partition)
-        return None if told.error_code in (ErrorCode.unknown_topic_or_partition, ErrorCode.not_leader_or_follower) else told
+    def try_produce() -> Any:
+        response = produce(node, topic, records, partition=partition)
+        return (
+            None if response.error_code in (ErrorCode.unknown_topic_or_partition, ErrorCode.not_leader_or_follower) else response
+        )
 
-    told = wait_until(asked)
-    if told.error_code != ErrorCode.none:
-        return ErrorCode(told.error_code).name
+    response = wait_until(try_produce)
+    if response.error_code != ErrorCode.none:
+        return ErrorCode(response.error_code).name
     return _stored(fetch(node, topic, 0, partition=partition).records or b"")
 
 
 def _stored(data: bytes) -> Any:
-    """How readers find it."""
+    """Describe a fetched batch as a consumer sees it, or return "unreadable" if its records cannot be decoded."""
     ((position, header),) = iterate_headers(data)
     try:
         records = list(iterate_records(data[position:], header, decompressed_bytes_max=64 * MEGABYTE))
@@ -81,11 +83,11 @@ def main() -> None:
     parser.add_argument("--on", metavar="BOOTSTRAP")
     on = parser.parse_args().on
     if on:
-        for name, answer in ask(on, all_batches()).items():
+        for name, answer in produce_odd_batches(on, all_batches()).items():
             print(f"{name}: {answer}")
         return
     with KafkaCluster(1) as kafka:
-        answers = ask(kafka.bootstrap_servers, all_batches())
+        answers = produce_odd_batches(kafka.bootstrap_servers, all_batches())
     lines = ",\n".join(f"    {json.dumps(name)}: {json.dumps(answer)}" for name, answer in answers.items())
     ANSWERS.write_text(f'{{\n  "kafka": "{cache.kafka_version()}",\n  "answers": {{\n{lines}\n  }}\n}}\n')
 

@@ -1,4 +1,4 @@
-"""The two clusters that the scenarios run on: ours, and Apache Kafka as the reference."""
+"""The two clusters on which the client scenarios run: quorumlog, and Apache Kafka as the reference."""
 
 from pathlib import Path
 from typing import Any, Generic, Protocol, Self, TypeVar
@@ -6,7 +6,7 @@ from typing import Any, Generic, Protocol, Self, TypeVar
 from confluent_kafka.admin import AdminClient
 
 from quorumlog.local.layout import ReservedPorts
-from tests.clients.access import LISTENER, PROTOCOL, Access, Gate
+from tests.clients.access import LISTENER, PROTOCOL, Access, SecuredListener
 from tests.clients.kafka_peer import SETTINGS, KafkaCluster
 from tests.cluster.listeners import ListenersCluster
 from tests.cluster.raw import bugs_in
@@ -14,7 +14,10 @@ from tests.cluster.segments import segment_files
 
 
 class Peer(Protocol):
-    """Three nodes with the ids 1 to 3. The settings of both are those that a test cannot wait for, and no others."""
+    """The interface of a three-node quorumlog or Apache Kafka cluster on which client scenarios run.
+
+    The node ids are 1 to 3. The settings are the defaults, except for shorter waits.
+    """
 
     name: str
     bootstrap_servers: str
@@ -29,7 +32,7 @@ class Peer(Protocol):
     def log(self, node_id: int) -> str: ...
     def segments(self, topic: str, partition: int) -> list[Path]: ...
     def bugs(self) -> list[str]:
-        """What the nodes have logged that only a mistake of theirs explains."""
+        """Return the lines of the nodes' logs that indicate a bug in the server."""
         ...
 
 
@@ -37,10 +40,10 @@ Cluster = TypeVar("Cluster", ListenersCluster, KafkaCluster)
 
 
 class _Nodes(Generic[Cluster]):
-    """What both do alike."""
+    """The base class with the startup, shutdown and node controls that the quorumlog and Kafka clusters share."""
 
     _cluster: Cluster
-    _gate: Gate | None
+    _gate: SecuredListener | None
 
     def __enter__(self) -> Self:
         self._cluster.__enter__()
@@ -74,7 +77,7 @@ class Quorumlog(_Nodes[ListenersCluster]):
     name = "quorumlog"
 
     def __init__(self, *, secure: bool = False) -> None:
-        self._gate = Gate() if secure else None
+        self._gate = SecuredListener() if secure else None
         self._ports = ReservedPorts(3)
         settings = {name.replace(".", "_"): value for name, value in SETTINGS.items() if name.startswith(("group.", "offsets."))}
         settings |= self._gate.quorumlog_settings if self._gate else {}
@@ -98,7 +101,7 @@ class Kafka(_Nodes[KafkaCluster]):
     name = "Apache Kafka"
 
     def __init__(self, *, secure: bool = False) -> None:
-        self._gate = Gate() if secure else None
+        self._gate = SecuredListener() if secure else None
         settings = {"num.partitions": "2", "auto.leader.rebalance.enable": "false"}
         settings |= self._gate.kafka_settings if self._gate else {}
         self._cluster = KafkaCluster(settings=settings, protocols={LISTENER: PROTOCOL} if secure else {})
@@ -112,7 +115,7 @@ class Kafka(_Nodes[KafkaCluster]):
 
 class MakePeer(Protocol):
     def __call__(self, *, secure: bool = False) -> Peer:
-        """`secure`: the clients under test authenticate over TLS."""
+        """Create a cluster for the scenarios. With `secure`, the clients under test authenticate over TLS."""
         ...
 
 

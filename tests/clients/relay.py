@@ -1,4 +1,4 @@
-"""A proxy in front of a cluster, whose subclasses see each request and response."""
+"""A Kafka protocol proxy for tests, whose subclasses can inspect and change each request and response."""
 
 import asyncio
 import struct
@@ -12,7 +12,7 @@ INT32 = struct.Struct(">i")
 
 
 class Relay:
-    """It has one port for each node, and puts these ports into the responses."""
+    """A proxy with one port per node, which rewrites the node addresses in responses so that clients keep using it."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self._nodes = [int(address.removeprefix(f"{HOST}:")) for address in bootstrap_servers.split(",")]
@@ -51,11 +51,11 @@ class Relay:
             await asyncio.gather(requests, responses)
 
     def on_request(self, connection: object, frame: bytes) -> bytes:
-        """Return the frame for the node. It must keep its size."""
+        """Return the request frame to forward to the node. An override may change its bytes, but not its length."""
         return frame
 
     def on_response(self, connection: object, frame: bytes) -> bytes:
-        """Return the frame for the client. It must keep its size."""
+        """Return the response frame with the nodes' ports replaced by the proxy's. An override must keep its length."""
         for port, own in self._ports.items():  # every API names a node by its host, directly followed by its port
             frame = frame.replace(HOST.encode() + INT32.pack(port), HOST.encode() + INT32.pack(own))
         return frame

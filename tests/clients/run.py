@@ -1,4 +1,4 @@
-"""Runs the scenarios: clients side by side on one cluster, then the faults, which strike all of them at once."""
+"""Runs the client matrix: first the scenarios, with clients in parallel, then node failures under all clients at once."""
 
 import os
 import random
@@ -44,15 +44,15 @@ _printing = threading.Lock()
 
 
 def report(cell: Cell) -> Cell:
-    """One line as soon as it is known; a failure with its reason."""
+    """Print the scenario's outcome and reason to stderr unless it passed, and return the cell."""
     if cell.outcome != Outcome.PASSED:
         with _printing:
             print(f"{cell.outcome.value}: {cell.client}: {cell.title}: {cell.text}", file=sys.stderr, flush=True)
     return cell
 
 
-def judged(section: str, title: str, client: str, action: Callable[[], object]) -> Cell:
-    """Perform, and say how it went."""
+def run_cell(section: str, title: str, client: str, action: Callable[[], object]) -> Cell:
+    """Run `action`, and return a matrix cell that says whether it passed, failed or is not supported."""
     started = time.monotonic()
     outcome, text = Outcome.PASSED, ""
     try:
@@ -60,18 +60,18 @@ def judged(section: str, title: str, client: str, action: Callable[[], object]) 
     except NotSupported as error:
         outcome, text = Outcome.NOT_SUPPORTED, str(error)
     except Exception as error:
-        outcome, text = Outcome.FAILED, f"{type(error).__name__}: {error} ({_place(error)})"
+        outcome, text = Outcome.FAILED, f"{type(error).__name__}: {error} ({_failure_location(error)})"
     return report(Cell(section, title, client, outcome, text[-1500:], round(time.monotonic() - started, 2)))
 
 
-def _place(error: BaseException) -> str:
-    """Where in the scenarios it went wrong."""
+def _failure_location(error: BaseException) -> str:
+    """Return the file names and line numbers of the scenario frames in the error's traceback."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if "clients" in frame.filename]
     return ", ".join(f"{Path(frame.filename).name}:{frame.lineno}" for frame in frames[1:4])
 
 
 class Programs:
-    """The running clients, and how to run another of the same kind."""
+    """A launcher of client programs for one cluster, which also creates the context for each scenario."""
 
     def __init__(self, peer: Peer, logs: Path) -> None:
         self._peer = peer
@@ -99,12 +99,12 @@ def _run(stage: ClientScenario, scenario: Scenario) -> Cell:
         finally:
             stage.clear()
 
-    return judged(scenario.section, scenario.title, stage.client.name, perform)
+    return run_cell(scenario.section, scenario.title, stage.client.name, perform)
 
 
 @contextmanager
 def stalling(pids: Sequence[int], stall_max_s: float) -> Iterator[None]:
-    """Keep stopping one of the processes for a random time, as a busy machine does. A scenario with a race then fails often."""
+    """Suspend random processes for random times during the block, to expose races as a busy machine would."""
     is_over = threading.Event()
 
     def stall() -> None:
@@ -123,22 +123,25 @@ def stalling(pids: Sequence[int], stall_max_s: float) -> Iterator[None]:
             stalls.result()
 
 
-def find_tools(peer: Peer, names: Sequence[str], versions: dict[str, str]) -> tuple[dict[str, tools.Bench], list[Cell]]:
-    """The tools that this machine can run, and a cell for each kind that it cannot; `versions` gets theirs."""
-    benches: dict[str, tools.Bench] = {}
+def find_tools(peer: Peer, names: Sequence[str], versions: dict[str, str]) -> tuple[dict[str, tools.ToolRunner], list[Cell]]:
+    """Return runners for the command-line tools that this machine has, and a "not run" cell for each missing tool.
+
+    The tools' versions are added to `versions`.
+    """
+    benches: dict[str, tools.ToolRunner] = {}
     lacking: list[Cell] = []
     for name in names:
         section, _, find, version = TOOLS[name]
         try:
             versions[name] = version()
-            benches[name] = tools.Bench(peer, find())
+            benches[name] = tools.ToolRunner(peer, find())
         except LackingError as error:
             lacking.append(report(Cell(section, "all", name, Outcome.NOT_RUN, str(error))))
     return benches, lacking
 
 
-def run_tools(benches: dict[str, tools.Bench], chosen: Chosen) -> list[Cell]:
-    """Kafka's command-line tools and kcat, one program after the other."""
+def run_tools(benches: dict[str, tools.ToolRunner], chosen: Chosen) -> list[Cell]:
+    """Run the chosen scenarios of Kafka's command-line tools and kcat in sequence, and return their result cells."""
     works = [(TOOLS[name][0], title, name, work) for name in benches for title, work in TOOLS[name][1].items()]
     works += [
         ("security", title, name, work)
@@ -146,12 +149,12 @@ def run_tools(benches: dict[str, tools.Bench], chosen: Chosen) -> list[Cell]:
         if name == KAFKA_TOOLS and bench.peer.access.authority is not None
         for title, work in tool_security.WORKS.items()
     ]
-    return [judged(section, title, name, partial(work, benches[name])) for section, title, name, work in works if chosen(title)]
+    return [run_cell(section, title, name, partial(work, benches[name])) for section, title, name, work in works if chosen(title)]
 
 
 @dataclass(frozen=True, slots=True)
-class Struck:
-    """Who is at work when a node is killed."""
+class FaultParticipant:
+    """A client or tool that takes part in a node-failure scenario, with its steps and its cleanup function."""
 
     client: str
     run: Callable[[], Iterator[None]]
@@ -159,29 +162,31 @@ class Struck:
 
 
 def run_faults(
-    programs: Programs, clients: Sequence[Client], benches: dict[str, tools.Bench], peer: Peer, chosen: Chosen
+    programs: Programs, clients: Sequence[Client], benches: dict[str, tools.ToolRunner], peer: Peer, chosen: Chosen
 ) -> list[Cell]:
-    """One kill each scenario, of one node, for all clients and tools; then the node comes back."""
+    """Run each chosen fault scenario for all clients at once, killing and restarting one node, and return the cells."""
     cells: list[Cell] = []
     find_a_coordinator(peer)
     for scenario in faults.SCENARIOS:
-        struck = [_struck(programs.stage(client), scenario) for client in clients]
+        participants = [_participant(programs.stage(client), scenario) for client in clients]
         if scenario is faults.LEADER:
-            struck += [Struck(name, partial(tool_faults.WORKS[name], bench, VICTIM)) for name, bench in benches.items()]
-        if struck and chosen(scenario.title):
-            cells += _strike(scenario.title, struck, peer)
+            participants += [
+                FaultParticipant(name, partial(tool_faults.WORKS[name], bench, VICTIM)) for name, bench in benches.items()
+            ]
+        if participants and chosen(scenario.title):
+            cells += _run_with_node_kill(scenario.title, participants, peer)
     return cells
 
 
-def _struck(stage: ClientScenario, scenario: FaultScenario) -> Struck:
-    return Struck(stage.client.name, partial(scenario.run, stage, VICTIM), stage.clear)
+def _participant(stage: ClientScenario, scenario: FaultScenario) -> FaultParticipant:
+    return FaultParticipant(stage.client.name, partial(scenario.run, stage, VICTIM), stage.clear)
 
 
-def _strike(title: str, all_struck: Sequence[Struck], peer: Peer) -> list[Cell]:
+def _run_with_node_kill(title: str, all_struck: Sequence[FaultParticipant], peer: Peer) -> list[Cell]:
     barrier = threading.Barrier(len(all_struck) + 1)
 
-    def run(struck: Struck) -> Cell:
-        return judged(FAULT_SECTION, title, struck.client, partial(through, struck, barrier))
+    def run(struck: FaultParticipant) -> Cell:
+        return run_cell(FAULT_SECTION, title, struck.client, partial(run_in_lockstep, struck, barrier))
 
     with ThreadPoolExecutor(len(all_struck)) as pool:
         running = [pool.submit(run, struck) for struck in all_struck]
@@ -196,7 +201,10 @@ def _strike(title: str, all_struck: Sequence[Struck], peer: Peer) -> list[Cell]:
 
 
 def find_a_coordinator(peer: Peer) -> None:
-    """So that the topic of the offsets is there while all nodes live, and the victim leads its share of it."""
+    """Trigger the creation of `__consumer_offsets` while all nodes are up, and wait until its preferred leaders lead.
+
+    The node that is killed later then coordinates some groups.
+    """
     # Not with librdkafka's admin client, which can crash while Apache Kafka creates that topic.
     with RawConnection(peer.bootstrap_servers.split(",")[0]) as node:
         wait_until(lambda: node.ask("find_coordinator", 0, key="none").node_id > 0, "a group has a coordinator", timeout_s=WAIT_S)
@@ -204,32 +212,35 @@ def find_a_coordinator(peer: Peer) -> None:
 
 
 def _restored(peer: Peer) -> bool:
-    """Ask for the preferred leaders, and look whether they lead."""
+    """Request a preferred leader election, and return whether `__consumer_offsets` is in sync on its preferred leaders."""
     peer.admin.elect_leaders(ElectionType.PREFERRED, None).result(30)
     topics = peer.admin.list_topics(timeout=30).topics.values()
     places = [place for topic in topics if topic.topic == "__consumer_offsets" for place in topic.partitions.values()]
     return all(len(place.isrs) == 3 and place.leader == place.replicas[0] for place in places)
 
 
-def through(struck: Struck, barrier: threading.Barrier) -> None:
-    """Everyone keeps all meetings, whether ready or failed: before they begin, before the kill, after it."""
+def run_in_lockstep(struck: FaultParticipant, barrier: threading.Barrier) -> None:
+    """Run one participant's steps, waiting at the barrier before the start, before the kill and after the kill.
+
+    A participant that has failed still waits all three times, so that it does not block the others.
+    """
     steps = struck.run()
     meetings = iter(range(3))
     try:
         try:
             next(steps)
-            _meet(barrier, meetings)
+            _wait_at_barrier(barrier, meetings)
             next(steps)
         finally:
-            while _meet(barrier, meetings):
+            while _wait_at_barrier(barrier, meetings):
                 pass
         next(steps, None)
     finally:
         struck.clear()
 
 
-def _meet(barrier: threading.Barrier, meetings: Iterator[int]) -> bool:
-    """Whether there was one more to keep."""
+def _wait_at_barrier(barrier: threading.Barrier, meetings: Iterator[int]) -> bool:
+    """Wait at the barrier if `meetings` is not exhausted, and return whether a wait took place."""
     due = next(meetings, None) is not None
     if due:
         barrier.wait(MEETING_TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""The harness of the client matrix, without clients: a failure is a failed cell, and the page is written as found."""
+"""Tests of the client matrix's harness, without clients: the outcomes of cells, and the generated page."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -8,7 +8,7 @@ import pytest
 
 from tests.clients.driver import NotSupported
 from tests.clients.matrix import BEGIN, END, Cell, Matrix, Outcome, write_tables
-from tests.clients.run import Struck, judged, through
+from tests.clients.run import FaultParticipant, run_cell, run_in_lockstep
 
 
 def fails() -> None:
@@ -27,13 +27,15 @@ def is_not_supported() -> None:
         (fails, Outcome.FAILED, "AssertionError: two where one was due"),
     ],
 )
-def test_what_an_action_does_is_its_outcome(action: Callable[[], None], outcome: Outcome, text: str) -> None:
-    cell = judged("section", "title", "client", action)
+def test_a_cell_shows_whether_its_action_passed_failed_or_is_unsupported(
+    action: Callable[[], None], outcome: Outcome, text: str
+) -> None:
+    cell = run_cell("section", "title", "client", action)
     assert (cell.outcome, cell.text[: len(text)]) == (outcome, text)
 
 
-def test_whoever_fails_before_the_kill_holds_nobody_up() -> None:
-    """All meetings are kept, and what was opened is closed."""
+def test_a_scenario_that_fails_before_the_kill_does_not_block_the_others() -> None:
+    """A scenario that fails before the node is killed still passes every barrier and runs its cleanup."""
 
     def run() -> Iterator[None]:
         fails()
@@ -43,7 +45,7 @@ def test_whoever_fails_before_the_kill_holds_nobody_up() -> None:
     other = threading.Thread(target=lambda: [barrier.wait(10) for _ in range(3)])
     other.start()
     with pytest.raises(AssertionError, match="two where one was due"):
-        through(Struck("client", run, cleared.set), barrier)
+        run_in_lockstep(FaultParticipant("client", run, cleared.set), barrier)
     other.join(10)
     assert not other.is_alive()
     assert cleared.is_set()
@@ -54,7 +56,7 @@ def test_a_failed_round_is_shown_although_later_ones_passed() -> None:
     assert "| acks=all | **failed** |" in Matrix("quorumlog", {}, cells).markdown(["java"])
 
 
-def test_only_what_is_between_the_marks_is_written(tmp_path: Path) -> None:
+def test_write_tables_replaces_only_the_text_between_the_markers(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text(f"before\n{BEGIN}old\n{END}after\n")
     cells = [Cell("produce", "acks=all", "java", Outcome.PASSED), Cell("produce", "acks=all", "kafkajs", Outcome.FAILED)]
@@ -67,7 +69,10 @@ def test_only_what_is_between_the_marks_is_written(tmp_path: Path) -> None:
 
 
 def test_the_summary_counts_and_names_what_failed() -> None:
-    """What a client cannot do is not counted; a section that is not for it stays empty."""
+    """The summary counts passed cells and names failed ones, but does not count unsupported ones.
+
+    A section that does not apply to a client stays empty.
+    """
     outcomes = {"a": Outcome.PASSED, "b": Outcome.PASSED, "c": Outcome.FAILED, "d": Outcome.NOT_SUPPORTED}
     cells = [Cell("group", title, "java", outcome) for title, outcome in outcomes.items()]
     cells.append(Cell("group", "a", "kafkajs", Outcome.NOT_SUPPORTED))

@@ -1,4 +1,4 @@
-"""Kafka's tools for permissions, credentials, quotas and tokens, on a cluster whose clients authenticate."""
+"""Scenarios for Kafka's ACL, credential, quota and token tools, on a cluster that authenticates its clients."""
 
 import re
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from functools import partial
 
 from tests.clients.access import Access
 from tests.clients.stage import WAIT_S
-from tests.clients.tools import Bench, holds
+from tests.clients.tools import ToolRunner, assert_matches
 from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message, Refused
 from tests.support.waiting import wait_until
@@ -18,20 +18,24 @@ CREDENTIAL = f"SCRAM-SHA-512=[iterations=4096,password={PASSWORD}]"
 REFUSED_TOPIC = 29
 
 
-def permissions(at: Bench) -> None:
-    """Literal and prefixed rules are added, listed and removed, and hold at once."""
+def permissions(at: ToolRunner) -> None:
+    """Add, list and remove literal and prefixed ACLs with kafka-acls, and check that each change takes effect."""
     topic = at.topic("tool-acls")
     alice = _user(at, "alice")
     assert not _may_write(alice, topic)
     acls = partial(at.ask, "AclCommand")
     prefixed = ("--topic", "tool-a", "--resource-pattern-type", "prefixed")
     added = acls("--add", "--allow-principal", "User:alice", "--producer", *prefixed)
-    holds(added, r"name=tool-a, patternType=PREFIXED", r"principal=User:alice, host=\*, operation=WRITE, permissionType=ALLOW")
+    assert_matches(
+        added, r"name=tool-a, patternType=PREFIXED", r"principal=User:alice, host=\*, operation=WRITE, permissionType=ALLOW"
+    )
     wait_until(lambda: _may_write(alice, topic), "alice may write", timeout_s=WAIT_S)
     acls("--add", "--deny-principal", "User:alice", "--deny-host", "127.0.0.1", "--operation", "Write", "--topic", topic)
     wait_until(lambda: not _may_write(alice, topic), "alice may not write", timeout_s=WAIT_S)
     listed = acls("--list", "--topic", topic, "--resource-pattern-type", "match", "--principal", "User:alice")
-    holds(listed, r"patternType=PREFIXED", rf"name={topic}, patternType=LITERAL", r"operation=WRITE, permissionType=DENY")
+    assert_matches(
+        listed, r"patternType=PREFIXED", rf"name={topic}, patternType=LITERAL", r"operation=WRITE, permissionType=DENY"
+    )
     acls("--remove", "--force", "--topic", topic)
     wait_until(lambda: _may_write(alice, topic), "alice may write again", timeout_s=WAIT_S)
     acls("--remove", "--force", *prefixed)
@@ -41,8 +45,8 @@ def permissions(at: Bench) -> None:
     assert not _may_write(alice, topic)
 
 
-def share_permissions(at: Bench) -> None:
-    """A member of a share group is told which permission it lacks. READ on its group and its topic are enough."""
+def share_permissions(at: ToolRunner) -> None:
+    """Check that a share consumer's error names the missing permission, and that READ on group and topic suffices."""
     topic, group = at.topic("tool-share-acls"), "tool-share-acls"
     configure_group(at.peer.bootstrap_servers, group, {"share.auto.offset.reset": "earliest"})
     at.reference.produce(topic, [Message(b"the job")])
@@ -50,15 +54,15 @@ def share_permissions(at: Bench) -> None:
     read = partial(at.ask, "consumer.ConsoleShareConsumer", *how, access=_user(at, "erin"), status=None)
     allow = partial(at.ask, "AclCommand", "--add", "--allow-principal", "User:erin", "--operation")
     allow("Describe", "--topic", topic)
-    holds(read(), r"GroupAuthorizationException")
+    assert_matches(read(), r"GroupAuthorizationException")
     allow("Read", "--group", group)
-    holds(read(), r"TopicAuthorizationException")
+    assert_matches(read(), r"TopicAuthorizationException")
     allow("Read", "--topic", topic)
-    holds(read(), r"the job")
+    assert_matches(read(), r"the job")
 
 
-def _user(at: Bench, name: str) -> Access:
-    """A new user without permissions."""
+def _user(at: ToolRunner, name: str) -> Access:
+    """Create a SCRAM user without permissions, and return its connection settings."""
     at.ask(CONFIGS, "--entity-type", "users", "--entity-name", name, "--alter", "--add-config", CREDENTIAL)
     return at.peer.access.as_user(name, PASSWORD)
 
@@ -72,21 +76,24 @@ def _may_write(access: Access, topic: str) -> bool:
     return True
 
 
-def credentials(at: Bench) -> None:
-    """A user is created, shown without its password, and deleted."""
+def credentials(at: ToolRunner) -> None:
+    """Create, describe and delete a SCRAM user with kafka-configs, and check that the password is not shown."""
     bob = _user(at, "bob")
     assert at.ask("TopicCommand", "--list", access=bob) is not None
     user = ("--entity-type", "users", "--entity-name", "bob")
     described = at.ask(CONFIGS, *user, "--describe")
-    holds(described, r"SCRAM credential configs for user-principal 'bob' are SCRAM-SHA-512=iterations=4096")
+    assert_matches(described, r"SCRAM credential configs for user-principal 'bob' are SCRAM-SHA-512=iterations=4096")
     assert PASSWORD not in described
     at.ask(CONFIGS, *user, "--alter", "--delete-config", "SCRAM-SHA-512")
-    holds(at.ask("TopicCommand", "--list", access=bob, status=1), r"SaslAuthenticationException")
+    assert_matches(at.ask("TopicCommand", "--list", access=bob, status=1), r"SaslAuthenticationException")
     assert "SCRAM-SHA-512" not in at.ask(CONFIGS, *user, "--describe")
 
 
-def quotas(at: Bench) -> None:
-    """Of a user, of each client id, of an address and of all addresses. They are high, because other clients are at work."""
+def quotas(at: ToolRunner) -> None:
+    """Set and describe quotas for a user, the default client id, an IP address and the default address.
+
+    The quotas are high, because other scenarios use the cluster at the same time.
+    """
     entities = [
         ("users", "--entity-name", "carol", "user-principal 'carol'", "consumer_byte_rate=2.0E9"),
         ("clients", "--entity-default", "", "the default client-id", "producer_byte_rate=2.0E9"),
@@ -97,29 +104,29 @@ def quotas(at: Bench) -> None:
         at.ask(CONFIGS, "--entity-type", kind, *filter(None, entity), "--alter", "--add-config", quota)
     shown = {kind: at.ask(CONFIGS, "--entity-type", kind, "--describe") for kind in ("users", "clients", "ips")}
     for kind, _, _, name, quota in entities:
-        holds(shown[kind], rf"Quota configs for {name} are {quota}")
+        assert_matches(shown[kind], rf"Quota configs for {name} are {quota}")
     address = ("--entity-type", "ips", "--entity-name", "10.1.2.3")
     at.ask(CONFIGS, *address, "--alter", "--delete-config", "connection_creation_rate")
     assert "12345" not in at.ask(CONFIGS, *address, "--describe")
 
 
-def tokens(at: Bench) -> None:
-    """A token is created, used instead of a password, renewed, and ended by its owner."""
+def tokens(at: ToolRunner) -> None:
+    """Create a delegation token, log in with it, renew it and expire it, using Kafka's tools."""
     created = at.ask(TOKENS, "--create", "--max-life-time-period", "-1", "--renewer-principal", "User:dave")
-    found = re.search(r"^(\S+)\s+(\S+)\s+User:matrix\s+User:matrix\s+\[User:dave\]", created, re.MULTILINE)
-    assert found is not None, created[-800:]
-    token_id, password = found.groups()
+    token_match = re.search(r"^(\S+)\s+(\S+)\s+User:matrix\s+User:matrix\s+\[User:dave\]", created, re.MULTILINE)
+    assert token_match is not None, created[-800:]
+    token_id, password = token_match.groups()
     holder = at.peer.access.as_user(token_id, password, is_token=True)
     at.ask("TopicCommand", "--list", access=holder)
     refused = at.ask(TOKENS, "--create", "--max-life-time-period", "-1", access=holder, status=1)
-    holds(refused, r"DelegationTokenAuthorizationException|UnsupportedByAuthenticationException|not allowed")
-    holds(at.ask(TOKENS, "--renew", "--renew-time-period", "-1", "--hmac", password), r"expiry date")
-    holds(at.ask(TOKENS, "--describe", "--owner-principal", "User:matrix"), re.escape(token_id))
+    assert_matches(refused, r"DelegationTokenAuthorizationException|UnsupportedByAuthenticationException|not allowed")
+    assert_matches(at.ask(TOKENS, "--renew", "--renew-time-period", "-1", "--hmac", password), r"expiry date")
+    assert_matches(at.ask(TOKENS, "--describe", "--owner-principal", "User:matrix"), re.escape(token_id))
     at.ask(TOKENS, "--expire", "--expiry-time-period", "-1", "--hmac", password)
-    holds(at.ask("TopicCommand", "--list", access=holder, status=1), r"SaslAuthenticationException")
+    assert_matches(at.ask("TopicCommand", "--list", access=holder, status=1), r"SaslAuthenticationException")
 
 
-WORKS: dict[str, Callable[[Bench], None]] = {
+WORKS: dict[str, Callable[[ToolRunner], None]] = {
     "kafka-acls": permissions,
     "kafka-acls: a member of a share group": share_permissions,
     "kafka-configs: credentials of users": credentials,

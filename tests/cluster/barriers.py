@@ -1,4 +1,4 @@
-"""Waits for effects that follow a response: metadata on the other nodes, and the markers of transactions."""
+"""Helpers that wait until all nodes have the latest metadata, or until transaction markers are written."""
 
 from contextlib import ExitStack
 
@@ -15,20 +15,24 @@ def wait_for_metadata(servers: str, *, is_kafka: bool = False) -> None:
     """
     with ExitStack() as stack:
         nodes = [stack.enter_context(RawConnection(address)) for address in servers.split(",")]
-        position = wait_until(lambda: _committed(nodes[0])) if is_kafka else max(map(_applied, nodes))
-        wait_until(lambda: min(map(_applied, nodes)) >= position)
+        position = (
+            wait_until(lambda: _committed_metadata_offset(nodes[0])) if is_kafka else max(map(_applied_metadata_offset, nodes))
+        )
+        wait_until(lambda: min(map(_applied_metadata_offset, nodes)) >= position)
 
 
-def _applied(node: RawConnection) -> int:
-    """The epoch of the features is the node's position in the metadata log."""
+def _applied_metadata_offset(node: RawConnection) -> int:
+    """Return the node's position in the metadata log, which ApiVersions reports as the epoch of the features."""
     return int(node.ask("api_versions", 3, client_software_name="test", client_software_version="1").finalized_features_epoch)
 
 
-def _committed(node: RawConnection) -> int | None:
-    """None during an election."""
+def _committed_metadata_offset(node: RawConnection) -> int | None:
+    """Return the last committed offset of Kafka's metadata log, or None during an election."""
     topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
     response = node.ask("describe_quorum", 0, topics=topics)
-    ends = [int(one.high_watermark) for topic in response.topics for one in topic.partitions if not one.error_code]
+    ends = [
+        int(partition.high_watermark) for topic in response.topics for partition in topic.partitions if not partition.error_code
+    ]
     return next((end - 1 for end in ends if end > 0), None)
 
 

@@ -1,4 +1,4 @@
-"""A producer and a consumer that do nothing wrong, beside whatever a test does to the cluster."""
+"""A well-behaved producer and consumer that detect whether a test disturbs ordinary clients."""
 
 import statistics
 import threading
@@ -13,9 +13,9 @@ from tests.support.waiting import wait_until
 
 
 class Bystander:
-    """Sends one record after the other with acks=all, waits until it has come back, and remembers how long each took.
+    """A background client that produces one record at a time with acks=all, reads it back, and times the round trip.
 
-    It runs for the time of the `with` block. Any error, a closed connection included, is one of `complaints`.
+    It runs during the `with` block. Every error, including a closed connection, is added to `complaints`.
     """
 
     def __init__(self, bootstrap: str, topic: str = "bystander") -> None:
@@ -24,7 +24,7 @@ class Bystander:
         self.complaints: list[str] = []
         self.round_trips_s: list[float] = []
         self._stop = threading.Event()
-        quiet = {"bootstrap.servers": bootstrap, "error_cb": self._on_error, "logger": _Silent()}
+        quiet = {"bootstrap.servers": bootstrap, "error_cb": self._on_error, "logger": _NullLogger()}
         self._producer = confluent_kafka.Producer(quiet | {"acks": "all", "enable.idempotence": True, "linger.ms": 0})
         self._consumer = confluent_kafka.Consumer(
             quiet | {"group.id": "bystander", "enable.auto.commit": False, "fetch.wait.max.ms": 100}
@@ -45,7 +45,7 @@ class Bystander:
         self._producer.close()
 
     def wait_round_trips(self, count: int, timeout_s: float = 60.0) -> None:
-        """So many more from now on."""
+        """Wait until `count` more records have been produced and read back, or until an error occurs."""
         target = len(self.round_trips_s) + count
         wait_until(
             lambda: len(self.round_trips_s) >= target or self.complaints,
@@ -55,7 +55,7 @@ class Bystander:
         )
 
     def judge(self, *, since: int = 0, median_s: float = 0.5, worst_s: float = 5.0) -> None:
-        """It has noticed nothing: no error, and no round trip that took long."""
+        """Assert that the client saw no error, and that its median and slowest round trips are within the limits."""
         assert not self.complaints, self.complaints
         took = self.round_trips_s[since:]
         assert took, "no round trip at all"
@@ -92,6 +92,6 @@ class Bystander:
         self.complaints.append(f"client error: {error}")
 
 
-class _Silent:
+class _NullLogger:
     def log(self, *_: object) -> None:
-        """What the library logs is told to the error callback as well, where it is an error."""
+        """Discard a log message of librdkafka. Errors also reach the error callback."""

@@ -1,4 +1,4 @@
-"""Kills captures, the database and nodes for some minutes while tables change, and compares their events with the tables.
+"""A CDC soak test: kills captures, the database and nodes while tables change, then compares events with tables.
 
 python -m tests.cluster.cdc_soak --database mariadb --seconds 300 --seed 7
 
@@ -73,7 +73,7 @@ def soak(database: str, seconds: float, seed: int, rows: int) -> bool:
         warehouse.finish()
         wrong = differences(warehouse, cluster.bootstrap_servers)
     print(f"{len(wrong)} differences; {dict(faults)}")
-    print("\n".join(one[:300] for one in wrong[:10]))
+    print("\n".join(difference[:300] for difference in wrong[:10]))
     return not wrong
 
 

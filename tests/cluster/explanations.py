@@ -1,4 +1,4 @@
-"""Waits for what `cluster explain` says about a partition of the topic `orders`."""
+"""A helper that waits until `cluster explain` reports given causes for a partition of the topic `orders`."""
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.causes import causes

@@ -45,14 +45,14 @@ RETRIABLE = (
 )
 ASSIGNORS = {"cooperative-sticky": CooperativeStickyAssignor, "range": RangePartitionAssignor}  # of kafka-python
 POLL_S = 0.05
-READ_MAX = 5_000  # at once: on a busy machine a commit takes its time, and the load does not wait
+READ_MAX = 5_000  # per poll: on a busy machine commits are slow, and the producer does not wait
 
 Ends = dict[int, tuple[int, int]]  # partition -> first and last offset
 
 
 @dataclass(frozen=True, slots=True)
 class MemberConfig:
-    """Where nothing is said, what the client does by default."""
+    """The settings of a group member's process. An empty or zero field selects the client's default."""
 
     bootstrap: str
     group: str
@@ -67,11 +67,14 @@ class MemberConfig:
 
 
 class Member(Protocol):
-    """What both clients do, each in its own way."""
+    """The common interface of group members built on confluent-kafka and on kafka-python."""
 
     def read(self) -> Ends: ...
     def commit(self, ends: Ends) -> bool:
-        """True when it was accepted, False when it may be after a rebalance, or at another coordinator."""
+        """Commit the offsets behind `ends`, and return whether the coordinator accepted them.
+
+        A rejected commit may succeed after a rebalance, or at another coordinator.
+        """
         ...
 
     def owned(self) -> list[int]: ...
@@ -85,7 +88,7 @@ class ConfluentMember:
         self._consumer.subscribe([config.topic], on_revoke=self._on_given_up, on_lost=self._on_given_up)
 
     def _on_given_up(self, _: confluent_kafka.Consumer, places: list[TopicPartition]) -> None:
-        say("gave", *sorted(place.partition for place in places))
+        print_event("gave", *sorted(place.partition for place in places))
 
     def read(self) -> Ends:
         ends: Ends = {}
@@ -95,7 +98,7 @@ class ConfluentMember:
                 assert partition is not None and offset is not None
                 ends[partition] = (ends.get(partition, (offset, 0))[0], offset)
             elif error.code() not in RETRIABLE:
-                say("error", error)
+                print_event("error", error)
         return ends
 
     def commit(self, ends: Ends) -> bool:
@@ -104,12 +107,12 @@ class ConfluentMember:
             answered = self._consumer.commit(offsets=places, asynchronous=False) or []
         except KafkaException as failure:
             if failure.args[0].code() not in RETRIABLE:
-                say("error", failure)
+                print_event("error", failure)
             return False
         return all(place.error is None for place in answered)
 
     def owned(self) -> list[int]:
-        return sorted(one.partition for one in self._consumer.assignment())
+        return sorted(place.partition for place in self._consumer.assignment())
 
     def close(self) -> None:
         self._consumer.close()
@@ -135,19 +138,19 @@ def _confluent_settings(config: MemberConfig) -> dict[str, Any]:
     return settings
 
 
-class GivenUp(kafka.ConsumerRebalanceListener):  # type: ignore[misc]
+class RevocationListener(kafka.ConsumerRebalanceListener):  # type: ignore[misc]
     def on_partitions_revoked(self, revoked: Collection[kafka.TopicPartition]) -> None:
-        say("gave", *sorted(place.partition for place in revoked))
+        print_event("gave", *sorted(place.partition for place in revoked))
 
     def on_partitions_assigned(self, assigned: Collection[kafka.TopicPartition]) -> None:
-        """`owned` tells."""
+        """Ignore the assignment, because the main loop reports it through `owned`."""
 
 
 class KafkaPythonMember:
     def __init__(self, config: MemberConfig) -> None:
         self._topic = config.topic
         self._consumer = kafka.KafkaConsumer(**_kafka_python_settings(config))
-        self._consumer.subscribe([config.topic], listener=GivenUp())
+        self._consumer.subscribe([config.topic], listener=RevocationListener())
 
     def read(self) -> Ends:
         polled = self._consumer.poll(timeout_ms=int(POLL_S * 1000), max_records=READ_MAX)
@@ -165,7 +168,7 @@ class KafkaPythonMember:
         return True
 
     def owned(self) -> list[int]:
-        return sorted(one.partition for one in self._consumer.assignment())
+        return sorted(place.partition for place in self._consumer.assignment())
 
     def close(self) -> None:
         self._consumer.close(autocommit=False)
@@ -193,17 +196,17 @@ def _kafka_python_settings(config: MemberConfig) -> dict[str, Any]:
 CLIENTS: dict[str, Callable[[MemberConfig], Member]] = {"confluent": ConfluentMember, "kafka-python": KafkaPythonMember}
 
 
-def say(*words: object) -> None:
+def print_event(*words: object) -> None:
     print(*words, flush=True)
 
 
-def read_on(member: Member) -> None:
+def read_and_commit(member: Member) -> None:
     ends = member.read()
     for partition, (first, last) in sorted(ends.items()):
-        say("read", partition, first, last)
+        print_event("read", partition, first, last)
     began_at = time.monotonic()
     if ends and member.commit(ends):
-        say("committed", began_at)
+        print_event("committed", began_at)
 
 
 def main(config: MemberConfig) -> None:
@@ -212,14 +215,14 @@ def main(config: MemberConfig) -> None:
     signal.signal(signal.SIGTERM, lambda number, _: stopping.append(number))
     member = CLIENTS[config.client](config)
     owned: list[int] = []
-    while not stopping and os.getppid() == parent:  # nobody would end it any more
+    while not stopping and os.getppid() == parent:  # exit if the test process has died
         try:
-            read_on(member)
+            read_and_commit(member)
         except kafka.errors.KafkaError as failure:
-            say("error", repr(failure))
+            print_event("error", repr(failure))
         if member.owned() != owned:
             owned = member.owned()
-            say("owns", *owned)
+            print_event("owns", *owned)
     member.close()
 
 

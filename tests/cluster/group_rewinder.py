@@ -1,4 +1,4 @@
-"""A group of one consumer that goes back and forth in a topic as it likes: two clients in one shape."""
+"""Group consumers that seek within a topic, with one interface for confluent-kafka and kafka-python."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -12,10 +12,10 @@ Records = Iterator[tuple[int, int]]  # (partition, offset)
 
 
 class Rewinder(Protocol):
-    """Member of a group that has all partitions of the topic."""
+    """A seekable consumer that is its group's only member, and so owns all partitions of the topic."""
 
     def to_offset(self, offset: int) -> None:
-        """In each partition."""
+        """Seek to the offset in every partition."""
         ...
 
     def to_time(self, timestamp_ms: int) -> None: ...
@@ -29,14 +29,14 @@ class Rewinder(Protocol):
 
 
 def read(rewinder: Rewinder, partitions: Sequence[int], count: int) -> dict[int, list[int]]:
-    """The offsets of the next so many records of each partition."""
-    found: dict[int, list[int]] = {partition: [] for partition in partitions}
+    """Poll the next `count` records of each partition, and return their offsets by partition."""
+    offsets_by_partition: dict[int, list[int]] = {partition: [] for partition in partitions}
     deadline = time.monotonic() + PATIENCE_S
-    while any(len(offsets) < count for offsets in found.values()):
-        assert time.monotonic() < deadline, f"of {count} records came {found}"
+    while any(len(offsets) < count for offsets in offsets_by_partition.values()):
+        assert time.monotonic() < deadline, f"of {count} records came {offsets_by_partition}"
         for partition, offset in rewinder.poll():
-            found[partition].append(offset)
-    return {partition: offsets[:count] for partition, offsets in found.items()}
+            offsets_by_partition[partition].append(offset)
+    return {partition: offsets[:count] for partition, offsets in offsets_by_partition.items()}
 
 
 class ConfluentRewinder:
@@ -60,8 +60,8 @@ class ConfluentRewinder:
         self._seek([TopicPartition(place.topic, place.partition, offset) for place in self._places])
 
     def to_time(self, timestamp_ms: int) -> None:
-        asked = [TopicPartition(place.topic, place.partition, timestamp_ms) for place in self._places]
-        self._seek(self._consumer.offsets_for_times(asked, timeout=30))
+        timestamps = [TopicPartition(place.topic, place.partition, timestamp_ms) for place in self._places]
+        self._seek(self._consumer.offsets_for_times(timestamps, timeout=30))
 
     def to_start(self) -> None:
         self.to_offset(OFFSET_BEGINNING)
@@ -70,11 +70,11 @@ class ConfluentRewinder:
         self.to_offset(OFFSET_END)
 
     def _seek(self, places: Sequence[TopicPartition]) -> None:
-        """Refused for a moment, while the client begins to fetch what it was assigned."""
+        """Seek to the given offsets, with retries: librdkafka rejects a seek until it has begun to fetch."""
         for place in places:
-            _wait(lambda: time.sleep(0.02), lambda place=place: self._sought(place))  # type: ignore[misc]
+            _wait(lambda: time.sleep(0.02), lambda place=place: self._try_seek(place))  # type: ignore[misc]
 
-    def _sought(self, place: TopicPartition) -> bool:
+    def _try_seek(self, place: TopicPartition) -> bool:
         try:
             self._consumer.seek(place)
         except KafkaException:
@@ -82,7 +82,10 @@ class ConfluentRewinder:
         return True
 
     def positions(self) -> list[int]:
-        """Where it stands is known only by reading: at the end, by asking where that is."""
+        """Return the end offsets, which are the consumer's positions after `to_end`.
+
+        librdkafka knows its actual position only after it has read a record.
+        """
         return [self._consumer.get_watermark_offsets(place, timeout=30)[1] for place in self._places]
 
     def poll(self) -> Records:
@@ -112,7 +115,7 @@ class KafkaPythonRewinder:
         self._consumer.partitions_for_topic(topic)  # or it joins twice, and may lose its assignment (3.0.12)
         self._consumer.subscribe([topic])
         self._early: list[tuple[int, int]] = []  # what came before all was assigned
-        self._poll_ms = 1_000  # a poll that ends before the join does is how it loses it
+        self._poll_ms = 1_000  # the assignment is lost if a poll ends before the join does
         _wait(lambda: self._early.extend(list(self.poll())), lambda: len(self._consumer.assignment()) == len(partitions))
         self._poll_ms = 50
 

@@ -1,4 +1,4 @@
-"""Settings of a group, changed through confluent-kafka."""
+"""A helper that changes a group's settings through confluent-kafka."""
 
 from collections.abc import Mapping
 

@@ -1,6 +1,6 @@
-"""A group under load, and what can be seen of it: a producer that never pauses, members that are processes, and their words.
+"""A harness for a consumer group under load: a continuous producer, member processes, and their reported events.
 
-Shared by the tests of groups and their benchmarks.
+The tests and the benchmarks of groups share it.
 """
 
 import json
@@ -31,17 +31,17 @@ def coordinator_of(bootstrap: str, group: str) -> int:
 
 
 def begin_at_zero(bootstrap: str, group: str, topic: str, partitions: int) -> None:
-    """Commit the start of each partition, so that members need no reset of offsets to begin."""
+    """Commit offset 0 for each partition, so that the group's members start without an offset reset."""
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "log_level": 0})
     places = [TopicPartition(topic, partition, 0) for partition in range(partitions)]
     try:
-        wait_until(lambda: _committed(consumer, places), f"{group} has a coordinator", timeout_s=PATIENCE_S, pause_s=0.1)
+        wait_until(lambda: _try_commit(consumer, places), f"{group} has a coordinator", timeout_s=PATIENCE_S, pause_s=0.1)
     finally:
         consumer.close()
 
 
-def _committed(consumer: Consumer, places: list[TopicPartition]) -> bool:
-    """False while the coordinator is being made, or is not ready."""
+def _try_commit(consumer: Consumer, places: list[TopicPartition]) -> bool:
+    """Try to commit the offsets, and return False if the coordinator does not exist yet or is not ready."""
     try:
         answered = consumer.commit(offsets=places, asynchronous=False) or []
     except KafkaException as failure:
@@ -51,7 +51,7 @@ def _committed(consumer: Consumer, places: list[TopicPartition]) -> bool:
 
 
 class Load:
-    """Produces to all partitions, a record each every few milliseconds, in a thread of its own."""
+    """A background thread that produces one record to every partition every `PACE_S` seconds."""
 
     def __init__(self, bootstrap: str, topic: str, partitions: int) -> None:
         self._producer = Producer({"bootstrap.servers": bootstrap, "log_level": 0})
@@ -89,7 +89,7 @@ class Load:
 
 
 class Reading(NamedTuple):
-    """A member has read these records of a partition."""
+    """A range of offsets that one group member has read from a partition."""
 
     at: float
     member: int
@@ -99,14 +99,14 @@ class Reading(NamedTuple):
 
 
 class Commit(NamedTuple):
-    """Accepted: when it was asked for, and when that was known here."""
+    """An accepted offset commit: when the member began it, and when the test received the member's report."""
 
     began_at: float
     heard_at: float
 
 
 class Members:
-    """Processes of a group, and what they say. All times are monotonic."""
+    """The member processes of a consumer group, and the events that they report. All times are monotonic."""
 
     def __init__(self, config: MemberConfig, partitions: int) -> None:
         self._config = config
@@ -129,7 +129,10 @@ class Members:
             self._end(number)
 
     def start(self, *numbers: int, **changes: str) -> None:
-        """`changes` of the group's config, `{number}` in them being the member's."""
+        """Start a member process for each number.
+
+        `changes` override fields of the configuration. In their values, `{number}` stands for the member's number.
+        """
         for number in numbers:
             own: dict[str, Any] = {name: value.format(number=number) for name, value in changes.items()}
             config = replace(self._config, **own)
@@ -154,7 +157,7 @@ class Members:
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
-        self._threads.pop(number).join()  # what it said to the end
+        self._threads.pop(number).join()  # read the rest of its output
         self.owned.pop(number, None)
 
     def _listen(self, number: int, process: "subprocess.Popen[str]") -> None:
@@ -177,10 +180,10 @@ class Members:
             case _:
                 self.errors.append(f"member {number}: {' '.join(words)}")
 
-    # --- what is seen of them
+    # --- observations
 
     def wait_for(self, condition: Callable[[], bool], what: str) -> None:
-        """Fails at the first error of a member, and when it takes too long."""
+        """Wait until the condition holds. Fail on a timeout, or at the first error that a member reports."""
 
         def is_reached() -> bool:
             if condition():
@@ -191,21 +194,21 @@ class Members:
         wait_until(is_reached, lambda: f"{what}; owned: {self.owned}", timeout_s=PATIENCE_S, pause_s=0.01)
 
     def share_all(self, count: int) -> bool:
-        """Have so many members all partitions between them, each one once, and nobody two more than another?"""
+        """Return whether `count` members own each partition exactly once, in shares that differ by at most one."""
         owned = [partitions for partitions in list(self.owned.values()) if partitions]
-        is_whole = len(owned) == count and sorted(chain(*owned)) == list(range(self._partitions))
-        return is_whole and max(map(len, owned)) - min(map(len, owned)) <= 1
+        is_complete = len(owned) == count and sorted(chain(*owned)) == list(range(self._partitions))
+        return is_complete and max(map(len, owned)) - min(map(len, owned)) <= 1
 
     def read_behind(self, ends: Mapping[int, int], since: float = 0.0) -> dict[int, float]:
-        """Partition -> when the first record behind its end was read."""
-        found: dict[int, float] = {}
+        """Return, by partition, the first time after `since` when a member read a record at or beyond `ends`."""
+        first_read_at: dict[int, float] = {}
         for reading in list(self.readings):
             if reading.at > since and reading.last >= ends[reading.partition]:
-                found.setdefault(reading.partition, reading.at)
-        return found
+                first_read_at.setdefault(reading.partition, reading.at)
+        return first_read_at
 
     def skipped(self, ends: Mapping[int, int]) -> dict[int, list[int]]:
-        """Partition -> offsets before its end that nobody has read; partitions without such are left out."""
+        """Return, by partition, the offsets below `ends` that no member has read. Omit fully read partitions."""
         read: defaultdict[int, set[int]] = defaultdict(set)
         for reading in list(self.readings):
             read[reading.partition].update(range(reading.first, reading.last + 1))

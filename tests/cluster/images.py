@@ -23,7 +23,10 @@ RELEASE_TIMEOUT_S = 20.0
 
 
 class Images:
-    """One mounted image for each directory, from `with` to its end. Whoever uses the directories has let go of them by then."""
+    """A set of ext4 images, one per directory, that are mounted during a `with` block.
+
+    All files in the directories must be closed before the block ends.
+    """
 
     def __init__(self, directory: Path, mount_points: Iterable[Path], *, image_bytes: int = IMAGE_BYTES) -> None:
         self._image_bytes = image_bytes
@@ -47,7 +50,7 @@ class Images:
         self._unmount_all()
 
     def cut_power(self, *points: Path) -> None:
-        """Of these file systems, one right after the other; of all without an argument."""
+        """Simulate a power cut on the given file systems, or on all if none is given."""
         descriptors = [os.open(point, os.O_RDONLY | os.O_DIRECTORY) for point in points or self._images]
         try:
             for descriptor in descriptors:
@@ -57,7 +60,7 @@ class Images:
                 os.close(descriptor)
 
     def mount_again(self, *points: Path) -> None:
-        """What is there after the power is back. Nobody may have files open."""
+        """Remount the file systems after a power cut, so that only synced data remains. No file may be open."""
         for point in points or tuple(self._images):
             self._unmount(point)
             self._wait_released(self._images[point])
@@ -68,11 +71,11 @@ class Images:
         self._mounted.append(point)
 
     def _unmount(self, point: Path) -> None:
-        self._wait_let_go(point)
+        self._unmount_with_retries(point)
         self._mounted.remove(point)
 
-    def _wait_let_go(self, point: Path) -> None:
-        """Unmount it. Of a process that was killed just now the kernel may still be closing files."""
+    def _unmount_with_retries(self, point: Path) -> None:
+        """Unmount the file system, and retry while it is busy: the kernel may still be closing a killed process's files."""
         deadline = time.monotonic() + RELEASE_TIMEOUT_S
         while True:
             try:
@@ -84,8 +87,11 @@ class Images:
             time.sleep(0.05)
 
     def _wait_released(self, image: Path) -> None:
-        """A process that was just put into a mount namespace of its own, a container for instance, may hold a copy of the mount
-        for a moment. Mounted again before it lets go, the image would be the same file system still, without power."""
+        """Wait until no loop device uses the image.
+
+        A process in a new mount namespace, such as a container, may briefly hold a copy of the mount. Mounting the image during
+        that time would yield the same file system, still shut down.
+        """
         wait_until(
             lambda: not _run("losetup", "--associated", str(image)),
             f"the unmounted {image} is released",

@@ -1,4 +1,4 @@
-"""Who leads what, as a client and as the nodes themselves tell it."""
+"""Helpers that look up partition leaders, ISRs and the active controller of a running cluster."""
 
 import collections
 import time
@@ -14,7 +14,7 @@ STEADY = {"session_timeout_ms": 9_000}
 
 
 def leaders_of(bootstrap: str, topic: str) -> dict[int, int]:
-    """Partition -> leading node, -1 for none."""
+    """Return the leader's node id for each partition of the topic, or -1 for a partition without a leader."""
     metadata = AdminClient({"bootstrap.servers": bootstrap}).list_topics(topic, timeout=10)
     return {index: partition.leader for index, partition in metadata.topics[topic].partitions.items()}
 
@@ -25,13 +25,13 @@ def in_sync_of(bootstrap: str, topic: str) -> dict[int, list[int]]:
 
 
 def busiest_leader(bootstrap: str, topic: str) -> int:
-    """The node that leads most partitions, the lowest id of several."""
+    """Return the node that leads the most partitions of the topic. The lowest id wins a tie."""
     counts = collections.Counter(leaders_of(bootstrap, topic).values())
     return min(counts, key=lambda node: (-counts[node], node))
 
 
 def metric(http: str, name: str, timeout_s: float = 20.0) -> float:
-    """One metric without labels, from a node's /metrics."""
+    """Return the first sample of the named metric from a node's /metrics page."""
     with urllib.request.urlopen(f"http://{http}/metrics", timeout=timeout_s) as response:
         for line in response.read().decode().splitlines():
             if line.startswith(name) and line[len(name)] in " {":
@@ -40,7 +40,7 @@ def metric(http: str, name: str, timeout_s: float = 20.0) -> float:
 
 
 def active_controller(cluster: LocalCluster, timeout_s: float = 30.0) -> int:
-    """The node that is the active controller, which leads the Raft quorum."""
+    """Wait until a node reports that it is the active controller, and return its id."""
 
     def active_node():
         for node in cluster.nodes:
@@ -55,7 +55,7 @@ def active_controller(cluster: LocalCluster, timeout_s: float = 30.0) -> int:
 
 
 def wait_in_sync(bootstrap: str, topic: str, replicas: int = 3, timeout_s: float = 60.0) -> float:
-    """Wait until every partition has all its replicas in sync; the seconds it took."""
+    """Wait until every partition has `replicas` in-sync replicas, and return the seconds waited."""
     started = time.monotonic()
     wait_until(
         lambda: {len(isr) for isr in in_sync_of(bootstrap, topic).values()} == {replicas},  # empty if the topic is not known yet

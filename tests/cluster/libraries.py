@@ -1,4 +1,4 @@
-"""Three client libraries under one shape, so that each is asked the same: confluent-kafka, kafka-python, aiokafka."""
+"""Adapters that give confluent-kafka, kafka-python and aiokafka one interface, so that a test can run on each."""
 
 import asyncio
 import contextlib
@@ -39,7 +39,7 @@ class Message:
 
 
 class Refused(Exception):
-    """What the library says when the cluster refuses; `code` is Kafka's number."""
+    """An error response from the cluster, as reported by any client library. `code` is Kafka's error code."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(f"{code}: {text}")
@@ -47,24 +47,27 @@ class Refused(Exception):
 
 
 class Library(Protocol):
-    """One library. Everything blocks until it is done."""
+    """The common, blocking interface of the client library adapters."""
 
     def produce(self, topic: str, messages: Sequence[Message], **how: Any) -> list[PartitionOffset]:
-        """`acks`, `compression` and `record_bytes_max` (of the client). Raises Refused. Offset -1 where there was no answer."""
+        """Produce the messages, and return the partition and offset of each. The offset is -1 without a response.
+
+        `how` may set `acks`, `compression` and the client's `record_bytes_max`. Raises Refused on an error response.
+        """
         ...
 
     def consume(self, topic: str, start: int | str, count: int, partition: int = 0) -> list[tuple[int, Message]]:
-        """So many records from an offset, BEGINNING or END on, with their offsets."""
+        """Read `count` records from `start` (an offset, BEGINNING or END), and return them with their offsets."""
         ...
 
     def stream(self, topic: str, partitions: Sequence[int], stop: threading.Event) -> Iterator[tuple[PartitionOffset, Message]]:
-        """All records from the beginning on, until `stop` is set."""
+        """Yield the records of the partitions from the beginning, until `stop` is set."""
         ...
 
     def ends(self, topic: str, partition: int = 0) -> tuple[int, int]: ...
     def offset_at(self, topic: str, timestamp_ms: int, partition: int = 0) -> int | None: ...
     def topics(self) -> dict[str, int]:
-        """Name -> number of partitions."""
+        """Return the number of partitions of each topic, by name."""
         ...
 
     def create_topic(self, name: str, partitions: int, replicas: int, configs: dict[str, str]) -> None: ...
@@ -73,15 +76,17 @@ class Library(Protocol):
     def configs(self, topic: str) -> dict[str, str]: ...
     def set_config(self, topic: str, name: str, value: str) -> None: ...
     def cluster(self) -> tuple[str, dict[int, str], int]:
-        """Its id, the addresses of its brokers, and its controller."""
+        """Return the cluster id, the brokers' addresses by node id, and the controller's id."""
         ...
 
     def delete_records(self, topic: str, before: int, partition: int = 0) -> int: ...
 
 
 class Confluent:
+    """The `Library` adapter for confluent-kafka."""
+
     def __init__(self, bootstrap: str, security: Mapping[str, Any] | None = None) -> None:
-        """`security` are the library's own settings for TLS and SASL, here and below."""
+        """Create the admin client. `security` holds librdkafka's settings for TLS and SASL."""
         self._settings: dict[str, Any] = {"bootstrap.servers": bootstrap, **(security or {})}
         self._admin = AdminClient(self._settings)
 
@@ -102,10 +107,16 @@ class Confluent:
 
             return on_delivery
 
-        for index, one in enumerate(messages):
-            when: dict[str, Any] = {} if one.timestamp_ms is None else {"timestamp": one.timestamp_ms}
+        for index, outgoing in enumerate(messages):
+            when: dict[str, Any] = {} if outgoing.timestamp_ms is None else {"timestamp": outgoing.timestamp_ms}
             producer.produce(
-                topic, one.value, one.key, one.partition, on_delivery=delivered(index), headers=list(one.headers), **when
+                topic,
+                outgoing.value,
+                outgoing.key,
+                outgoing.partition,
+                on_delivery=delivered(index),
+                headers=list(outgoing.headers),
+                **when,
             )
         assert producer.flush(TIMEOUT_S) == 0
         if errors:
@@ -125,15 +136,15 @@ class Confluent:
         offset = places[start] if isinstance(start, str) else start
         with self._consumer(**{"enable.partition.eof": True, "fetch.message.max.bytes": 10_000_000}) as consumer:
             consumer.assign([confluent_kafka.TopicPartition(topic, partition, offset)])
-            found: list[tuple[int, Message]] = []
+            records: list[tuple[int, Message]] = []
             deadline = time.monotonic() + TIMEOUT_S
             while time.monotonic() < deadline:
                 message = consumer.poll(1.0)
                 if message is not None and message.error() is None:
-                    found.append((message.offset() or 0, _of_confluent(message)))
-                if len(found) == count or (message is not None and message.error() is not None and not count):
-                    return found
-        raise TimeoutError(f"{len(found)} of {count} records")
+                    records.append((message.offset() or 0, _of_confluent(message)))
+                if len(records) == count or (message is not None and message.error() is not None and not count):
+                    return records
+        raise TimeoutError(f"{len(records)} of {count} records")
 
     def stream(self, topic: str, partitions: Sequence[int], stop: threading.Event) -> Iterator[tuple[PartitionOffset, Message]]:
         with self._consumer() as consumer:
@@ -150,9 +161,9 @@ class Confluent:
 
     def offset_at(self, topic: str, timestamp_ms: int, partition: int = 0) -> int | None:
         with self._consumer() as consumer:
-            asked = confluent_kafka.TopicPartition(topic, partition, timestamp_ms)
-            found = consumer.offsets_for_times([asked], timeout=TIMEOUT_S)[0].offset
-        return int(found) if found >= 0 else None
+            query = confluent_kafka.TopicPartition(topic, partition, timestamp_ms)
+            offset = consumer.offsets_for_times([query], timeout=TIMEOUT_S)[0].offset
+        return int(offset) if offset >= 0 else None
 
     def topics(self) -> dict[str, int]:
         listed = self._admin.list_topics(timeout=TIMEOUT_S).topics
@@ -178,12 +189,16 @@ class Confluent:
         self._done(self._admin.incremental_alter_configs([resource])[resource])
 
     def cluster(self) -> tuple[str, dict[int, str], int]:
-        found = self._done(self._admin.describe_cluster())
-        return found.cluster_id, {node.id: f"{node.host}:{node.port}" for node in found.nodes}, found.controller.id
+        description = self._done(self._admin.describe_cluster())
+        return (
+            description.cluster_id,
+            {node.id: f"{node.host}:{node.port}" for node in description.nodes},
+            description.controller.id,
+        )
 
     def delete_records(self, topic: str, before: int, partition: int = 0) -> int:
-        asked = confluent_kafka.TopicPartition(topic, partition, before)
-        return int(self._done(self._admin.delete_records([asked])[asked]).low_watermark)
+        new_start = confluent_kafka.TopicPartition(topic, partition, before)
+        return int(self._done(self._admin.delete_records([new_start])[new_start]).low_watermark)
 
     @staticmethod
     def _done(future: Any) -> Any:
@@ -198,6 +213,8 @@ def _of_confluent(message: Any) -> Message:
 
 
 class KafkaPython:
+    """The `Library` adapter for kafka-python."""
+
     def __init__(self, bootstrap: str, security: Mapping[str, Any] | None = None) -> None:
         self._where: dict[str, Any] = {"bootstrap_servers": bootstrap.split(","), **(security or {})}
         self._admin = kafka.admin.KafkaAdminClient(**self._where)
@@ -216,7 +233,8 @@ class KafkaPython:
         )
         try:
             sent = [
-                producer.send(topic, one.value, one.key, list(one.headers), one.partition, one.timestamp_ms) for one in messages
+                producer.send(topic, message.value, message.key, list(message.headers), message.partition, message.timestamp_ms)
+                for message in messages
             ]
             producer.flush(TIMEOUT_S)
             answers = [future.get(TIMEOUT_S) for future in sent]
@@ -252,19 +270,19 @@ class KafkaPython:
                 consumer.seek(place, start)
             if not count:
                 return [(consumer.position(place), Message(None))] if consumer.poll(300) else []
-            found = []
-            for one in consumer:
-                found.append((one.offset, _of_record(one)))
-                if len(found) == count:
-                    return found
-        raise TimeoutError(f"{len(found)} of {count} records")
+            records = []
+            for record in consumer:
+                records.append((record.offset, _of_record(record)))
+                if len(records) == count:
+                    return records
+        raise TimeoutError(f"{len(records)} of {count} records")
 
     def stream(self, topic: str, partitions: Sequence[int], stop: threading.Event) -> Iterator[tuple[PartitionOffset, Message]]:
         with self._consumer(topic, partitions) as consumer:
             while not stop.is_set():
                 for records in consumer.poll(100).values():
-                    for one in records:
-                        yield (one.partition, one.offset), _of_record(one)
+                    for record in records:
+                        yield (record.partition, record.offset), _of_record(record)
 
     def ends(self, topic: str, partition: int = 0) -> tuple[int, int]:
         with self._consumer(topic, [partition]) as consumer:
@@ -274,8 +292,8 @@ class KafkaPython:
     def offset_at(self, topic: str, timestamp_ms: int, partition: int = 0) -> int | None:
         with self._consumer(topic, [partition]) as consumer:
             place = kafka.TopicPartition(topic, partition)
-            found = consumer.offsets_for_times({place: timestamp_ms})[place]
-            return None if found is None else int(found.offset)
+            result = consumer.offsets_for_times({place: timestamp_ms})[place]
+            return None if result is None else int(result.offset)
 
     def topics(self) -> dict[str, int]:
         return {topic["name"]: len(topic["partitions"]) for topic in self._admin.describe_topics()}
@@ -292,26 +310,26 @@ class KafkaPython:
 
     def configs(self, topic: str) -> dict[str, str]:
         resource = kafka.admin.ConfigResource(kafka.admin.ConfigResourceType.TOPIC, topic)
-        found = self._checked(lambda: self._admin.describe_configs([resource], config_filter="all"))
-        ((_, topics),) = found.items()
+        response = self._checked(lambda: self._admin.describe_configs([resource], config_filter="all"))
+        ((_, topics),) = response.items()
         return {name: entry["value"] for name, entry in topics[topic].items()}
 
     def set_config(self, topic: str, name: str, value: str) -> None:
         resource = kafka.admin.ConfigResource(kafka.admin.ConfigResourceType.TOPIC, topic, {name: value})
         results = self._checked(lambda: self._admin.alter_configs([resource], raise_on_unknown=False))
-        told = results["topic"][topic]  # "OK", or the error as a text that begins with its number
-        if told != "OK":
-            raise Refused(int(told.removeprefix("[Error ").partition("]")[0]), told)
+        outcome = results["topic"][topic]  # "OK", or the error as a text that begins with its number
+        if outcome != "OK":
+            raise Refused(int(outcome.removeprefix("[Error ").partition("]")[0]), outcome)
 
     def cluster(self) -> tuple[str, dict[int, str], int]:
-        found = self._admin.describe_cluster()
-        brokers = {broker["broker_id"]: f"{broker['host']}:{broker['port']}" for broker in found["brokers"]}
-        return found["cluster_id"], brokers, found["controller_id"]
+        description = self._admin.describe_cluster()
+        brokers = {broker["broker_id"]: f"{broker['host']}:{broker['port']}" for broker in description["brokers"]}
+        return description["cluster_id"], brokers, description["controller_id"]
 
     def delete_records(self, topic: str, before: int, partition: int = 0) -> int:
         place = kafka.TopicPartition(topic, partition)
-        found = self._checked(lambda: self._admin.delete_records({place: before}))[place]
-        return int(found["low_watermark"] if isinstance(found, dict) else found.low_watermark)
+        result = self._checked(lambda: self._admin.delete_records({place: before}))[place]
+        return int(result["low_watermark"] if isinstance(result, dict) else result.low_watermark)
 
     @staticmethod
     def _checked(action: Callable[[], Any]) -> Any:
@@ -322,11 +340,13 @@ class KafkaPython:
 
 
 def _of_record(one: Any) -> Message:
-    """kafka-python and aiokafka have the same shape of records."""
+    """Convert a record of kafka-python or aiokafka to a Message."""
     return Message(one.value, one.key, tuple(one.headers), one.timestamp, one.partition)
 
 
 class Aiokafka:
+    """The `Library` adapter for aiokafka."""
+
     def __init__(self, bootstrap: str, security: Mapping[str, Any] | None = None) -> None:
         self._where: dict[str, Any] = {"bootstrap_servers": bootstrap, **(security or {})}
 
@@ -342,8 +362,8 @@ class Aiokafka:
             )
             async with producer:
                 futures = [
-                    await producer.send(topic, one.value, one.key, one.partition, one.timestamp_ms, list(one.headers))
-                    for one in messages
+                    await producer.send(topic, sent.value, sent.key, sent.partition, sent.timestamp_ms, list(sent.headers))
+                    for sent in messages
                 ]
                 answers = await asyncio.gather(*futures)
             return [(message.partition, -1) if answer is None else (answer.partition, answer.offset)
@@ -368,30 +388,30 @@ class Aiokafka:
                     await consumer.seek_to_end(place)
                 else:
                     consumer.seek(place, start)
-                found: list[tuple[int, Message]] = []
+                records: list[tuple[int, Message]] = []
                 async with asyncio.timeout(TIMEOUT_S):
-                    while len(found) < count:
-                        one = await consumer.getone()
-                        found.append((one.offset, _of_record(one)))
-                return found if count else [(0, Message(None))] * len(await consumer.getmany(timeout_ms=300))
+                    while len(records) < count:
+                        record = await consumer.getone()
+                        records.append((record.offset, _of_record(record)))
+                return records if count else [(0, Message(None))] * len(await consumer.getmany(timeout_ms=300))
 
         return self._run(run())  # type: ignore[no-any-return]
 
     def stream(self, topic: str, partitions: Sequence[int], stop: threading.Event) -> Iterator[tuple[PartitionOffset, Message]]:
-        found: list[tuple[PartitionOffset, Message]] = []
+        received: list[tuple[PartitionOffset, Message]] = []
 
         async def run() -> None:
             async with self._consumer(topic, partitions) as consumer:
                 while not stop.is_set():
                     for records in (await consumer.getmany(timeout_ms=100)).values():
-                        found.extend(((one.partition, one.offset), _of_record(one)) for one in records)
+                        received.extend(((record.partition, record.offset), _of_record(record)) for record in records)
 
         thread = threading.Thread(target=self._run, args=(run(),))
         thread.start()
         position = 0
-        while thread.is_alive() or position < len(found):
-            if position < len(found):
-                yield found[position]
+        while thread.is_alive() or position < len(received):
+            if position < len(received):
+                yield received[position]
                 position += 1
             else:
                 time.sleep(0.01)
@@ -409,8 +429,8 @@ class Aiokafka:
         async def run() -> int | None:
             async with self._consumer(topic, [partition]) as consumer:
                 place = aiokafka.TopicPartition(topic, partition)
-                found = (await consumer.offsets_for_times({place: timestamp_ms}))[place]
-                return None if found is None else int(found.offset)
+                result = (await consumer.offsets_for_times({place: timestamp_ms}))[place]
+                return None if result is None else int(result.offset)
 
         return self._run(run())  # type: ignore[no-any-return]
 
@@ -440,9 +460,9 @@ class Aiokafka:
         raise NotImplementedError("aiokafka knows only AlterConfigs, which replaces all settings; Kafka deprecates it (KIP-339)")
 
     def cluster(self) -> tuple[str, dict[int, str], int]:
-        found = self._admin(lambda admin: admin.describe_cluster())
-        brokers = {broker["node_id"]: f"{broker['host']}:{broker['port']}" for broker in found["brokers"]}
-        return found["cluster_id"], brokers, found["controller_id"]
+        description = self._admin(lambda admin: admin.describe_cluster())
+        brokers = {broker["node_id"]: f"{broker['host']}:{broker['port']}" for broker in description["brokers"]}
+        return description["cluster_id"], brokers, description["controller_id"]
 
     def delete_records(self, topic: str, before: int, partition: int = 0) -> int:
         place = aiokafka.TopicPartition(topic, partition)

@@ -1,4 +1,4 @@
-"""Clusters with several Kafka listeners: beside the plain one of `LocalCluster`, one more port per node for each name."""
+"""Local clusters whose nodes have additional named Kafka listeners, each on its own port."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -11,7 +11,10 @@ FIRST_OFFSET, PORTS_PER_LISTENER = 50, 10  # inside the block of ports that is r
 
 
 class ListenersCluster(LocalCluster):
-    """`bootstrap_servers` are those of the listener PLAINTEXT, `bootstrap(name)` those of another one."""
+    """A local cluster with named listeners in addition to PLAINTEXT.
+
+    `bootstrap_servers` has the PLAINTEXT addresses, and `bootstrap(name)` returns those of another listener.
+    """
 
     def __init__(self, protocols: Mapping[str, str], ports: ReservedPorts, nodes: int, **settings: object) -> None:
         self._first_ports = {
@@ -33,7 +36,7 @@ class ListenersCluster(LocalCluster):
 
 @contextmanager
 def cluster_with(protocols: Mapping[str, str], *, nodes: int = 3, **settings: object) -> Iterator[ListenersCluster]:
-    """A running cluster with these listeners and their protocols."""
+    """Run a cluster with an additional listener for each name and security protocol in `protocols`."""
     ports = ReservedPorts(nodes)
     try:
         with ListenersCluster(protocols, ports, nodes, **settings) as cluster:

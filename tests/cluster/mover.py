@@ -16,11 +16,11 @@ PROCESSES = multiprocessing.get_context("spawn")
 
 
 class Mover:
-    """Reads one topic, writes another and commits both in one transaction, over and over.
+    """A service that copies records between topics, and commits its output and offsets in one transaction.
 
-    A new instance takes over after each failure, and from one that gets stuck: kafka-python 3.0 may send nothing more of a
-    transaction when a coordinator has moved, though it was told of the new one (the simulator's clients go on). What is stuck may
-    wake up later, and cannot be closed. So the instances run in a process of their own, and no thread outlives the test.
+    A new instance replaces one that fails or hangs: kafka-python 3.0 may stall a transaction after its coordinator has moved,
+    even if it knows the new coordinator (the simulator's clients continue). A hung instance cannot be closed and may resume
+    later. So the instances run in a separate process, and no thread outlives the test.
     """
 
     def __init__(self, servers: str, source: str, target: str, group: str) -> None:
@@ -82,14 +82,14 @@ class Mover:
             reader.close()
 
     def _transaction(self, reader: Any, writer: Any) -> None:
-        found = reader.poll(timeout_ms=300)
-        messages = [message for ones in found.values() for message in ones]
+        polled = reader.poll(timeout_ms=300)
+        messages = [message for records in polled.values() for message in records]
         if not messages:
             return
         writer.begin_transaction()
         for message in messages:
             writer.send(self.target, message.value, partition=message.partition)
-        offsets = {place: OffsetAndMetadata(ones[-1].offset + 1, "", -1) for place, ones in found.items()}
+        offsets = {place: OffsetAndMetadata(records[-1].offset + 1, "", -1) for place, records in polled.items()}
         writer.send_offsets_to_transaction(offsets, self.group)
         writer.commit_transaction()
         with self._moved.get_lock():

@@ -1,4 +1,4 @@
-"""Requests that are well formed and make no sense: every API and version, with values from the edges of what a field can hold."""
+"""Generates well-formed but meaningless requests for every API and version, with extreme field values."""
 
 from collections.abc import Sequence
 from random import Random
@@ -29,7 +29,7 @@ TEXTS = (
     "99",
     "__x",
 )
-# A client that sets a default for all brokers, or waits for minutes, harms itself by Kafka's own rules: no finding here.
+# A client that sets a default for all brokers, or waits for minutes, harms itself by Kafka's own rules: that is not a bug.
 SPECIAL: dict[str, Sequence[Any]] = {
     "max_wait_ms": (-(2**31), -1, 0, 1, 20),
     "timeout_ms": (-(2**31), -1, 0, 1, 20, 2**31 - 1),
@@ -44,7 +44,10 @@ SPECIAL: dict[str, Sequence[Any]] = {
 
 
 def odd_requests(random: Random, count: int, topics: dict[str, UUID]) -> list[tuple[int, int, dict[str, Any]]]:
-    """(API key, version, body), the APIs and versions in turn; `topics` are those that exist."""
+    """Return `count` random requests as (API key, version, body), cycling through all APIs and versions.
+
+    `topics` has the names and ids of the existing topics.
+    """
     offered = [(key, version) for key, api in sorted(API_TABLE.items()) for version in api.versions]
     chosen = [offered[index % len(offered)] for index in range(count)]
     return [(key, version, odd_body(random, key, version, topics)) for key, version in chosen]
@@ -89,7 +92,7 @@ def _value(random: Random, field: FieldSchema, topics: dict[str, UUID]) -> Any:
 
 
 def odd_records(random: Random) -> bytes:
-    """A batch, whole or broken in one of many ways."""
+    """Return a random record batch, which may be valid, empty, truncated, corrupt or repeated."""
     records = [Record(offset=index, timestamp=random.randrange(2**40), value=b"v" * 30) for index in range(random.choice((1, 3)))]
     batch = bytearray(build_batch(records, compression=random.choice(list(Compression))))
     match random.randrange(8):

@@ -1,4 +1,4 @@
-"""Kills and pauses consumers, nodes and the database for some minutes, and compares the effects with the log.
+"""A soak test of `once`: disrupts consumers, nodes and the database, then checks that each record took effect once.
 
 python -m tests.cluster.once_soak --seconds 300 --seed 7
 
@@ -33,11 +33,11 @@ INSERT = text("INSERT INTO effects VALUES (:part, :record, :amount)")
 
 
 def consume(bootstrap: str, url: str) -> None:
-    """What a process of the service runs."""
+    """Run a `once.Consumer` that inserts a row into the table `effects` for each record."""
 
     def handle(connection: Any, records: Any) -> None:
         connection.execute(
-            INSERT, [{"part": one.partition(), "record": one.offset(), "amount": int(one.value())} for one in records]
+            INSERT, [{"part": record.partition(), "record": record.offset(), "amount": int(record.value())} for record in records]
         )
 
     settings = {"bootstrap.servers": bootstrap, "session.timeout.ms": SESSION_MS}
@@ -48,7 +48,7 @@ def consume(bootstrap: str, url: str) -> None:
 async def consume_async(bootstrap: str, url: str) -> None:
     async def handle(connection: Any, records: Any) -> None:
         await connection.execute(
-            INSERT, [{"part": one.partition, "record": one.offset, "amount": int(one.value)} for one in records]
+            INSERT, [{"part": record.partition, "record": record.offset, "amount": int(record.value)} for record in records]
         )
 
     settings = {"bootstrap_servers": bootstrap, "session_timeout_ms": SESSION_MS}
@@ -57,14 +57,14 @@ async def consume_async(bootstrap: str, url: str) -> None:
 
 
 class Service:
-    """The processes of the consumers. One that ends by itself is started again, as a service manager does."""
+    """A set of consumer processes that are restarted when they exit, as under a service manager."""
 
     def __init__(self, *words: str) -> None:
         self._words = words
-        self._processes = [self._started(number) for number in range(CONSUMERS)]
+        self._processes = [self._start_consumer(number) for number in range(CONSUMERS)]
         self.ended = 0
 
-    def _started(self, number: int) -> subprocess.Popen[bytes]:
+    def _start_consumer(self, number: int) -> subprocess.Popen[bytes]:
         kind = ("sync", "async")[number % 2]
         return subprocess.Popen([sys.executable, "-m", "tests.cluster.once_soak", "--consume", kind, *self._words])
 
@@ -72,7 +72,7 @@ class Service:
         for number, process in enumerate(self._processes):
             if process.poll() is not None:
                 self.ended += 1
-                self._processes[number] = self._started(number)
+                self._processes[number] = self._start_consumer(number)
 
     def send(self, number: int, what: signal.Signals) -> None:
         self._processes[number].send_signal(what)
@@ -84,7 +84,7 @@ class Service:
 
 
 def soak(seconds: float, seed: int) -> bool:
-    """Whether each record took effect once and in order."""
+    """Produce records under random faults, and return whether each took effect in the database exactly once."""
     rng, faults = random.Random(seed), Counter[str]()
     produced: Counter[int] = Counter()
     with postgres_server() as postgres, LocalCluster(nodes=3) as cluster:
@@ -141,14 +141,14 @@ def count(engine: Engine) -> int:
 def report(engine: Engine, produced: Counter[int], faults: Counter[str], ended: int) -> bool:
     with engine.begin() as connection:
         rows = connection.exec_driver_sql("SELECT amount, count(*) FROM effects GROUP BY 1").all()
-        found = Counter({row[0]: row[1] for row in rows})
+        effects = Counter({row[0]: row[1] for row in rows})
         twice = connection.exec_driver_sql("SELECT count(*) - count(DISTINCT (part, record)) FROM effects").scalar_one()
         offsets = once.offsets_of(connection, GROUP)
     print(
-        f"{produced.total()} records, {found.total()} effects, {twice} twice, sums {'equal' if found == produced else 'DIFFER'}"
+        f"{produced.total()} records, {effects.total()} effects, {twice} twice, sums {'equal' if effects == produced else 'DIFFER'}"
     )
     print(f"{dict(faults)}; {ended} consumers started again; offsets {offsets}")
-    return found == produced and twice == 0
+    return effects == produced and twice == 0
 
 
 if __name__ == "__main__":

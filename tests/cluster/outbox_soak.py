@@ -1,4 +1,4 @@
-"""Kills relays, the database and nodes for some minutes while an outbox publishes, and compares the topic with the database.
+"""A soak test of the outbox: kills relays, the database and nodes, then compares the topic with the database.
 
 python -m tests.cluster.outbox_soak --seconds 300 --seed 7
 """
@@ -40,7 +40,10 @@ def inject(fault: str, shop: Shop, postgres: PostgresServer, cluster: LocalClust
 
 
 def soak(seconds: float, seed: int, options: list[str]) -> bool:
-    """Whether every event is there once and in order. `options` are those of the relays."""
+    """Run an outbox under random faults, and return whether every event was published once and in order.
+
+    `options` are command-line options of the relays.
+    """
     rng, faults = random.Random(seed), Counter[str]()
     with postgres_server() as postgres, LocalCluster(nodes=3) as cluster:
         config = {"min.insync.replicas": "2", "quorumlog.dedup.window.ms": "3600000"}
@@ -57,12 +60,12 @@ def soak(seconds: float, seed: int, options: list[str]) -> bool:
                 faults[fault] += 1
             shop.close()
             shop.wait()
-            expected, found = shop.expected(), published(cluster.bootstrap_servers, TOPIC)
-    counts = [sum(map(len, events.values())) for events in (expected, found)]
-    wrong = [key for key in expected.keys() | found.keys() if expected.get(key) != found.get(key)]
+            expected, actual = shop.expected(), published(cluster.bootstrap_servers, TOPIC)
+    counts = [sum(map(len, events.values())) for events in (expected, actual)]
+    wrong = [key for key in expected.keys() | actual.keys() if expected.get(key) != actual.get(key)]
     print(f"{counts[0]} events stored, {counts[1]} published, {len(wrong)} keys differ; {dict(faults)}")
     for key in wrong[:3]:
-        print(f"key {key}: {len(expected.get(key, ()))} stored, published {found.get(key)}")
+        print(f"key {key}: {len(expected.get(key, ()))} stored, published {actual.get(key)}")
     return not wrong
 
 

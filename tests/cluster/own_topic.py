@@ -1,4 +1,4 @@
-"""Fixtures for a test that has a topic of its own in its file's `cluster`."""
+"""Fixtures that give each test its own topic in the `cluster` of its module."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from tests.support.waiting import wait_until
 
 @pytest.fixture
 def topic(cluster: Controls, request: pytest.FixtureRequest) -> str:
-    """A topic of one partition, of the test's own."""
+    """The name of a new single-partition topic for this test."""
     name = "".join(letter if letter.isalnum() else "-" for letter in request.node.name)
     create(cluster, name)
     return name

@@ -1,4 +1,4 @@
-"""Production that goes on while faults are made: three clients under one shape, and the loop that strikes in the middle."""
+"""Producers of three client libraries with one interface, and a loop that injects faults while they produce."""
 
 import asyncio
 import functools
@@ -18,7 +18,7 @@ IN_FLIGHT_MAX = 20_000
 
 
 class Client(Protocol):
-    """A producer that remembers what it was promised."""
+    """A producer that records which events were acknowledged, and which failed."""
 
     promises: Promises
 
@@ -29,14 +29,14 @@ class Client(Protocol):
 
 
 class ConfluentClient(EventProducer):
-    """confluent-kafka, idempotent."""
+    """An idempotent confluent-kafka producer that records its acknowledgements."""
 
     def close(self) -> None:
-        """librdkafka ends with its last reference."""
+        """Do nothing, because librdkafka closes a producer when its last reference is dropped."""
 
 
 class KafkaPythonClient:
-    """kafka-python, idempotent."""
+    """An idempotent kafka-python producer that records its acknowledgements."""
 
     def __init__(self, bootstrap: str, topic: str, **config: object) -> None:
         self.promises = Promises()
@@ -53,7 +53,7 @@ class KafkaPythonClient:
         sent.add_errback(self._on_failed, number)
 
     def poll(self, timeout_s: float = 0.0) -> None:
-        """It answers from a thread of its own."""
+        """Sleep for `timeout_s`. kafka-python needs no polling, because its own thread runs the callbacks."""
         threading.Event().wait(timeout_s)
 
     def flush(self, timeout_s: float = 120.0) -> int:
@@ -73,7 +73,7 @@ class KafkaPythonClient:
 
 
 class AiokafkaClient:
-    """aiokafka, idempotent, on a loop in a thread of its own."""
+    """An idempotent aiokafka producer that runs in a background thread and records its acknowledgements."""
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self.promises = Promises()
@@ -91,7 +91,7 @@ class AiokafkaClient:
             self._send_chunk()
 
     def poll(self, timeout_s: float = 0.0) -> None:
-        """It answers from its loop."""
+        """Sleep for `timeout_s`. aiokafka needs no polling, because its event loop runs the callbacks."""
         threading.Event().wait(timeout_s)
 
     def flush(self, timeout_s: float = 120.0) -> int:
@@ -132,18 +132,19 @@ class AiokafkaClient:
             self.promises.acknowledged[number] = (answer.result().partition, answer.result().offset)
 
 
-def produce_through(client: Client, events: Iterable[Event], count: int, faults: Sequence[Fault]) -> Promises:
-    """Send `count` events and make the faults on the way, evenly spread, each while records are in flight.
+def produce_with_faults(client: Client, events: Iterable[Event], count: int, faults: Sequence[Fault]) -> Promises:
+    """Send `count` events, inject the faults at even intervals, and return the producer's acknowledgements.
 
-    Production waits at the place of a fault only if the one before is not healed yet. Raises what a fault raises.
+    Each fault begins while records are in flight. Sending pauses before a fault only if the previous fault has not ended. An
+    exception from a fault is raised here.
     """
-    places = {count * turn // (len(faults) + 1): fault for turn, fault in enumerate(faults, 1)}
+    fault_at = {count * ordinal // (len(faults) + 1): fault for ordinal, fault in enumerate(faults, 1)}
     under_way: Future[None] | None = None
-    with ThreadPoolExecutor(1) as hands:
+    with ThreadPoolExecutor(1) as executor:
         for number, (key, value) in enumerate(events):
-            if number in places:
+            if number in fault_at:
                 _wait(client, under_way)
-                under_way = hands.submit(places[number])
+                under_way = executor.submit(fault_at[number])
             client.send(key, value)
             if number % 100 == 0:
                 client.poll()

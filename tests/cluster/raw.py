@@ -1,4 +1,4 @@
-"""Kafka's protocol by hand, for tests that look at single requests and answers: one socket, any API, any version.
+"""A minimal Kafka client for tests of single requests and responses, in any API and version.
 
 with RawConnection(cluster.nodes[0].kafka) as node:
     answer = node.ask("metadata", 12, topics=[{"name": "orders"}])
@@ -32,7 +32,10 @@ MEGABYTE = 1 << 20
 
 
 class RawConnection:
-    """A client's socket to one node. `ask` sends and waits; `send` and `receive` pipeline, answers coming in order."""
+    """A socket to one node that sends Kafka requests and decodes the responses.
+
+    `ask` sends one request and waits. `send` and `receive` allow pipelining; responses arrive in order.
+    """
 
     def __init__(
         self,
@@ -43,7 +46,7 @@ class RawConnection:
         tls: ssl.SSLContext | None = None,
         source: str = "",
     ) -> None:
-        """`source` is the address of this machine from which the client connects."""
+        """Connect to the node at `address`. `source` is the local IP address to connect from."""
         host, _, port = address.rpartition(":")
         self.socket = socket.socket()
         self.socket.bind((source, 0))
@@ -67,7 +70,7 @@ class RawConnection:
         self.socket.close()
 
     def ask(self, api: str, version: int, **body: Any) -> Struct:
-        """The answer to one request, which must be the next that comes."""
+        """Send a request, and return its response. No earlier response may be outstanding."""
         self.send(api, version, **body)
         return self.receive()
 
@@ -78,7 +81,7 @@ class RawConnection:
             self._expected.append((KEYS[api], version, correlation_id))
 
     def receive(self) -> Struct:
-        """The answer to the oldest request that has none yet. Raises ConnectionError if the node closes instead."""
+        """Return the response to the oldest outstanding request. Raises ConnectionError if the node disconnects."""
         key, version, correlation_id = self._expected.pop(0)
         frame = self.receive_frame()
         if frame is None:
@@ -91,12 +94,12 @@ class RawConnection:
         self.socket.sendall(data)
 
     def receive_frame(self) -> bytes | None:
-        """The next frame without its size, or None if the node has closed the connection."""
+        """Return the next frame without its size prefix, or None if the node has closed the connection."""
         head = self._receive_exactly(SIZE.size)
         return None if head is None else self._receive_exactly(SIZE.unpack(head)[0])
 
     def is_closed(self) -> bool:
-        """Whether the node has closed, or does within the timeout; anything that it says instead is read and dropped."""
+        """Discard incoming bytes until the node closes the connection, and return True. Raises on a timeout."""
         with contextlib.suppress(ConnectionError):
             while self.socket.recv(65536):
                 pass
@@ -116,7 +119,7 @@ class RawConnection:
 
 
 def request_frame(api: str, version: int, body: dict[str, Any], correlation_id: int = 1) -> bytes:
-    """A request, without the size in front."""
+    """Encode a request's header and body, without the size prefix."""
     key = KEYS[api]
     return encode_request_header(RequestHeader(key, version, correlation_id, "raw")) + encode_request(key, version, body)
 
@@ -129,20 +132,20 @@ def framed(frame: bytes) -> bytes:
 
 
 def create(cluster: LocalCluster, name: str, *, partitions: int = 1, replicas: int = 3, **configs: str) -> Any:
-    """Create a topic (settings with _ for .) and wait until each of its partitions has a leader that every node serves by."""
+    """Create a topic, and wait until every node has it in its metadata. In `configs`, write `_` for `.`."""
     given = [{"name": key.replace("_", "."), "value": value} for key, value in configs.items()]
     topic = {"name": name, "num_partitions": partitions, "replication_factor": replicas, "configs": given}
     with RawConnection(cluster.nodes[0].kafka) as node:
-        answer = node.ask("create_topics", 7, topics=[topic], timeout_ms=20_000)
-    assert answer.topics[0].error_code == ErrorCode.none, answer.topics[0].error_message
-    for one in cluster.nodes:
-        address = one.kafka
+        response = node.ask("create_topics", 7, topics=[topic], timeout_ms=20_000)
+    assert response.topics[0].error_code == ErrorCode.none, response.topics[0].error_message
+    for member in cluster.nodes:
+        address = member.kafka
         wait_until(lambda address=address: describe(address, name).error_code == ErrorCode.none)  # type: ignore[misc]
-    return answer.topics[0]
+    return response.topics[0]
 
 
 def describe(address: str, topic: str) -> Any:
-    """What one node's metadata says of one topic."""
+    """Return the topic's entry in a Metadata response from the node at `address`."""
     with RawConnection(address) as node:
         return node.ask("metadata", 12, topics=[{"name": topic}], allow_auto_topic_creation=False).topics[0]
 
@@ -152,20 +155,20 @@ def address_of(cluster: LocalCluster, node_id: int) -> str:
 
 
 def leader_of(cluster: LocalCluster, topic: str, partition: int = 0) -> int:
-    """The node that leads a partition; waits until there is one, and it knows."""
+    """Wait until a node reports itself as the partition's leader, and return its id."""
 
     def leader() -> int | None:
-        for one in cluster.nodes:
-            told = _told_leader(one.kafka, topic, partition)
-            if told is not None and _told_leader(address_of(cluster, told), topic, partition) == told:
-                return told
+        for node in cluster.nodes:
+            reported = _reported_leader(node.kafka, topic, partition)
+            if reported is not None and _reported_leader(address_of(cluster, reported), topic, partition) == reported:
+                return reported
         return None
 
     return wait_until(leader)
 
 
-def _told_leader(address: str, topic: str, partition: int) -> int | None:
-    """The leader that one node tells of, if it runs and there is one."""
+def _reported_leader(address: str, topic: str, partition: int) -> int | None:
+    """Return the partition's leader according to one node, or None if that node is down or knows no leader."""
     with contextlib.suppress(OSError):
         for state in describe(address, topic).partitions:
             if state.partition_index == partition and state.leader_id >= 0:
@@ -187,7 +190,7 @@ def to_leader(cluster: LocalCluster, topic: str, partition: int = 0) -> Iterator
 
 
 def batch(*values: bytes, **how: Any) -> bytes:
-    """One batch of records with these values; `how` as build_batch takes it."""
+    """Build a record batch with these values. `how` is passed to `build_batch`."""
     now_ms = int(time.time() * 1000)
     return build_batch([Record(offset=index, timestamp=now_ms, value=value) for index, value in enumerate(values)], **how)
 
@@ -200,19 +203,19 @@ def produce_body(
 
 
 def produce(node: RawConnection, topic: str, records: bytes, *, version: int = 9, **how: Any) -> Any:
-    """The answer for the one partition."""
+    """Send a Produce request for one partition, and return that partition's response."""
     return node.ask("produce", version, **produce_body(topic, records, **how)).responses[0].partition_responses[0]
 
 
 def produce_values(node: RawConnection, topic: str, *values: bytes, partition: int = 0) -> int:
-    """The offset that the first value got."""
+    """Produce the values as one batch, assert success, and return the base offset."""
     answer = produce(node, topic, batch(*values), partition=partition)
     assert answer.error_code == ErrorCode.none, answer.error_message
     return int(answer.base_offset)
 
 
 def fetch_body(topic: str, offset: int, *, partition: int = 0, topic_id: Any = NO_TOPIC_ID, **how: Any) -> dict[str, Any]:
-    """A fetch of one partition. `how` holds fields of the request and of the partition alike."""
+    """Build the body of a Fetch request for one partition. `how` overrides request fields and partition fields."""
     of_partition = ("current_leader_epoch", "last_fetched_epoch", "partition_max_bytes", "log_start_offset")
     wanted = {"partition": partition, "fetch_offset": offset, "partition_max_bytes": MEGABYTE, "current_leader_epoch": -1}
     wanted |= {"last_fetched_epoch": -1, "log_start_offset": -1} | {name: how.pop(name) for name in of_partition if name in how}
@@ -222,24 +225,24 @@ def fetch_body(topic: str, offset: int, *, partition: int = 0, topic_id: Any = N
 
 
 def fetch(node: RawConnection, topic: str, offset: int, *, version: int = 12, **how: Any) -> Any:
-    """The answer for the one partition."""
+    """Send a Fetch request for one partition, and return that partition's response."""
     return node.ask("fetch", version, **fetch_body(topic, offset, **how)).responses[0].partitions[0]
 
 
 def values_of(records: bytes | None) -> list[tuple[int, bytes | None]]:
-    """(offset, value) of each record in whole batches."""
-    found: list[tuple[int, bytes | None]] = []
+    """Decode complete batches, and return the (offset, value) of each record."""
+    values: list[tuple[int, bytes | None]] = []
     position = 0
     while records and position < len(records):
         header = read_header(records, position)
-        one = records[position : position + header.size]
-        found += [(record.offset, record.value) for record in iterate_records(one, header, decompressed_bytes_max=64 * MEGABYTE)]
+        raw = records[position : position + header.size]
+        values += [(record.offset, record.value) for record in iterate_records(raw, header, decompressed_bytes_max=64 * MEGABYTE)]
         position += header.size
-    return found
+    return values
 
 
 def bugs_in(cluster: LocalCluster) -> Sequence[str]:
-    """What the nodes have logged that only a mistake of ours explains."""
+    """Return the lines of the nodes' logs that indicate a bug, such as tracebacks."""
     signs = ("a bug", "Traceback", "cannot go on", "never retrieved", "was never awaited", "Unhandled", "failed on a")
     return [
         f"node {node.node_id}: {line}"

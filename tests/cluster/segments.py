@@ -1,4 +1,4 @@
-"""What lies in the nodes' data directories: the segment files of each replica, and whether they are the same."""
+"""Helpers that read and compare the replicas' segment files in the nodes' data directories."""
 
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -13,21 +13,21 @@ T = TypeVar("T")
 
 
 def segment_files(data_dir: Path, topic: str, partition: int) -> list[Path]:
-    """A replica's segments in the order of their offsets; none if it is not here."""
-    return _of_each_segment(data_dir, topic, partition, lambda path: path)
+    """Return a replica's segment files in offset order, or an empty list if the node has no such replica."""
+    return _map_segments(data_dir, topic, partition, lambda path: path)
 
 
 def segment_sizes(data_dir: Path, topic: str, partition: int) -> list[int]:
-    return _of_each_segment(data_dir, topic, partition, lambda path: path.stat().st_size)
+    return _map_segments(data_dir, topic, partition, lambda path: path.stat().st_size)
 
 
 def log_bytes(data_dir: Path, topic: str, partition: int) -> bytes:
-    """All batches of a replica. Where one segment ends and the next begins is each replica's own affair."""
-    return b"".join(_of_each_segment(data_dir, topic, partition, Path.read_bytes))
+    """Return a replica's segment files concatenated, since segment boundaries may differ between replicas."""
+    return b"".join(_map_segments(data_dir, topic, partition, Path.read_bytes))
 
 
-def _of_each_segment(data_dir: Path, topic: str, partition: int, read: Callable[[Path], T]) -> list[T]:
-    """A running node may delete a file or the directory after it was listed. Then the listing is outdated, and is repeated."""
+def _map_segments(data_dir: Path, topic: str, partition: int, read: Callable[[Path], T]) -> list[T]:
+    """Apply `read` to each segment file of a replica, and start again if the node deletes a file meanwhile."""
     while True:
         try:
             return [read(path) for path in sorted(data_dir.glob(f"logs/{topic}-{partition}-*/*.log"))]
@@ -46,9 +46,9 @@ def batches(log: bytes) -> Iterator[tuple[BatchHeader, bytes]]:
 def wait_equal(
     cluster: LocalCluster, topic: str, partitions: Iterable[int], node_ids: Iterable[int] | None = None, timeout_s: float = 60.0
 ) -> dict[int, bytes]:
-    """Wait until the replicas on these nodes (all by default) are the same byte for byte; the bytes of each partition.
+    """Wait until the replicas on the given nodes (default: all) are identical, and return each partition's bytes.
 
-    Nobody may produce meanwhile. Retention may have left them different beginnings: then they never become equal.
+    No client may produce meanwhile. Replicas that retention has left with different starts never become identical.
     """
     wanted = {node.node_id for node in cluster.nodes} if node_ids is None else set(node_ids)
     directories = [node.data_dir for node in cluster.nodes if node.node_id in wanted]

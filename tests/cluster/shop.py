@@ -1,4 +1,4 @@
-"""A shop that keeps its orders in PostgreSQL and publishes them through an outbox, while everything around it is killed.
+"""An outbox workload for fault tests: a shop that stores orders in PostgreSQL and publishes an event for each.
 
 Each customer has a counter. A transaction increments it, and adds an event with the new value. Therefore the events of a customer
 are 1, 2, 3 and so on if none is lost, repeated, out of order or from a transaction that was rolled back.
@@ -29,12 +29,15 @@ TIMEOUT_S = 60.0
 
 
 class Shop:
-    """Use it with `with`: no seller and no relay outlives the block."""
+    """An outbox workload: seller threads write orders to PostgreSQL, and relay processes publish the events.
+
+    Sellers and relays stop at the end of the `with` block.
+    """
 
     def __init__(
         self, postgres: PostgresServer, bootstrap: str, topic: str, *, customers: int = 50, in_transaction: int = 2
     ) -> None:
-        """`in_transaction` is how many customers order in one transaction, at most."""
+        """Create the outbox and customer tables. `in_transaction` is the most customers that order in one transaction."""
         self._postgres, self._bootstrap, self._topic = postgres, bootstrap, topic
         self._customers, self._in_transaction = range(1, customers + 1), in_transaction
         self._is_closed = threading.Event()
@@ -49,7 +52,10 @@ class Shop:
     # Orders.
 
     def _sell(self, transactions: int, seed: int) -> None:
-        """One after the other. If the database crashes, the last one may have happened or not."""
+        """Run random order transactions in sequence, and roll back about a tenth of them.
+
+        If the database crashes, the current transaction may or may not have committed.
+        """
         rng = random.Random(seed)
         while transactions and not self._is_closed.is_set():
             try:
@@ -66,19 +72,19 @@ class Shop:
 
     def _order(self, connection: "psycopg.Connection[tuple[int]]", customers: list[int]) -> None:
         update = "UPDATE customer SET orders = orders + 1 WHERE id = %s RETURNING orders"
-        for customer in sorted(customers):  # one order for all: no deadlocks
+        for customer in sorted(customers):  # a fixed lock order prevents deadlocks
             changed = connection.execute(update, (customer,))
             [number] = changed.fetchone() or (0,)
             outbox.add(connection, self._topic, customer, str(number))
 
     def open(self, transactions: int, sellers: int = 3) -> None:
-        """Each seller makes so many transactions, unless the shop closes earlier."""
+        """Start seller threads that each run `transactions` transactions, or fewer if the shop is closed first."""
         self._sellers = [threading.Thread(target=self._sell, args=(transactions, seed), daemon=True) for seed in range(sellers)]
         for seller in self._sellers:
             seller.start()
 
     def wait(self) -> None:
-        """Until the last order is made, and its event is published."""
+        """Wait until all sellers have finished, and all their events are published."""
         for seller in self._sellers:
             seller.join(TIMEOUT_S)
             assert not seller.is_alive()
@@ -90,24 +96,24 @@ class Shop:
     # Relays.
 
     def start_relay(self, *options: str) -> None:
-        words = ["outbox", "run", self._postgres.url, "--bootstrap-server", self._bootstrap, *options]
-        self._relays.append(subprocess.Popen([sys.executable, "-m", "quorumlog.cli.main", *words]))
+        arguments = ["outbox", "run", self._postgres.url, "--bootstrap-server", self._bootstrap, *options]
+        self._relays.append(subprocess.Popen([sys.executable, "-m", "quorumlog.cli.main", *arguments]))
 
     def kill_relay(self) -> None:
-        """The one that works."""
-        os.kill(self._working_relay(), signal.SIGKILL)
+        """Kill the active outbox relay with SIGKILL."""
+        os.kill(self._active_relay_pid(), signal.SIGKILL)
 
     @contextlib.contextmanager
     def paused_relay(self) -> Iterator[None]:
-        pid = self._working_relay()
+        pid = self._active_relay_pid()
         os.kill(pid, signal.SIGSTOP)
         try:
             yield
         finally:
             os.kill(pid, signal.SIGCONT)
 
-    def _working_relay(self) -> int:
-        """Its process id. One that has ended does not work, though its name is still in the table."""
+    def _active_relay_pid(self) -> int:
+        """Wait for a running relay to be active, and return its process id. The table may still name a dead relay."""
 
         def working_relay() -> int | None:
             pid = int(self.wait_for("relay").split(":")[1])
@@ -126,7 +132,7 @@ class Shop:
         self._database.close()
 
     def wait_for(self, field: str, value: object = None) -> str:
-        """The field of the outbox's status, as soon as it is this value, or any other than None."""
+        """Wait until a field of the outbox's status equals `value` (by default, until it is set), and return the field."""
 
         def matching_status():
             status = self._database.status()
@@ -148,8 +154,8 @@ class Shop:
 
 
 def published(bootstrap: str, topic: str) -> dict[str, list[int]]:
-    """The events of each key, in the order of the log. Each is a number."""
-    found = defaultdict(list)
+    """Read the topic to its end, and return each key's values as integers in log order."""
+    events = defaultdict(list)
     with closing(Consumer({"bootstrap.servers": bootstrap, "group.id": "shop", "enable.partition.eof": True})) as consumer:
         partitions = consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions
         consumer.assign([TopicPartition(topic, number, 0) for number in partitions])
@@ -160,5 +166,5 @@ def published(bootstrap: str, topic: str) -> dict[str, list[int]]:
             if message.error():
                 unfinished -= 1
             else:
-                found[(message.key() or b"").decode()].append(int(message.value() or b""))
-    return dict(found)
+                events[(message.key() or b"").decode()].append(int(message.value() or b""))
+    return dict(events)

@@ -1,4 +1,4 @@
-"""The tables of the warehouse and their changes, in each kind of database."""
+"""The tables and write statements of the CDC test workload, for PostgreSQL, MySQL and MongoDB."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
@@ -28,6 +28,8 @@ Transact = Callable[[Sequence[Step], bool], None]  # and whether to commit them
 
 
 class Stock(Protocol):
+    """The interface through which the CDC workload fills, changes and reads the tables of one kind of database."""
+
     url: str
     schema: str
 
@@ -38,7 +40,7 @@ class Stock(Protocol):
     def rows(self, table: str) -> Iterable[dict[str, Any]]: ...
 
     def end_turn(self) -> None:
-        """Of the capture that has it."""
+        """Release the active capture's lock in the database, so that another capture can take over."""
 
 
 POSTGRES_TABLES = """\

@@ -1,4 +1,4 @@
-"""A streams group on a running cluster, formed with raw requests."""
+"""Helpers that form a Kafka Streams group on a running cluster with raw requests."""
 
 from quorumlog.admin import Admin
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS, tasks_body
@@ -14,7 +14,10 @@ def heartbeat(cluster, body):
 
 
 def start_application(cluster, group):
-    """Form a stable group whose two members have an active and a standby task each. It has read one of three records."""
+    """Form a stable streams group of two members, each with an active and a standby task.
+
+    The group has committed the first of three input records.
+    """
     cluster.create_topic(f"{group}-in", partitions=2)
     cluster.create_topic(f"{group}-few", partitions=1)
     write(cluster, f"{group}-in", 3, partition=0)

@@ -1,4 +1,4 @@
-"""ACLs on a real node: `quorumlog acls` changes what a client of another library may do."""
+"""Tests of how `quorumlog acls` changes what clients may do on a real node."""
 
 import json
 import time
@@ -36,7 +36,7 @@ Acls = Callable[..., Result]
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[ListenersCluster]:
-    """The plain listener is for the administrator."""
+    """A node that enforces ACLs, with a SASL listener for the user alice and a plaintext one for the administrator."""
     settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
     with cluster_with({"SASL": "SASL_PLAINTEXT"}, nodes=1, **settings) as cluster:
         create_topic(cluster.bootstrap_servers, "orders", partitions=1, replicas=1)
@@ -65,8 +65,8 @@ def alice(cluster: ListenersCluster) -> dict[str, Any]:
     }
 
 
-def produced(cluster: ListenersCluster) -> str:
-    """The name of the error with which one record is refused, or nothing."""
+def produce_error(cluster: ListenersCluster) -> str:
+    """Produce one record as alice, and return the name of the error, or an empty string on success."""
     errors: list[KafkaError | None] = []
     producer = Producer(alice(cluster))
     producer.produce("orders", b"x", on_delivery=lambda error, _: errors.append(error))
@@ -75,7 +75,7 @@ def produced(cluster: ListenersCluster) -> str:
 
 
 def consumed(consumer: Consumer) -> str:
-    """The value of the next record, or the name of the error."""
+    """Poll one message, and return its value, the name of its error, or "nothing" after a timeout."""
     deadline = time.monotonic() + 20
     while time.monotonic() < deadline:
         message = consumer.poll(0.5)
@@ -85,16 +85,16 @@ def consumed(consumer: Consumer) -> str:
     return "nothing"
 
 
-def test_a_permission_comes_and_goes(cluster: ListenersCluster, acls: Acls) -> None:
-    """From `create` to `delete`, a client that does not know of it reads and writes as it may; its session ends at once."""
+def test_creating_and_deleting_acls_grants_and_revokes_access(cluster: ListenersCluster, acls: Acls) -> None:
+    """A user can produce and consume after `acls create`, and `acls delete` stops even a connected consumer."""
     asked = ("explain", "--user", "alice", "--operation", "write", "--resource", "topic:orders")
-    assert produced(cluster) == "TOPIC_AUTHORIZATION_FAILED"
+    assert produce_error(cluster) == "TOPIC_AUTHORIZATION_FAILED"
     assert acls(*asked).exit_code == 1
 
     both = ("--operation", "read", "--resource", "topic:orders", "--resource", "group:billing")
     assert acls("create", "--user", "alice", *both).exit_code == 0
     assert acls("create", "--user", "alice", "--operation", "write", "--resource", "topic:ord", "--prefix").exit_code == 0
-    assert produced(cluster) == ""
+    assert produce_error(cluster) == ""
     assert json.loads(acls(*asked, "--output", "json").output)["acl"]["resource"] == "topic:ord..."
 
     consumer = Consumer({**alice(cluster), "group.id": "billing", "auto.offset.reset": "earliest"})
@@ -108,8 +108,11 @@ def test_a_permission_comes_and_goes(cluster: ListenersCluster, acls: Acls) -> N
     assert bugs_in(cluster) == []
 
 
-def test_who_may_write_to_a_topic_may_register_its_schemas(cluster: ListenersCluster, acls: Acls) -> None:
-    """With the password of Kafka clients. Here, a client without one is the administrator."""
+def test_write_permission_on_a_topic_allows_registering_its_schemas(cluster: ListenersCluster, acls: Acls) -> None:
+    """A user who may write to a topic can register its schemas, logging in with the Kafka password.
+
+    In this cluster, a client without a password is the administrator.
+    """
     address = cluster.nodes[0].http
     administrator, client = (SchemaRegistryClient({"url": f"http://{login}{address}"}) for login in ("", "alice:secret@"))
     schema = Schema('"string"', "AVRO")
@@ -128,7 +131,7 @@ def test_who_may_write_to_a_topic_may_register_its_schemas(cluster: ListenersClu
 
 
 def test_other_tools_see_the_same_acls(cluster: ListenersCluster, acls: Acls) -> None:
-    """An administrator's; alice may not list them."""
+    """librdkafka's admin client lists an ACL from `quorumlog acls` for the administrator, but not for other users."""
     assert acls("create", "--user", "*", "--operation", "describe", "--resource", "cluster", "--deny").exit_code == 0
     anything: Any = None
     everything = AclBindingFilter(
@@ -141,8 +144,10 @@ def test_other_tools_see_the_same_acls(cluster: ListenersCluster, acls: Acls) ->
     assert acls("delete", "--all", "--yes").exit_code == 0
 
 
-def test_commands_need_no_more_than_their_request(cluster: ListenersCluster, acls: Acls, tmp_path: Path) -> None:
-    """A user that may only read a topic lists, describes and consumes it, and no other."""
+def test_read_permission_suffices_to_list_describe_and_consume_a_topic(
+    cluster: ListenersCluster, acls: Acls, tmp_path: Path
+) -> None:
+    """A user with only READ on one topic can list, describe and consume it with the CLI, and sees no other topic."""
     settings = tmp_path / "alice.properties"
     settings.write_text("".join(f"{name}={value}\n" for name, value in alice(cluster).items() if name != "bootstrap.servers"))
     create_topic(cluster.bootstrap_servers, "letters", partitions=1, replicas=1)

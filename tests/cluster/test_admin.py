@@ -1,4 +1,4 @@
-"""Kafka's rules for topics, settings and offsets, request by request: what a client library would hide is looked at here."""
+"""Tests of the admin APIs for topics, settings and offsets, with raw requests instead of a client library."""
 
 import time
 from collections.abc import Iterator
@@ -48,7 +48,7 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture(params=[1, 2, 3])
 def node(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[RawConnection]:
-    """Each node in turn: any of them forwards to the controller."""
+    """A raw connection to each of the three nodes in turn, since any node can forward to the controller."""
     with RawConnection(address_of(cluster, request.param)) as connection:
         yield connection
 
@@ -60,7 +60,7 @@ def first(cluster: Cluster) -> Iterator[RawConnection]:
 
 
 def create_topic(node: RawConnection, name: str, version: int = 7, *, validate_only: bool = False, **how: Any) -> Any:
-    """The result for one topic."""
+    """Send a CreateTopics request for one topic, and return that topic's result."""
     topic = {"name": name, "num_partitions": 1, "replication_factor": 1} | how
     return node.ask("create_topics", version, topics=[topic], timeout_ms=20_000, validate_only=validate_only).topics[0]
 
@@ -99,7 +99,7 @@ def end_of_epoch(node: RawConnection, topic: str, epoch: int, *, current: int = 
 
 
 def test_a_new_topic_shows_at_once_on_the_node_that_answered(node: RawConnection) -> None:
-    """Every node forwards to the controller, and answers when its own metadata has the topic."""
+    """Any node accepts CreateTopics, and responds only after its own metadata has the new topic."""
     name = f"visible-{node.socket.getpeername()[1]}"
     created = create_topic(
         node, name, num_partitions=4, replication_factor=3, configs=[{"name": "retention.ms", "value": "1000"}]
@@ -117,7 +117,7 @@ def test_a_new_topic_shows_at_once_on_the_node_that_answered(node: RawConnection
 
 @pytest.mark.parametrize("version", range(2, 8))
 def test_every_version_creates_and_deletes(first: RawConnection, version: int) -> None:
-    """Old clients create and delete as new ones do."""
+    """Every version of CreateTopics creates a topic, and every version of DeleteTopics deletes one."""
     created = create_topic(first, f"created-by-{version}", version)
     assert created.error_code == ErrorCode.none
     assert (created.topic_id != NO_TOPIC_ID) is (version == 7)
@@ -146,10 +146,10 @@ def test_every_version_creates_and_deletes(first: RawConnection, version: int) -
         ({"assignments": [{"partition_index": 0, "broker_ids": [1]}]}, ErrorCode.invalid_request, "-1"),
     ],
 )
-def test_what_cannot_be_created_is_refused_by_name(
+def test_an_invalid_topic_is_refused_with_a_message_that_names_the_cause(
     first: RawConnection, how: dict[str, Any], code: ErrorCode, named: str
 ) -> None:
-    """The code is Kafka's, and the message says what was seen and what is allowed; nothing is created."""
+    """An invalid CreateTopics request creates nothing, and gets Kafka's error code and a message with the cause."""
     refused = create_topic(first, how.get("name", "refused"), **{key: value for key, value in how.items() if key != "name"})
     assert refused.error_code == code
     assert named in refused.error_message
@@ -169,14 +169,14 @@ def test_what_cannot_be_created_is_refused_by_name(
     ],
 )
 def test_wrong_assignments_are_refused(first: RawConnection, given: list[tuple[int, list[int]]]) -> None:
-    """Replicas that a client chooses must exist, differ, and be as many for each partition from 0 on."""
+    """CreateTopics rejects assignments with unknown or repeated brokers, uneven sizes, or wrong partition numbers."""
     assignments = [{"partition_index": index, "broker_ids": brokers} for index, brokers in given]
     refused = create_topic(first, "assigned", num_partitions=-1, replication_factor=-1, assignments=assignments)
     assert refused.error_code == ErrorCode.invalid_replica_assignment
 
 
 def test_replicas_go_where_the_client_says(first: RawConnection) -> None:
-    """The first of the assigned brokers leads."""
+    """A new topic uses the client's replica assignment, and the first broker of each list becomes the leader."""
     assignments = [{"partition_index": 0, "broker_ids": [3, 1]}, {"partition_index": 1, "broker_ids": [2, 3]}]
     created = create_topic(first, "chosen", num_partitions=-1, replication_factor=-1, assignments=assignments)
     assert created.error_code == ErrorCode.none
@@ -186,7 +186,7 @@ def test_replicas_go_where_the_client_says(first: RawConnection) -> None:
 
 
 def test_a_name_that_is_taken_is_refused(cluster: Cluster, first: RawConnection) -> None:
-    """Also one that differs only in dots and underscores, and a name that stands twice in one request."""
+    """CreateTopics rejects a name that exists, collides in dots and underscores, or appears twice in the request."""
     create(cluster, "taken.name")
     assert create_topic(first, "taken.name").error_code == ErrorCode.topic_already_exists
     assert create_topic(first, "taken_name").error_code == ErrorCode.invalid_topic_exception
@@ -197,7 +197,7 @@ def test_a_name_that_is_taken_is_refused(cluster: Cluster, first: RawConnection)
 
 
 def test_to_validate_only_creates_nothing(first: RawConnection) -> None:
-    """The answer is as if it had been created, but for the id."""
+    """CreateTopics with `validate_only` returns the usual result without a topic id, and creates nothing."""
     settings = [{"name": "retention.ms", "value": "77"}]
     tried = create_topic(first, "tried", num_partitions=-1, replication_factor=-1, configs=settings, validate_only=True)
     assert {entry.name: entry.value for entry in tried.configs if entry.config_source == OF_TOPIC} == {"retention.ms": "77"}
@@ -214,8 +214,8 @@ def describe_all(node: RawConnection) -> set[str]:
 # --- DeleteTopics
 
 
-def test_a_topic_goes_by_name_or_by_id(cluster: Cluster, node: RawConnection) -> None:
-    """Any node takes the request, and afterwards does not know the topic."""
+def test_a_topic_is_deleted_by_name_or_by_id(cluster: Cluster, node: RawConnection) -> None:
+    """Any node deletes a topic by name or by id, and then reports the topic as unknown."""
     by_name, by_id = (create(cluster, f"goes-by-{how}-{node.socket.getpeername()[1]}") for how in ("name", "id"))
     topics = [{"name": by_name.name}, {"name": None, "topic_id": by_id.topic_id}]
     deleted = node.ask("delete_topics", 6, topics=topics, timeout_ms=20_000).responses
@@ -227,8 +227,8 @@ def test_a_topic_goes_by_name_or_by_id(cluster: Cluster, node: RawConnection) ->
     assert seen.error_code == ErrorCode.unknown_topic_id
 
 
-def test_a_deletion_must_say_what_it_means(cluster: Cluster, first: RawConnection) -> None:
-    """Kafka refuses what is unknown, named twice, named both ways or not at all, each by itself; the topic meant stays."""
+def test_delete_topics_refuses_unknown_and_ambiguous_entries(cluster: Cluster, first: RawConnection) -> None:
+    """DeleteTopics rejects each entry that is unknown, repeated, or has both or neither of name and id, as in Kafka."""
     kept = create(cluster, "kept")
     unknown = UUID(int=5)
     topics = [
@@ -254,8 +254,8 @@ def test_a_deletion_must_say_what_it_means(cluster: Cluster, first: RawConnectio
     assert "kept" in describe_all(first)
 
 
-def test_a_topic_named_both_ways_in_one_deletion_stays(cluster: Cluster, first: RawConnection) -> None:
-    """By its name and by its id in the same request is a repeat too."""
+def test_deleting_a_topic_by_name_and_by_id_in_one_request_is_invalid(cluster: Cluster, first: RawConnection) -> None:
+    """DeleteTopics returns INVALID_REQUEST if one request lists a topic by its name and again by its id."""
     kept = create(cluster, "kept-too")
     topics = [{"name": "kept-too"}, {"name": None, "topic_id": kept.topic_id}]
     deleted = first.ask("delete_topics", 6, topics=topics, timeout_ms=20_000).responses
@@ -266,7 +266,7 @@ def test_a_topic_named_both_ways_in_one_deletion_stays(cluster: Cluster, first: 
 
 
 def test_a_topic_grows(cluster: Cluster, node: RawConnection) -> None:
-    """The new partitions show at once on the node that answered, with as many replicas as the others."""
+    """CreatePartitions adds partitions with the topic's replication factor, visible at once on the responding node."""
     name = f"grows-{node.socket.getpeername()[1]}"
     create(cluster, name, partitions=2)
     tried = node.ask(
@@ -285,7 +285,7 @@ def test_a_topic_grows(cluster: Cluster, node: RawConnection) -> None:
 
 @pytest.mark.parametrize("version", range(4))
 def test_a_wrong_growth_is_refused(cluster: Cluster, first: RawConnection, version: int) -> None:
-    """Fewer, as many, unknown, twice, or to brokers that do not exist."""
+    """CreatePartitions rejects a count that is not higher, an unknown or repeated topic, and an invalid assignment."""
     create(cluster, f"grown-{version}", partitions=2, replicas=2)
     name = f"grown-{version}"
     cases = [
@@ -312,7 +312,7 @@ def test_a_wrong_growth_is_refused(cluster: Cluster, first: RawConnection, versi
 
 @pytest.mark.parametrize("version", range(1, 5))
 def test_settings_of_a_topic_tell_where_they_come_from(cluster: Cluster, first: RawConnection, version: int) -> None:
-    """Defaults are there with what was set, and their synonyms if they are wanted."""
+    """DescribeConfigs returns a topic's own and default settings with their sources, and synonyms on request."""
     create(cluster, f"set-{version}", retention_ms="12345")
     seen = describe_configs(first, f"set-{version}", version=version, include_synonyms=True, include_documentation=True)
     entries = {entry.name: entry for entry in seen.configs}
@@ -326,7 +326,7 @@ def test_settings_of_a_topic_tell_where_they_come_from(cluster: Cluster, first: 
 
 
 def test_an_empty_list_of_settings_means_all(cluster: Cluster, first: RawConnection) -> None:
-    """Kafka takes it like null; names that it does not know it passes over."""
+    """DescribeConfigs returns all settings for an empty list of names, and skips unknown names, as in Kafka."""
     create(cluster, "listed")
     every = {entry.name for entry in describe_configs(first, "listed", names=None).configs}
     assert {entry.name for entry in describe_configs(first, "listed", names=[]).configs} == every
@@ -334,8 +334,8 @@ def test_an_empty_list_of_settings_means_all(cluster: Cluster, first: RawConnect
     assert [entry.name for entry in some] == ["retention.ms"]
 
 
-def test_what_has_no_settings_is_refused_by_itself(cluster: Cluster, first: RawConnection) -> None:
-    """One wrong resource does not spoil the others, to describe or to alter."""
+def test_an_invalid_config_resource_does_not_fail_the_other_resources(cluster: Cluster, first: RawConnection) -> None:
+    """In a request to describe or alter settings, an invalid resource gets its own error, and valid ones succeed."""
     create(cluster, "right")
     wanted = [(TOPIC, "right"), (TOPIC, "nowhere"), (TOPIC, "not a name"), (BROKER, "2"), (BROKER, "x"), (77, "right")]
     codes = [
@@ -359,7 +359,7 @@ def test_what_has_no_settings_is_refused_by_itself(cluster: Cluster, first: RawC
 
 
 def test_settings_of_a_broker(first: RawConnection) -> None:
-    """A broker tells its own settings, those that need a restart as read-only."""
+    """A broker describes its own settings, and marks those that need a restart as read-only."""
     entries = {entry.name: entry for entry in describe_configs(first, "1", BROKER).configs}
     assert entries["num.partitions"].read_only
     assert not entries["log.retention.ms"].read_only
@@ -381,7 +381,7 @@ def test_settings_of_a_broker(first: RawConnection) -> None:
 def test_a_wrong_setting_changes_nothing(
     cluster: Cluster, node: RawConnection, change: tuple[str, int, str | None], code: ErrorCode, named: str
 ) -> None:
-    """The message names what is allowed, and the other changes of the same resource are not made either."""
+    """An invalid setting is rejected with an explanation, together with the other changes to the same topic."""
     name = f"unchanged-{change[0]}-{change[1]}-{change[2]}"
     if name not in describe_all(node):
         create(cluster, name)
@@ -392,7 +392,7 @@ def test_a_wrong_setting_changes_nothing(
 
 
 def test_settings_are_set_tried_and_removed(cluster: Cluster, node: RawConnection) -> None:
-    """From any node, seen at once there; to validate only changes nothing."""
+    """Any node can set or delete a topic setting and shows the change at once; `validate_only` changes nothing."""
     name = f"altered-{node.socket.getpeername()[1]}"
     create(cluster, name)
     assert alter(node, name, ("retention.ms", SET, "5"), validate_only=True).error_code == ErrorCode.none
@@ -403,8 +403,8 @@ def test_settings_are_set_tried_and_removed(cluster: Cluster, node: RawConnectio
     assert describe_configs(node, name, names=["retention.ms"]).configs[0].config_source == DEFAULT
 
 
-def test_the_size_of_a_batch_is_bounded_as_soon_as_that_is_altered(cluster: Cluster) -> None:
-    """max.message.bytes holds for the next batch, down and up again."""
+def test_a_change_of_max_message_bytes_applies_to_the_next_batch(cluster: Cluster) -> None:
+    """Lowering or resetting a topic's `max.message.bytes` applies to the very next batch."""
     create(cluster, "sized")
     small, large = batch(b"x" * 100), batch(b"x" * 2000)
     with to_leader(cluster, "sized") as node:
@@ -419,7 +419,7 @@ def test_the_size_of_a_batch_is_bounded_as_soon_as_that_is_altered(cluster: Clus
 
 
 def test_retention_follows_its_setting(cluster: Cluster) -> None:
-    """Records older than retention.ms go soon after it was lowered."""
+    """Expired records are deleted soon after a topic's `retention.ms` is lowered."""
     create(cluster, "fading", retention_ms="-1")
     with to_leader(cluster, "fading") as node:
         old = build_batch([Record(timestamp=1_000_000, value=b"old")])
@@ -434,8 +434,8 @@ def test_retention_follows_its_setting(cluster: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_the_least_in_sync_set_follows_its_setting(cluster: Cluster) -> None:
-    """With a node down, three of three are too few, two are not; the node comes back and three are enough again."""
+def test_a_change_of_min_insync_replicas_applies_to_the_next_produce(cluster: Cluster) -> None:
+    """With one of three nodes down, raising `min.insync.replicas` to 3 fails acks=all writes until the node returns."""
     create(cluster, "insync")
     down = other_than(cluster, leader_of(cluster, "insync"))
     cluster.kill(down)
@@ -450,12 +450,12 @@ def test_the_least_in_sync_set_follows_its_setting(cluster: Cluster) -> None:
 
 
 def node_index(cluster: Cluster, down: int) -> int:
-    """A node that runs."""
+    """Return the index in `cluster.nodes` of the first node other than `down`."""
     return next(index for index, node in enumerate(cluster.nodes) if node.node_id != down)
 
 
 def test_a_compacted_topic_names_the_records_that_it_cannot_take(cluster: Cluster) -> None:
-    """Those without a key; whoever sends with keys is served. What is stored is in the topic's compression."""
+    """A compacted topic reports the records that lack a key, and stores valid batches in the topic's compression."""
     create(cluster, "compacted", cleanup_policy="compact", compression_type="zstd")
     with to_leader(cluster, "compacted") as node:
         keyless = build_batch([Record(key=b"k", value=b"v"), Record(offset=1, value=b"v")])
@@ -468,7 +468,7 @@ def test_a_compacted_topic_names_the_records_that_it_cannot_take(cluster: Cluste
 
 
 def test_zstd_needs_a_version_that_can_read_it(cluster: Cluster) -> None:
-    """KIP-110: a client that old would not be able to fetch its own records."""
+    """Produce before version 7 rejects zstd, because such a client could not fetch its own records (KIP-110)."""
     create(cluster, "zstd")
     records = build_batch([Record(value=b"v")], compression=Compression.ZSTD)
     with to_leader(cluster, "zstd") as node:
@@ -477,7 +477,7 @@ def test_zstd_needs_a_version_that_can_read_it(cluster: Cluster) -> None:
 
 
 def test_records_of_tomorrow_are_refused(cluster: Cluster) -> None:
-    """More than an hour ahead of the leader's clock, unless the topic allows it."""
+    """A record dated a day ahead is rejected until `message.timestamp.after.max.ms` (default: an hour) allows it."""
     create(cluster, "early")
     tomorrow = build_batch([Record(timestamp=int((time.time() + 86_400) * 1000), value=b"v")])
     with to_leader(cluster, "early") as node:
@@ -488,7 +488,7 @@ def test_records_of_tomorrow_are_refused(cluster: Cluster) -> None:
 
 
 def test_groups_have_settings_before_they_exist(first: RawConnection) -> None:
-    """Within the brokers' bounds; the list of what has settings shows them."""
+    """A group that does not exist yet can be configured within the brokers' limits, and ListConfigResources lists it."""
     assert alter(first, "readers", ("consumer.session.timeout.ms", SET, "50000"), kind=GROUP).error_code == ErrorCode.none
     refused = alter(first, "readers", ("consumer.session.timeout.ms", SET, "5000"), kind=GROUP)
     assert refused.error_code == ErrorCode.invalid_config and "45000 to 60000" in refused.error_message
@@ -500,8 +500,8 @@ def test_groups_have_settings_before_they_exist(first: RawConnection) -> None:
     assert [one.resource_name for one in listed] == ["readers"]
 
 
-def test_an_older_alteration_replaces_everything(cluster: Cluster, node: RawConnection) -> None:
-    """What it does not name is taken back."""
+def test_alter_configs_replaces_all_settings_of_a_topic(cluster: Cluster, node: RawConnection) -> None:
+    """The non-incremental AlterConfigs resets every topic setting that the request omits."""
     name = f"replaced-{node.socket.getpeername()[1]}"
     create(cluster, name, retention_ms="5", segment_ms="6")
     resource = {"resource_type": TOPIC, "resource_name": name, "configs": [{"name": "segment.ms", "value": "7"}]}
@@ -513,8 +513,8 @@ def test_an_older_alteration_replaces_everything(cluster: Cluster, node: RawConn
 # --- what admin clients read
 
 
-def test_every_node_tells_how_the_quorum_stands(cluster: Cluster, node: RawConnection) -> None:
-    """The leader knows; the others ask it."""
+def test_every_node_describes_the_quorum(cluster: Cluster, node: RawConnection) -> None:
+    """Every node responds to DescribeQuorum with the quorum's leader, voters and offsets."""
     cluster.wait_ready()
     wanted = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
 
@@ -528,8 +528,8 @@ def test_every_node_tells_how_the_quorum_stands(cluster: Cluster, node: RawConne
     assert max(voter.log_end_offset for voter in seen.current_voters) >= seen.high_watermark > 0
 
 
-def test_admin_libraries_find_what_they_ask_for(cluster: Cluster) -> None:
-    """confluent-kafka and kafka-python show cluster, topics, settings and directories, each by its own calls."""
+def test_admin_libraries_describe_the_cluster_topics_settings_and_log_dirs(cluster: Cluster) -> None:
+    """confluent-kafka can describe the cluster and settings, and kafka-python the topics and log directories."""
     create(cluster, "shown", partitions=3, retention_ms="77")
     with to_leader(cluster, "shown") as node:
         produce_values(node, "shown", b"x" * 1000)
@@ -552,7 +552,7 @@ def test_admin_libraries_find_what_they_ask_for(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("version", range(3))
 def test_the_cluster_is_described(cluster: Cluster, first: RawConnection, version: int) -> None:
-    """All brokers with their addresses, a controller among them, and the cluster's id."""
+    """DescribeCluster returns the cluster id, every broker's address, and one of the brokers as the controller."""
     cluster.wait_ready()
     seen = first.ask("describe_cluster", version, endpoint_type=1)
     addresses = {broker.broker_id: f"{broker.host}:{broker.port}" for broker in seen.brokers}
@@ -562,14 +562,14 @@ def test_the_cluster_is_described(cluster: Cluster, first: RawConnection, versio
 
 
 def test_controllers_are_not_described_here(first: RawConnection) -> None:
-    """KIP-919: a listener of brokers says that it is one; another kind is unknown."""
+    """A broker's listener rejects DescribeCluster for controller endpoints and for unknown endpoint types (KIP-919)."""
     assert first.ask("describe_cluster", 1, endpoint_type=2).error_code == ErrorCode.mismatched_endpoint_type
     assert first.ask("describe_cluster", 1, endpoint_type=3).error_code == ErrorCode.unsupported_endpoint_type
 
 
 @pytest.mark.parametrize("version", range(14))
 def test_metadata_in_every_version(cluster: Cluster, first: RawConnection, version: int) -> None:
-    """All topics, some, or none, in the way of the version; a topic that cannot be has the code for that."""
+    """Every version of Metadata returns the requested topics, and error codes for unknown or invalid names."""
     if "described" not in describe_all(first):
         create(cluster, "described", partitions=3)
     every = first.ask("metadata", version, topics=[] if version == 0 else None)
@@ -590,15 +590,18 @@ def test_metadata_in_every_version(cluster: Cluster, first: RawConnection, versi
 
 
 @pytest.mark.parametrize("version", [10, 11])
-def test_topic_ids_wait_for_version_12(cluster: Cluster, first: RawConnection, version: int) -> None:
-    """Versions 10 and 11 have the field, but Kafka refuses what is in it; the answer can hold no null name."""
+def test_metadata_refuses_topic_ids_before_version_12(cluster: Cluster, first: RawConnection, version: int) -> None:
+    """Metadata versions 10 and 11 reject a lookup by topic id, as in Kafka, although they have the field.
+
+    The topic's name in the response is empty, because these versions allow no null there.
+    """
     for topic in ({"name": None}, {"name": None, "topic_id": UUID(int=1)}):
         (refused,) = first.ask("metadata", version, topics=[topic]).topics
         assert (refused.name, refused.error_code) == ("", ErrorCode.invalid_request)
 
 
 def test_metadata_by_id(cluster: Cluster, first: RawConnection) -> None:
-    """From version 12 on a topic is found by its id alone."""
+    """Metadata version 12 finds a topic by its id alone, and reports an unknown id."""
     known = create(cluster, "by-id")
     topics = [{"name": None, "topic_id": known.topic_id}, {"name": None, "topic_id": UUID(int=9)}]
     seen = {topic.topic_id: topic for topic in first.ask("metadata", 12, topics=topics).topics}
@@ -607,7 +610,10 @@ def test_metadata_by_id(cluster: Cluster, first: RawConnection) -> None:
 
 
 def test_an_unknown_topic_is_created_where_that_is_allowed(cluster: Cluster, node: RawConnection) -> None:
-    """By asking any node, which calls it unknown in that answer, as Kafka does; asked for twice, it is there once."""
+    """A Metadata request to any node auto-creates a topic, but still reports it as unknown, as in Kafka.
+
+    A name that the request repeats appears once in the response.
+    """
     name = f"born-{node.socket.getpeername()[1]}"
     (seen,) = node.ask("metadata", 12, topics=[{"name": name}, {"name": name}]).topics
     assert (seen.error_code, seen.partitions) == (ErrorCode.unknown_topic_or_partition, ())
@@ -620,7 +626,7 @@ def test_an_unknown_topic_is_created_where_that_is_allowed(cluster: Cluster, nod
 
 @pytest.fixture(scope="module")
 def timed(cluster: Cluster) -> str:
-    """Ten records of 10 ms each in two batches, the second older than the first: 2000 to 2040, then 1000 to 1040."""
+    """A topic with two batches of five records, whose timestamps run from 2000 to 2040 and then from 1000 to 1040."""
     create(cluster, "timed", retention_ms="-1")
     with to_leader(cluster, "timed") as node:
         for start in (2000, 1000):
@@ -631,7 +637,7 @@ def timed(cluster: Cluster) -> str:
 
 @pytest.mark.parametrize("version", range(1, 12))
 def test_offsets_by_time(cluster: Cluster, timed: str, version: int) -> None:
-    """The ends, and the first record that is not older, exact to the record; nothing beyond the newest."""
+    """ListOffsets returns the log's start, its end, or the first record at or after a timestamp (-1 if none)."""
     with to_leader(cluster, timed) as node:
         cases = {EARLIEST: 0, LATEST: 10, 0: 0, 2000: 0, 2001: 1, 2040: 4, 2041: -1, 1020: 0}
         for timestamp, offset in cases.items():
@@ -647,7 +653,7 @@ def test_offsets_by_time(cluster: Cluster, timed: str, version: int) -> None:
 
 
 def test_offsets_are_refused_with_reasons(cluster: Cluster, timed: str) -> None:
-    """An unknown partition, another node, an epoch that is over or has not begun, a partition named twice."""
+    """ListOffsets fails for an unknown or repeated partition, for a future leader epoch, and on a non-leader."""
     leader = leader_of(cluster, timed)
     with to_leader(cluster, timed) as node:
         epoch = describe(address_of(cluster, leader), timed).partitions[0].leader_epoch
@@ -664,7 +670,7 @@ def test_offsets_are_refused_with_reasons(cluster: Cluster, timed: str) -> None:
 
 
 def test_a_batch_may_be_searched_in_every_compression(cluster: Cluster) -> None:
-    """A timestamp is found inside compressed batches too."""
+    """ListOffsets finds the exact record for a timestamp inside a batch, with every compression codec."""
     create(cluster, "pressed", retention_ms="-1")
     with to_leader(cluster, "pressed") as node:
         for compression in range(5):
@@ -676,7 +682,7 @@ def test_a_batch_may_be_searched_in_every_compression(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("version", range(3))
 def test_records_are_deleted_from_the_beginning(cluster: Cluster, version: int) -> None:
-    """What lies before is out of range at once; inside a batch the rest of it stays; -1 is everything committed."""
+    """DeleteRecords moves the log start at once, even into a batch; the offset -1 deletes all committed records."""
     name = f"cut-{version}"
     create(cluster, name)
     with to_leader(cluster, name) as node:
@@ -697,8 +703,8 @@ def test_records_are_deleted_from_the_beginning(cluster: Cluster, version: int) 
 
 
 @pytest.mark.parametrize("version", range(2, 5))
-def test_where_an_epoch_ended(cluster: Cluster, version: int) -> None:
-    """A consumer asks whether what it read was committed: the present epoch ends where the log does."""
+def test_the_current_leader_epoch_ends_at_the_log_end(cluster: Cluster, version: int) -> None:
+    """OffsetForLeaderEpoch returns the log end for the current epoch, and -1 for a future epoch."""
     name = f"epochs-{version}"
     create(cluster, name)
     with to_leader(cluster, name) as node:
@@ -716,7 +722,7 @@ def test_where_an_epoch_ended(cluster: Cluster, version: int) -> None:
 
 @pytest.mark.slow
 def test_epochs_over_a_change_of_leader(cluster: Cluster) -> None:
-    """The old epoch ends where the new one begins, for whoever asks the new leader; whoever believes in the old one is fenced."""
+    """After a leader change, the old epoch ends where the new one begins, and requests with the old epoch are fenced."""
     create(cluster, "moved")
     old = leader_of(cluster, "moved")
     with to_leader(cluster, "moved") as node:

@@ -1,4 +1,4 @@
-"""Unmodified client libraries: what they can do with Kafka they can do here, and what is refused they can tell."""
+"""Tests of producing, consuming and administration with unmodified Kafka client libraries and kcat."""
 
 import os
 import subprocess
@@ -31,7 +31,7 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture
 def connect(cluster: Cluster) -> Iterator[Callable[[str], Library]]:
-    """Makes a library by its name. Only kafka-python keeps a client that has to be closed."""
+    """A function that connects a client library by name. kafka-python's admin client is closed after the test."""
 
     def make(name: str) -> Library:
         library = LIBRARIES[name](cluster.bootstrap_servers)
@@ -50,9 +50,9 @@ def library(connect: Callable[[str], Library], request: pytest.FixtureRequest) -
 
 @pytest.fixture
 def topic(cluster: Cluster, request: pytest.FixtureRequest) -> str:
-    """A topic of two partitions, of the test's own."""
+    """The name of a new topic with two partitions for this test."""
     name = "".join(letter if letter.isalnum() else "-" for letter in request.node.name)[:200]
-    create(cluster, name, partitions=2, retention_ms="-1")  # the times are of old
+    create(cluster, name, partitions=2, retention_ms="-1")  # the tests use old timestamps
     return name
 
 
@@ -61,7 +61,7 @@ def topic(cluster: Cluster, request: pytest.FixtureRequest) -> str:
 
 @pytest.mark.parametrize("compression", COMPRESSIONS)
 def test_records_come_back_as_they_were_sent(library: Library, topic: str, compression: str | None) -> None:
-    """Keys, values, nulls, headers and timestamps, in every compression; read by the same library and by another."""
+    """Keys, values, nulls, headers and timestamps are read back unchanged, with every library and compression."""
     sent = [
         Message(b"value", b"key", (("name", b"value"), ("name", b""), ("\u00e4", b"\x00\xff")), 1_600_000_000_123),
         Message(None, b"tombstone", (), 1_600_000_000_124),
@@ -75,7 +75,7 @@ def test_records_come_back_as_they_were_sent(library: Library, topic: str, compr
 
 
 def test_one_library_reads_what_another_wrote(cluster: Cluster, connect: Callable[[str], Library]) -> None:
-    """Each with its own compression, in one partition: all read the same."""
+    """Every library reads the same records from a partition that all have written to with different compressions."""
     create(cluster, "mixed", retention_ms="-1")
     libraries = {name: connect(name) for name in LIBRARIES}
     sent = []
@@ -88,15 +88,15 @@ def test_one_library_reads_what_another_wrote(cluster: Cluster, connect: Callabl
 
 
 @pytest.mark.parametrize("acks", ["all", 1, 0])
-def test_every_acks(library: Library, topic: str, acks: str | int) -> None:
-    """With an answer there is an offset; without one the records are there all the same."""
+def test_records_are_stored_with_every_acks_setting(library: Library, topic: str, acks: str | int) -> None:
+    """Records are stored with acks=all, 1 and 0, and acknowledged records get their offsets."""
     places = library.produce(topic, [Message(b"%d" % index) for index in range(10)], acks=acks)
     assert [offset for _, offset in places] == ([-1] * 10 if acks == 0 and places[0][1] < 0 else list(range(10)))
     assert [message.value for _, message in library.consume(topic, BEGINNING, 10)] == [b"%d" % index for index in range(10)]
 
 
 def test_large_records(library: Library, topic: str) -> None:
-    """Up to max.message.bytes they are taken; over it the cluster refuses, and the library says so."""
+    """A record within `max.message.bytes` is stored, and each library reports MESSAGE_TOO_LARGE for a larger one."""
     fitting = Message(os.urandom(1_000_000))
     assert library.produce(topic, [fitting], record_bytes_max=20_000_000) == [(0, 0)]
     with pytest.raises(Refused) as refused:
@@ -108,7 +108,7 @@ def test_large_records(library: Library, topic: str) -> None:
 
 
 def test_a_raised_limit_is_obeyed(library: Library, cluster: Cluster) -> None:
-    """A topic that takes more takes it from every library, and gives it back."""
+    """Every library can produce and consume an 8 MB record if the topic's `max.message.bytes` allows it."""
     name = f"large-{type(library).__name__}"
     create(cluster, name, max_message_bytes="9000000")
     large = Message(os.urandom(8_000_000))
@@ -120,7 +120,7 @@ def test_a_raised_limit_is_obeyed(library: Library, cluster: Cluster) -> None:
 
 
 def test_seeking(library: Library, topic: str) -> None:
-    """By offset, to the beginning and to the end; the ends are told."""
+    """Every library can seek to an offset, the beginning or the end, and can look up start and end offsets."""
     library.produce(topic, [Message(b"%d" % index, timestamp_ms=1000 + index) for index in range(20)])
     assert [offset for offset, _ in library.consume(topic, 13, 7)] == list(range(13, 20))
     assert [offset for offset, _ in library.consume(topic, BEGINNING, 3)] == [0, 1, 2]
@@ -131,7 +131,7 @@ def test_seeking(library: Library, topic: str) -> None:
 
 
 def test_offsets_for_times(library: Library, topic: str) -> None:
-    """The first record that is not older; none beyond the newest."""
+    """A lookup by timestamp finds the first record at or after that time, and no record after the newest."""
     for start in (1000, 2000):
         library.produce(
             topic, [Message(b"%d" % index, timestamp_ms=start + 10 * index) for index in range(10)], compression="gzip"
@@ -147,7 +147,7 @@ def test_offsets_for_times(library: Library, topic: str) -> None:
 
 
 def test_topics_are_made_shown_grown_and_deleted(library: Library) -> None:
-    """The whole life of a topic; what is wrong is refused with Kafka's code."""
+    """Every library can create, describe, grow and delete a topic, and gets Kafka's error codes for invalid steps."""
     name = f"life-{type(library).__name__}"
     library.create_topic(name, 2, 3, {"retention.ms": "123456"})
     wait_until(lambda: library.topics().get(name) == 2)
@@ -177,7 +177,7 @@ def test_topics_are_made_shown_grown_and_deleted(library: Library) -> None:
     ],
 )
 def test_wrong_topics_are_refused(library: Library, name: str, replicas: int, configs: dict[str, str], code: ErrorCode) -> None:
-    """With Kafka's code, which the library knows."""
+    """Creating a topic with an invalid name, replication factor or setting fails with Kafka's error code."""
     with pytest.raises(Refused) as refused:
         library.create_topic(name, 1, replicas, configs)
     assert refused.value.code == code
@@ -190,7 +190,7 @@ def setting_at(address: str, topic: str, name: str) -> str:
 
 
 def test_settings_are_described_and_altered(library: Library, cluster: Cluster, topic: str) -> None:
-    """An alteration shows; a wrong one is refused and changes nothing."""
+    """A changed topic setting appears on every node, and an invalid value is rejected without effect."""
     assert library.configs(topic)["max.message.bytes"] == "1048588"
     if type(library).__name__ == "Aiokafka":
         with pytest.raises(NotImplementedError):
@@ -205,21 +205,21 @@ def test_settings_are_described_and_altered(library: Library, cluster: Cluster, 
 
 
 def test_the_cluster_is_described(library: Library, cluster: Cluster) -> None:
-    """All brokers by their addresses, and one of them as the controller."""
+    """Every library's cluster description has all brokers' addresses, and one broker as the controller."""
     _, brokers, controller = library.cluster()
     assert brokers == {node.node_id: node.kafka for node in cluster.nodes}
     assert controller in brokers
 
 
 def test_records_are_deleted(library: Library, topic: str) -> None:
-    """From the beginning up to an offset; the rest is still there."""
+    """Every library can delete the records below an offset, and can still read the remaining records."""
     library.produce(topic, [Message(b"%d" % index) for index in range(10)])
     assert library.delete_records(topic, 6) == 6
     assert library.ends(topic) == (6, 10)
     assert [offset for offset, _ in library.consume(topic, BEGINNING, 4)] == [6, 7, 8, 9]
 
 
-def test_a_topic_is_born_when_it_is_needed(library: Library) -> None:
+def test_producing_to_an_unknown_topic_creates_it(library: Library) -> None:
     """Producing to an unknown topic creates it, with the cluster's number of partitions."""
     name = f"born-{type(library).__name__}"
     assert library.produce(name, [Message(b"first")]) == [(0, 0)]
@@ -232,7 +232,7 @@ def test_a_topic_is_born_when_it_is_needed(library: Library) -> None:
 
 @pytest.mark.parametrize("name", [pytest.param("confluent-kafka", marks=pytest.mark.essential), "kafka-python", "aiokafka"])
 def test_a_leader_dies_under_a_producer_and_a_consumer(cluster: Cluster, connect: Callable[[str], Library], name: str) -> None:
-    """Both go on with the new leaders: everything is acknowledged, and everything acknowledged is read, once and in order."""
+    """When a leader is killed, a producer and a consumer fail over, and every record is read exactly once."""
     topic = f"survives-{name}"
     create_topic(cluster.bootstrap_servers, topic, partitions=3)
     library = connect(name)
@@ -268,7 +268,7 @@ def test_a_leader_dies_under_a_producer_and_a_consumer(cluster: Cluster, connect
 
 
 def kcat(*arguments: str, stdin: bytes = b"") -> bytes:
-    """What kcat prints."""
+    """Run kcat, assert that it succeeds, and return its standard output."""
     done = subprocess.run(["kcat", *arguments], input=stdin, capture_output=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout
@@ -277,7 +277,7 @@ def kcat(*arguments: str, stdin: bytes = b"") -> bytes:
 @pytest.mark.parametrize("compression", ["none", "gzip", "snappy", "lz4", "zstd"])
 @pytest.mark.needs("kcat")
 def test_kcat_produces_and_consumes(cluster: Cluster, topic: str, compression: str) -> None:
-    """Debian's librdkafka, an old one: keys, headers, every compression it has."""
+    """kcat, with Debian's old librdkafka, produces and consumes keys and headers with every compression."""
     bootstrap = ("-b", cluster.bootstrap_servers)
     lines = b"".join(b"key-%d:value-%d\n" % (index, index) for index in range(100))
     kcat(*bootstrap, "-P", "-t", topic, "-p", "0", "-K:", "-z", compression, "-H", "name=value", "-X", "acks=all", stdin=lines)
@@ -289,7 +289,7 @@ def test_kcat_produces_and_consumes(cluster: Cluster, topic: str, compression: s
 
 @pytest.mark.needs("kcat")
 def test_kcat_lists_and_searches(cluster: Cluster, topic: str) -> None:
-    """The metadata, and an offset by time."""
+    """kcat lists brokers and topics, and finds an offset by timestamp."""
     bootstrap = ("-b", cluster.bootstrap_servers)
     kcat(*bootstrap, "-P", "-t", topic, "-p", "1", stdin=b"one\ntwo\n")
     listed = kcat(*bootstrap, "-L").decode()

@@ -1,4 +1,4 @@
-"""Who serves whom: consumers read from the replica in their own rack (KIP-392), and leadership goes back to where it belongs."""
+"""Tests of fetching from the replica in the consumer's rack (KIP-392), and of preferred leader election."""
 
 import contextlib
 from collections.abc import Iterator
@@ -44,22 +44,25 @@ def reader(cluster: Cluster, topic: str, rack: str) -> Iterator[Consumer]:
 
 
 def values(consumer: Consumer, count: int) -> list[bytes | None]:
-    found: list[bytes | None] = []
-    while len(found) < count:
+    received: list[bytes | None] = []
+    while len(received) < count:
         message = consumer.poll(20)
-        assert message is not None, found
+        assert message is not None, received
         assert message.error() is None, message.error()
-        found.append(message.value())
-    return found
+        received.append(message.value())
+    return received
 
 
-def fetches_of(cluster: Cluster, node_id: int, topic: str) -> bool:
+def serves_fetches(cluster: Cluster, node_id: int, topic: str) -> bool:
     with RawConnection(address_of(cluster, node_id)) as node:
         return bool(fetch(node, topic, 0).error_code == 0)
 
 
-def lasting_leader(cluster: Cluster, topic: str) -> int:
-    """The first replica. If its node was late when the topic was created, another one leads for a second."""
+def wait_for_preferred_leader(cluster: Cluster, topic: str) -> int:
+    """Wait until the preferred replica leads partition 0, and return its node id.
+
+    Another replica leads briefly if the preferred node was late when the topic was created.
+    """
 
     def leader() -> int | None:
         partition = describe(address_of(cluster, 1), topic).partitions[0]
@@ -68,10 +71,10 @@ def lasting_leader(cluster: Cluster, topic: str) -> int:
     return wait_until(leader)
 
 
-def test_the_leader_names_the_replica_and_the_replica_answers(cluster: Cluster) -> None:
-    """From version 11 on, with the rack of a follower; the follower has the records, and wakes who waits for more."""
+def test_the_leader_redirects_a_consumer_to_the_follower_in_its_rack(cluster: Cluster) -> None:
+    """The leader redirects a fetch to the follower in the client's rack, which serves old and newly arriving records."""
     create(cluster, "near")
-    leader = lasting_leader(cluster, "near")
+    leader = wait_for_preferred_leader(cluster, "near")
     follower = other_than(cluster, leader)
     with to_leader(cluster, "near") as node, RawConnection(address_of(cluster, follower)) as other:
         produce_values(node, "near", b"0", b"1")
@@ -84,15 +87,15 @@ def test_the_leader_names_the_replica_and_the_replica_answers(cluster: Cluster) 
         assert values_of(other.receive().responses[0].partitions[0].records) == [(2, b"2")]
 
 
-def test_a_consumer_moves_there_and_back(cluster: Cluster) -> None:
-    """Every record once and in order: before, with, and after the death of the follower it reads from."""
+def test_a_consumer_continues_when_the_follower_it_reads_from_dies(cluster: Cluster) -> None:
+    """A consumer gets every record once and in order, although the follower that it reads from is killed."""
     create(cluster, "moved")
-    leader = lasting_leader(cluster, "moved")
+    leader = wait_for_preferred_leader(cluster, "moved")
     follower = other_than(cluster, leader)
     with to_leader(cluster, "moved") as node, reader(cluster, "moved", f"rack-{follower}") as consumer:
         produce_values(node, "moved", *(b"%d" % i for i in range(10)))
         found = values(consumer, 10)
-        wait_until(lambda: fetches_of(cluster, follower, "moved"))
+        wait_until(lambda: serves_fetches(cluster, follower, "moved"))
         produce_values(node, "moved", *(b"%d" % i for i in range(10, 20)))
         found += values(consumer, 10)
         cluster.kill(follower)
@@ -103,9 +106,9 @@ def test_a_consumer_moves_there_and_back(cluster: Cluster) -> None:
 
 
 def test_the_preferred_replica_leads_again(cluster: Cluster) -> None:
-    """Its node dies, another leads; once it is back and in sync, the controller gives leadership back by itself."""
+    """The controller returns leadership to the preferred replica after its killed node is back and in sync."""
     create(cluster, "preferred")
-    preferred = lasting_leader(cluster, "preferred")
+    preferred = wait_for_preferred_leader(cluster, "preferred")
     assert describe(address_of(cluster, preferred), "preferred").partitions[0].replica_nodes[0] == preferred
     cluster.kill(preferred)
     other = address_of(cluster, other_than(cluster, preferred))

@@ -1,4 +1,4 @@
-"""A node that dies while its compacting process works: the process goes with it, and the next node finds the log as it was."""
+"""Tests of killing a node during a compaction: the compacting process exits too, and the log stays intact."""
 
 from pathlib import Path
 
@@ -19,8 +19,8 @@ RATE = "log.cleaner.io.max.bytes.per.second"
 
 
 @pytest.mark.timeout(300)  # the compacting process gets only what others leave of the processor
-def test_kill_9_in_the_middle_of_a_compaction_costs_nothing(tmp_path: Path) -> None:
-    """Held back to a crawl it is caught at work; let go after the restart it does what it should."""
+def test_kill_9_during_a_compaction_loses_no_data(tmp_path: Path) -> None:
+    """A node that is killed during a throttled compaction compacts after its restart, and keeps each key's last value."""
     settings = {"segment_bytes": 65_536, "log_cleaner_backoff_ms": 100}
     with LocalCluster(nodes=1, directory=tmp_path / "cluster", settings=settings) as cluster:
         _set_rate(cluster, "30000")
@@ -64,7 +64,7 @@ def _read(bootstrap: str) -> tuple[dict[bytes, bytes], int]:
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False, "log_level": 2})
     place = TopicPartition(TOPIC, 0, OFFSET_BEGINNING)
     consumer.assign([place])
-    found: dict[bytes, bytes] = {}
+    latest: dict[bytes, bytes] = {}
     count, offset = 0, -1
     while offset < RECORDS - 1:
         for message in consumer.consume(1_000, 1.0):
@@ -72,10 +72,10 @@ def _read(bootstrap: str) -> tuple[dict[bytes, bytes], int]:
             key, value = message.key(), message.value()
             assert key is not None
             assert value is not None
-            found[key] = value
+            latest[key] = value
             count, offset = count + 1, place_of(message)[1]
     consumer.close()
-    return found, count
+    return latest, count
 
 
 def _set_rate(cluster: LocalCluster, rate: str) -> None:

@@ -1,4 +1,4 @@
-"""Bytes that rot on a disk, and a disk that is replaced: never served, made known, fetched again from a sound replica."""
+"""Tests of corrupt segments and replaced disks: damage is never served, and is repaired from another replica."""
 
 import json
 import re
@@ -16,10 +16,19 @@ from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import check_crc
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import STEADY, in_sync_of, leaders_of, metric, wait_in_sync
-from tests.cluster.production import ConfluentClient, produce_through
+from tests.cluster.production import ConfluentClient, produce_with_faults
 from tests.cluster.raw import RawConnection, address_of, describe, fetch, leader_of, values_of
 from tests.cluster.segments import batches, segment_files, wait_equal
-from tests.support.events import Found, Promises, create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.events import (
+    Promises,
+    StoredEvent,
+    compare_with_acks,
+    create_topic,
+    numbered,
+    produce_all,
+    read_all,
+    synthetic_events,
+)
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -32,19 +41,19 @@ NEVER_SERVED = (ErrorCode.kafka_storage_error, ErrorCode.not_leader_or_follower)
 
 
 def fill(cluster: LocalCluster) -> Promises:
-    """One partition of several segments, committed and the same on all nodes."""
+    """Write several segments to a new single-partition topic, and wait until all replicas are identical."""
     create_topic(cluster.bootstrap_servers, TOPIC, partitions=1)
-    promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(made_up(COUNT)), batch_num_messages=20)
+    promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(synthetic_events(COUNT)), batch_num_messages=20)
     assert promises.failed == {}
     wait_equal(cluster, TOPIC, [0])
     return promises
 
 
-def flip(data_dir: Path, segment: int) -> int:
-    """Change one bit of a record in the middle of a replica's segment (counted as lists are); the offset of its batch."""
+def flip_bit(data_dir: Path, segment: int) -> int:
+    """Flip a bit in the middle batch of the segment with this list index, and return the batch's base offset."""
     path = segment_files(data_dir, TOPIC, 0)[segment]
-    whole = list(batches(path.read_bytes()))
-    before, (header, _) = whole[: len(whole) // 2], whole[len(whole) // 2]
+    all_batches = list(batches(path.read_bytes()))
+    before, (header, _) = all_batches[: len(all_batches) // 2], all_batches[len(all_batches) // 2]
     position = sum(len(batch) for _, batch in before) + header.size - 10
     with path.open("r+b") as file:
         file.seek(position)
@@ -55,7 +64,7 @@ def flip(data_dir: Path, segment: int) -> int:
 
 
 def check_healed(cluster: LocalCluster, promises: Promises) -> None:
-    """All replicas are in sync and the same again, nobody is damaged, and every record is as it was."""
+    """Assert that all replicas become identical and undamaged, and that every acknowledged record is intact."""
     log = wait_equal(cluster, TOPIC, [0])[0]
     cluster.settled()
     for header, batch in batches(log):
@@ -63,8 +72,8 @@ def check_healed(cluster: LocalCluster, promises: Promises) -> None:
         assert header.size == len(batch)
     for node in cluster.nodes:
         wait_until(partial(has_no_damage, node.http))
-    found: list[Found] = read_all(cluster.bootstrap_servers, TOPIC)
-    assert judge(promises, found).is_clean
+    found: list[StoredEvent] = read_all(cluster.bootstrap_servers, TOPIC)
+    assert compare_with_acks(promises, found).is_clean
     assert len(found) == len(promises.acknowledged)
 
 
@@ -78,12 +87,12 @@ def knows_all_committed(cluster: LocalCluster, node_id: int) -> bool:
 
 
 def replica_order(cluster: LocalCluster) -> list[int]:
-    """The partition's replicas; the next one in this order leads when the leader dies."""
+    """Return the partition's replicas in the order in which they would be elected."""
     return list(describe(cluster.nodes[0].kafka, TOPIC).partitions[0].replica_nodes)
 
 
 def next_leader(cluster: LocalCluster) -> int:
-    """The replica that is elected if the leader dies while all are in sync."""
+    """Return the replica that is elected if the leader dies while all replicas are in sync."""
     leader = leader_of(cluster, TOPIC)
     return next(node_id for node_id in replica_order(cluster) if node_id != leader)
 
@@ -97,7 +106,7 @@ def is_repaired(cluster: LocalCluster, node_id: int, offset: int) -> bool:
 
 
 def read_until_repaired(cluster: LocalCluster, node_id: int, offset: int) -> None:
-    """Ask this very leader for a damaged batch, until it hands out a valid one. It must never hand out anything else."""
+    """Fetch a corrupt batch from the node until it is repaired, and check that no corrupt data is ever served."""
 
     def is_served() -> bool:
         with RawConnection(address_of(cluster, node_id)) as node:
@@ -111,13 +120,13 @@ def read_until_repaired(cluster: LocalCluster, node_id: int, offset: int) -> Non
     wait_until(lambda: is_repaired(cluster, node_id, offset))
 
 
-def test_damage_of_a_running_leader() -> None:
-    """The leader finds it when it reads, serves nothing of it, and fetches it from a follower; then its active segment rots."""
+def test_a_leader_repairs_a_corrupt_batch_from_a_follower() -> None:
+    """A leader that reads a corrupt batch in a closed or active segment withholds it, and repairs it from a follower."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         promises = fill(cluster)
         for segment in (1, -1):
             leader = leaders_of(cluster.bootstrap_servers, TOPIC)[0]
-            offset = flip(data_dir(cluster, leader), segment)
+            offset = flip_bit(data_dir(cluster, leader), segment)
             read_until_repaired(cluster, leader, offset)
             assert describe(address_of(cluster, leader), TOPIC).partitions[0].leader_id == leader
             check_healed(cluster, promises)
@@ -126,29 +135,29 @@ def test_damage_of_a_running_leader() -> None:
 
 
 def test_damage_of_a_running_follower() -> None:
-    """Nobody reads a follower. It finds its damage when it comes to lead, and fetches the batch from the third one."""
+    """A follower finds its corrupt batch after it becomes the leader, and repairs it from the remaining replica."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         promises = fill(cluster)
         leader, damaged, third = replica_order(cluster)
         assert leaders_of(cluster.bootstrap_servers, TOPIC)[0] == leader
         wait_until(partial(knows_all_committed, cluster, third))  # alone in sync, it could not raise the high watermark
-        offset = flip(data_dir(cluster, damaged), 1)
+        offset = flip_bit(data_dir(cluster, damaged), 1)
         cluster.kill(leader)
         witness = address_of(cluster, third)
         wait_until(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
         read_until_repaired(cluster, damaged, offset)
-        assert judge(promises, read_all(witness, TOPIC)).is_clean
+        assert compare_with_acks(promises, read_all(witness, TOPIC)).is_clean
         cluster.start(leader)
         check_healed(cluster, promises)
         assert f"{TOPIC}-0 is damaged at offset {offset}" in cluster.log(damaged)
 
 
-def test_damage_that_no_client_meets() -> None:
-    """A follower checks its closed segments, finds the damage, and fetches the records again. Its metrics say so."""
+def test_scrubbing_repairs_corruption_that_no_client_reads() -> None:
+    """A follower's scrubber finds and repairs a corrupt closed segment, and counts it in the metrics."""
     with LocalCluster(nodes=3, settings=SETTINGS | {"scrub_interval_s": 1}) as cluster:
         promises = fill(cluster)
         _, damaged, _ = replica_order(cluster)
-        offset = flip(data_dir(cluster, damaged), 0)
+        offset = flip_bit(data_dir(cluster, damaged), 0)
         wait_until(lambda: is_repaired(cluster, damaged, offset))
         check_healed(cluster, promises)
         http = cluster.nodes[damaged - 1].http
@@ -157,13 +166,13 @@ def test_damage_that_no_client_meets() -> None:
 
 
 def test_damage_of_a_stopped_replica() -> None:
-    """It rots while its node is down. In what a crash makes the node scan it is found at the start, else when it is read."""
+    """A batch that is corrupted while its node is down is repaired, either after crash recovery or when it is read."""
     with LocalCluster(nodes=3, settings=SETTINGS | {"journal_bytes": 0}) as cluster:  # a replay would repair the newest batches
         promises = fill(cluster)
         damaged = next_leader(cluster)
         time.sleep(5 * CHECKPOINT_INTERVAL_S)  # what no checkpoint tells of yet would count as torn by the crash
         cluster.kill(damaged)
-        offset = flip(data_dir(cluster, damaged), -1)
+        offset = flip_bit(data_dir(cluster, damaged), -1)
         cluster.start(damaged)
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         if not is_repaired(cluster, damaged, offset):
@@ -172,7 +181,7 @@ def test_damage_of_a_stopped_replica() -> None:
 
         damaged = next_leader(cluster)
         cluster.stop(damaged)
-        offset = flip(data_dir(cluster, damaged), 0)
+        offset = flip_bit(data_dir(cluster, damaged), 0)
         cluster.start(damaged)
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         find_by_reading(cluster, damaged, offset)
@@ -180,7 +189,7 @@ def test_damage_of_a_stopped_replica() -> None:
 
 
 def find_by_reading(cluster: LocalCluster, damaged: int, offset: int) -> None:
-    """Make the damaged replica, which is next in line, the leader, and read there."""
+    """Kill the leader so that the damaged replica is elected, and fetch from that replica until it is repaired."""
     leader = leader_of(cluster, TOPIC)
     cluster.kill(leader)
     wait_until(lambda: leader_of(cluster, TOPIC) == damaged)  # until it knows that, it refuses without reading
@@ -190,7 +199,7 @@ def find_by_reading(cluster: LocalCluster, damaged: int, offset: int) -> None:
 
 
 def test_damage_under_production() -> None:
-    """While a producer goes on, one leader rots and then the next: no record is lost, nobody reads a wrong one."""
+    """No record is lost or served corrupt when the leader's log is corrupted twice while a producer writes."""
     count = 8_000
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=1)
@@ -198,19 +207,18 @@ def test_damage_under_production() -> None:
         def rot() -> None:
             leader = leaders_of(cluster.bootstrap_servers, TOPIC)[0]
             wait_until(lambda: len(segment_files(data_dir(cluster, leader), TOPIC, 0)) > 2)
-            offset = flip(data_dir(cluster, leader), 0)
+            offset = flip_bit(data_dir(cluster, leader), 0)
             read_until_repaired(cluster, leader, offset)
             cluster.settled()
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC, batch_num_messages=20)
-        promises = produce_through(client, numbered(made_up(count)), count, [rot, rot])
+        promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [rot, rot])
         assert promises.failed == {}
         check_healed(cluster, promises)
 
 
-def test_a_replaced_disk_is_a_new_one() -> None:
-    """A broker that is no voter comes back with an empty disk under its old id, under production: it is out of every ISR
-    before it serves, fetches all it should hold, and is in sync again."""
+def test_a_broker_with_a_replaced_disk_copies_its_replicas_again() -> None:
+    """A non-voting broker that restarts with an empty disk under load catches up, rejoins the ISRs, and loses nothing."""
     count = 20_000
     with LocalCluster(nodes=4, settings=SETTINGS | {"leader_rebalance_interval_s": 1}) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=8)
@@ -224,10 +232,10 @@ def test_a_replaced_disk_is_a_new_one() -> None:
             cluster.settled()
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC, batch_num_messages=50)
-        promises = produce_through(client, numbered(made_up(count)), count, [replace_disk, replace_disk])
+        promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [replace_disk, replace_disk])
         assert promises.failed == {}
         found = read_all(cluster.bootstrap_servers, TOPIC)
-        assert judge(promises, found).is_clean
+        assert compare_with_acks(promises, found).is_clean
         assert len(found) == count
         for partition, isr in in_sync_of(cluster.bootstrap_servers, TOPIC).items():
             assert len(isr) == 3
@@ -236,7 +244,7 @@ def test_a_replaced_disk_is_a_new_one() -> None:
 
 
 def format_again(cluster: LocalCluster, node_id: int) -> None:
-    """As an operator does it after putting in a new disk."""
+    """Format a node's empty data directory with its previous identity, as after a disk replacement."""
     cluster_id = json.loads((cluster.directory / "layout.json").read_text())["cluster_id"]
     command = [sys.executable, "-m", "quorumlog.node", "format", "--data-dir", str(data_dir(cluster, node_id))]
     identity = ["--cluster-id", cluster_id, "--node-id", str(node_id), "--voters", "1,2,3"]

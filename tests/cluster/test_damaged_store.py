@@ -1,4 +1,4 @@
-"""Node processes whose store is damaged serve all records again after the steps of docs/operations/failed-node.md."""
+"""Tests that a node with a damaged store serves all records again after the steps of docs/operations/failed-node.md."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Events that services send again, after restarts and failovers: with `quorumlog.dedup.window.ms` each is in the log once."""
+"""Tests that `quorumlog.dedup.window.ms` stores each event once, although services resend it after failures."""
 
 import asyncio
 import os
@@ -45,7 +45,7 @@ def cluster() -> Iterator[Cluster]:
 
 
 class Service:
-    """One life of a service that sends the events of its database: it has no idea which of them it has sent before."""
+    """One run of a service that produces events with ids, without knowing which ones an earlier run has sent."""
 
     def __init__(self, cluster: Cluster, **settings: object) -> None:
         self._producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "acks": "all", "log_level": 0, **settings})
@@ -78,7 +78,7 @@ class Service:
 
 
 def test_each_event_is_there_once(cluster: Cluster) -> None:
-    """Sent by four lives of a service, in batches that overlap, plain and idempotent, while leaders die."""
+    """Each event is stored once, although four plain or idempotent producers send overlapping ranges while leaders die."""
     lives: list[tuple[range, dict[str, Any]]] = [
         (range(EVENTS // 2), {}),
         (range(EVENTS), {"enable.idempotence": True}),
@@ -100,8 +100,8 @@ def test_each_event_is_there_once(cluster: Cluster) -> None:
     assert places == {event.number: (event.partition, event.offset) for event in found}
 
 
-def test_every_library_reads_over_what_was_dropped(cluster: Cluster) -> None:
-    """Holes in batches, batches without records, also at the end of the log."""
+def test_python_clients_read_past_dropped_duplicates(cluster: Cluster) -> None:
+    """kafka-python and aiokafka read past dropped duplicates: offset gaps and empty batches, also at the log end."""
     again = Service(cluster, **{"enable.idempotence": True})
     again.send(range(EVENTS))
     again.finish()
@@ -135,7 +135,10 @@ def test_every_library_reads_over_what_was_dropped(cluster: Cluster) -> None:
 
 @pytest.mark.needs("postgres")
 def test_an_outbox_publishes_each_order_once(cluster: Cluster) -> None:
-    """In order, while its relay, its database and a leader are killed. Two relays follow the log, and one polls."""
+    """An outbox publishes each order once and in sequence, although a relay, the database and a leader are killed.
+
+    Two relays use logical replication, and one polls.
+    """
     config = {"min.insync.replicas": "2", "quorumlog.dedup.window.ms": "3600000"}
     create_topic(cluster.bootstrap_servers, "orders", partitions=PARTITIONS, config=config)
     with postgres_server() as postgres, Shop(postgres, cluster.bootstrap_servers, "orders") as shop:
@@ -154,7 +157,10 @@ def test_an_outbox_publishes_each_order_once(cluster: Cluster) -> None:
 
 
 def test_nothing_overtakes_a_refused_event(cluster: Cluster, tmp_path: Path) -> None:
-    """Its key waits, and all others are published. It is the first event: the leader does not know the producer yet."""
+    """If the leader rejects an outbox event, later events of that key wait, and other keys are published.
+
+    The rejected event is the producer's first, so the leader does not know the producer yet.
+    """
     config = {"quorumlog.dedup.window.ms": "3600000", "max.message.bytes": "2000"}
     create_topic(cluster.bootstrap_servers, "limited", partitions=1, config=config)
     url = f"sqlite:///{tmp_path}/shop.db"

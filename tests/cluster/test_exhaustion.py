@@ -1,4 +1,7 @@
-"""Clients that could exhaust a node. The nodes are processes: each test checks their resident size, and some need all ports."""
+"""Tests of clients that could exhaust a node's memory or CPU.
+
+The nodes are processes, because each test checks their resident size, and some tests need all their ports.
+"""
 
 import asyncio
 import contextlib
@@ -62,8 +65,8 @@ SETTINGS = {
 }
 
 
-class Memory:
-    """Watches how large the nodes become."""
+class MemoryMonitor:
+    """A background thread that tracks the peak resident memory of each node process."""
 
     def __init__(self, cluster: LocalCluster) -> None:
         self._nodes = {node.node_id: psutil.Process(cluster.pid(node.node_id)) for node in cluster.nodes}
@@ -79,7 +82,7 @@ class Memory:
         self._thread.join()
 
     def growth(self) -> int:
-        """Bytes that the node that grew most had at its worst, more than at the beginning."""
+        """Return the largest increase in any node's resident memory since monitoring began, in bytes."""
         return max(self._growth.values())
 
     def _watch(self) -> None:
@@ -103,16 +106,16 @@ def bystander(cluster: LocalCluster) -> Iterator[Bystander]:
 
 
 @pytest.fixture(scope="module")
-def memory(cluster: LocalCluster, bystander: Bystander) -> Iterator[Memory]:
+def memory(cluster: LocalCluster, bystander: Bystander) -> Iterator[MemoryMonitor]:
     bystander.wait_round_trips(20)
-    memory = Memory(cluster)
+    memory = MemoryMonitor(cluster)
     yield memory
     memory.close()
 
 
 @pytest.fixture(autouse=True)
-def nobody_notices(cluster: LocalCluster, bystander: Bystander, memory: Memory) -> Iterator[None]:
-    """After each test: the same processes, ready, not much larger, no bug in their logs, and a bystander without complaints."""
+def nobody_notices(cluster: LocalCluster, bystander: Bystander, memory: MemoryMonitor) -> Iterator[None]:
+    """A check after each test that no node restarted, grew too much or logged a bug, and that no client was disturbed."""
     before = len(bystander.round_trips_s)
     yield
     bystander.wait_round_trips(10)
@@ -125,13 +128,13 @@ def nobody_notices(cluster: LocalCluster, bystander: Bystander, memory: Memory) 
 
 @pytest.fixture(scope="module")
 def topics(cluster: LocalCluster) -> dict[str, UUID]:
-    """What nonsense may be about; some of it deletes them."""
+    """The names and ids of two topics that random requests may refer to, or even delete."""
     return {name: create(cluster, name, partitions=3).topic_id for name in ("odd", "odd-too")}
 
 
 @pytest.fixture(scope="module")
 def topic(cluster: LocalCluster) -> str:
-    """What other tests produce to."""
+    """The name of a single-partition topic that the tests of this module produce to."""
     create(cluster, "target", partitions=1)
     return "target"
 
@@ -140,7 +143,10 @@ def topic(cluster: LocalCluster) -> str:
 
 
 async def exchange(host: str, port: int, data: bytes, *, closes: bool) -> str | bytes:
-    """The first frame that comes back for some bytes, or "closed", or "silent". With `closes` we end our side after sending."""
+    """Send bytes on a new connection, and return the first response frame, "closed", or "silent" on a timeout.
+
+    With `closes`, the sending side of the connection is shut down after the bytes.
+    """
     reader, writer = await asyncio.open_connection(host, port)
     try:
         writer.write(data)
@@ -160,7 +166,7 @@ async def exchange(host: str, port: int, data: bytes, *, closes: bool) -> str | 
 
 
 def malformed(chance: random.Random, topics: dict[str, UUID]) -> tuple[str, bytes]:
-    """(its kind, the bytes to send)"""
+    """Generate a random malformed request, and return the kind of its defect and the bytes to send."""
     key = chance.choice(sorted(API_TABLE))
     version = chance.choice(API_TABLE[key].versions)
     header = encode_request_header(RequestHeader(key, version, 7, chance.choice((None, "c", "ä"))))
@@ -187,8 +193,8 @@ def malformed(chance: random.Random, topics: dict[str, UUID]) -> tuple[str, byte
             return "mutated", framed(mutate(chance, frame))
 
 
-def answered_rightly(sent: bytes, answer: bytes) -> bool:
-    """The answer is one of the API and version that was asked for, to the last byte; raises if it is not."""
+def is_valid_response(sent: bytes, answer: bytes) -> bool:
+    """Return whether a response has the request's correlation id. Raise if it does not decode in the request's version."""
     key, version, correlation_id = struct.unpack_from(">hhi", sent, 4)
     if key == 18 and version not in API_TABLE[18].versions:
         version = 0  # Kafka's rule for clients that are newer than the broker
@@ -198,7 +204,7 @@ def answered_rightly(sent: bytes, answer: bytes) -> bool:
 
 
 def test_ten_thousand_malformed_requests(cluster: LocalCluster, topics: dict[str, UUID]) -> None:
-    """Each is answered in the form of its API, or its connection is closed; whoever keeps us waiting just waits."""
+    """A malformed request gets a valid response or a closed connection, and fewer than 2% get neither."""
     outcomes: Counter[tuple[str, str]] = Counter()
 
     async def worker(number: int) -> None:
@@ -210,7 +216,7 @@ def test_ten_thousand_malformed_requests(cluster: LocalCluster, topics: dict[str
             closes = kind in ("random bytes", "truncated", "frame size")
             outcome = await exchange(host, int(port), data, closes=closes)
             if isinstance(outcome, bytes):
-                assert answered_rightly(data, outcome), (kind, data, outcome)
+                assert is_valid_response(data, outcome), (kind, data, outcome)
             outcomes[kind, outcome if isinstance(outcome, str) else "answered"] += 1
 
     async def all_workers() -> None:
@@ -223,12 +229,12 @@ def test_ten_thousand_malformed_requests(cluster: LocalCluster, topics: dict[str
     for kind in ("random bytes", "truncated", "frame size", "random frame", "unknown API"):
         assert outcomes[kind, "answered"] <= outcomes[kind, "closed"] // 50, (kind, outcomes)
     assert outcomes["wrong version", "closed"] > 10 * outcomes["wrong version", "answered"] > 0  # ApiVersions answers
-    # Silent may be who sent less than it said, wants no answer (acks=0 by mutation), or waits for records.
+    # A request gets no response if it is incomplete, has acks=0 by mutation, or waits for records.
     assert sum(count for (_, outcome), count in outcomes.items() if outcome == "silent") < MALFORMED // 50, outcomes
 
 
 def test_well_formed_nonsense_is_answered(cluster: LocalCluster, topics: dict[str, UUID]) -> None:
-    """Every API and version with values from the edges: always an answer, never a closed connection."""
+    """A well-formed request with extreme field values always gets a response, in every API and version."""
     chance = random.Random(SEED)
     nodes = [RawConnection(node.kafka) for node in cluster.nodes]
     codes: Counter[str] = Counter()
@@ -238,23 +244,23 @@ def test_well_formed_nonsense_is_answered(cluster: LocalCluster, topics: dict[st
             answer = node.ask(api_name(key), version, **body)
         except ConnectionError as error:
             raise AssertionError(f"{api_name(key)} v{version} was not answered: {body}") from error
-        codes.update(name_of_codes(answer.as_dict()))
+        codes.update(error_names(answer.as_dict()))
     for node in nodes:
         node.close()
     assert len(codes) > 15, codes
 
 
-def name_of_codes(answer: Any) -> Iterator[str]:
-    """All error codes in an answer."""
+def error_names(answer: Any) -> Iterator[str]:
+    """Yield the names of all error codes in a decoded response."""
     if isinstance(answer, dict):
         for name, value in answer.items():
             if name == "error_code":
                 yield ErrorCode(value).name
             else:
-                yield from name_of_codes(value)
+                yield from error_names(value)
     elif isinstance(answer, list):
         for value in answer:
-            yield from name_of_codes(value)
+            yield from error_names(value)
 
 
 # --- sizes and counts
@@ -283,7 +289,7 @@ HUGE: dict[str, tuple[int, dict[str, Any]]] = {
 
 @pytest.mark.parametrize("case", HUGE)
 def test_enormous_arrays(cluster: LocalCluster, topic: str, case: str) -> None:
-    """Thousands of items: an answer, and others are served meanwhile."""
+    """A node responds to a request with thousands of items, and serves other clients meanwhile."""
     version, body = HUGE[case]
     api = case.partition(" ")[0]
     frame = framed(request_frame(api, version, body))
@@ -294,7 +300,7 @@ def test_enormous_arrays(cluster: LocalCluster, topic: str, case: str) -> None:
 
 
 def test_claims_of_enormous_arrays(cluster: LocalCluster) -> None:
-    """A count that the bytes cannot hold reserves nothing: the connection is closed."""
+    """A node closes the connection, without allocating memory, if an array's length exceeds the request's size."""
     counts = {
         "metadata": (8, b"\x7f\xff\xff\xff"),
         "create_topics": (7, b"\xff\xff\xff\xff\x0f"),
@@ -317,8 +323,8 @@ def key_of(api: str) -> int:
 # --- memory
 
 
-def test_many_half_frames(cluster: LocalCluster) -> None:
-    """Frames that never come to their end, small ones and large ones, dripping in: past the bound the oldest go."""
+def test_incomplete_frames_above_the_memory_limit_close_connections(cluster: LocalCluster) -> None:
+    """A node closes connections when their incomplete request frames together exceed its memory limit."""
     address = cluster.nodes[0].kafka
     large = [RawConnection(address) for _ in range(12)]
     small = [RawConnection(address) for _ in range(150)]
@@ -360,7 +366,7 @@ def big(cluster: LocalCluster) -> str:
 
 
 def test_clients_that_never_read(cluster: LocalCluster, big: str) -> None:
-    """Many ask for all they can get and leave it where it is: what is held for them is bounded, a reader gets its records."""
+    """Responses for clients that never read stay within the memory limit, and a normal consumer still gets records."""
     leader = leader_of(cluster, big)
     address = address_of(cluster, leader)
     stuck = [RawConnection(address, receive_buffer_bytes=4096) for _ in range(60)]
@@ -378,8 +384,8 @@ def test_clients_that_never_read(cluster: LocalCluster, big: str) -> None:
         connection.close()
 
 
-def test_produce_behind_a_produce_that_waits(cluster: LocalCluster, topic: str) -> None:
-    """Large requests that are answered late do not stay in memory meanwhile."""
+def test_produce_requests_that_wait_for_replication_do_not_stay_in_memory(cluster: LocalCluster, topic: str) -> None:
+    """Large pipelined Produce requests are not kept in memory while they wait for a paused follower."""
     paused = other_than(cluster, leader_of(cluster, topic))
     body = produce_body(topic, batch(b"waits"), timeout_ms=3000)
     body["topic_data"].append({"name": "nowhere", "partition_data": [{"index": 0, "records": bytes(6 * MEGABYTE)}]})
@@ -401,7 +407,7 @@ def test_produce_behind_a_produce_that_waits(cluster: LocalCluster, topic: str) 
 
 
 def test_pipelined_floods(cluster: LocalCluster) -> None:
-    """Thousands of requests on each of many connections, sent without reading an answer."""
+    """Nodes stay healthy when many connections each send thousands of requests without reading a response."""
     small = framed(request_frame("api_versions", 0, {}))
     listing = framed(request_frame("metadata", 1, {"topics": None}))
     connections = [RawConnection(node.kafka) for node in cluster.nodes for _ in range(6)]
@@ -421,7 +427,7 @@ def test_pipelined_floods(cluster: LocalCluster) -> None:
 
 
 def test_noise_at_the_port_of_the_peers(cluster: LocalCluster) -> None:
-    """Random bytes, HTTP, Kafka, and half of a TLS hello, on connections that stay and on such that go."""
+    """Nodes stay healthy when their peer port receives random bytes, HTTP, Kafka requests or a partial TLS hello."""
     chance = random.Random(SEED)
     noises = [
         b"GET / HTTP/1.1\r\n\r\n",
@@ -444,7 +450,7 @@ def test_noise_at_the_port_of_the_peers(cluster: LocalCluster) -> None:
 
 
 def test_noise_at_the_http_port(cluster: LocalCluster) -> None:
-    """Neither noise nor connections that never finish their request keep the health checks from their answers."""
+    """The HTTP port serves health checks and metrics while other connections send garbage or unfinished requests."""
     chance = random.Random(SEED)
     host, _, port = cluster.nodes[0].http.rpartition(":")
     staying = []
@@ -464,7 +470,7 @@ def test_noise_at_the_http_port(cluster: LocalCluster) -> None:
 
 
 def test_acks_none_floods_are_not_answered(cluster: LocalCluster, topic: str) -> None:
-    """Ten thousand small produces with acks=0: no answer, no trouble, and they are stored."""
+    """Ten thousand Produce requests with acks=0 get no response, and the connection remains usable."""
     with to_leader(cluster, topic) as node:
         node.socket.settimeout(ANSWERED_WITHIN_S)  # the last request waits behind all others
         frame = framed(request_frame("produce", 9, produce_body(topic, batch(b"x"), acks=0)))

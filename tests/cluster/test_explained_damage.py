@@ -1,4 +1,4 @@
-"""`cluster explain` reads the damage of a partition from its nodes."""
+"""Tests that `cluster explain` diagnoses damaged or lost replicas, and that its advice restores the partition."""
 
 import shutil
 import subprocess

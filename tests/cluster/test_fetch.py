@@ -1,4 +1,4 @@
-"""Fetching as Kafka's consumers expect it: waits, limits, offsets inside batches, epochs, leader hints, every version."""
+"""Tests of the Fetch API: versions, long polling, size limits, offsets inside batches, epochs and leader hints."""
 
 import struct
 import threading
@@ -61,7 +61,7 @@ def later(delay_s: float, action: Any) -> threading.Timer:
 
 @pytest.mark.parametrize("version", FETCH_VERSIONS)
 def test_every_version_is_served(cluster: Cluster, version: int) -> None:
-    """The same records in each version, by name or by id, with what the version can say about them."""
+    """Every version of Fetch returns the same records, with the topic name or id and the offsets that it supports."""
     name = f"fetched-{version}"
     topic_id = create(cluster, name).topic_id
     with to_leader(cluster, name) as node:
@@ -78,7 +78,7 @@ def test_every_version_is_served(cluster: Cluster, version: int) -> None:
 
 @pytest.mark.parametrize("version", PRODUCE_VERSIONS)
 def test_every_version_produces(cluster: Cluster, version: int) -> None:
-    """By name or by id; the answer has the offset, and from version 5 on the start of the log."""
+    """Every version of Produce stores a batch and returns its offset, and from version 5 on the log start offset."""
     name = f"produced-{version}"
     topic_id = create(cluster, name).topic_id
     with to_leader(cluster, name) as node:
@@ -94,8 +94,8 @@ def test_every_version_produces(cluster: Cluster, version: int) -> None:
         assert [value for _, value in values_of(fetch(node, name, 0).records)] == [b"one", b"two"] * 2
 
 
-def test_an_unknown_id_is_no_unknown_name(cluster: Cluster, topic: str, leader: RawConnection) -> None:
-    """Each has its own code, to fetch and to produce."""
+def test_unknown_topic_ids_and_names_have_different_error_codes(cluster: Cluster, topic: str, leader: RawConnection) -> None:
+    """Fetch and Produce return different error codes for an unknown topic id and an unknown topic name."""
     unknown = UUID(int=0xBEEF)
     answer = leader.ask("fetch", 13, **fetch_body(topic, 0, topic_id=unknown)).responses[0]
     assert (answer.topic_id, answer.partitions[0].error_code) == (unknown, ErrorCode.unknown_topic_id)
@@ -109,8 +109,8 @@ def test_an_unknown_id_is_no_unknown_name(cluster: Cluster, topic: str, leader: 
 
 
 @pytest.mark.parametrize("version", FETCH_VERSIONS)
-def test_sessions(topic: str, leader: RawConnection, version: int) -> None:
-    """From version 7 on a full fetch begins a session; its steps tell what is new; a step of none is refused (KIP-227)."""
+def test_a_fetch_session_returns_only_changes(topic: str, leader: RawConnection, version: int) -> None:
+    """From version 7 on, a fetch session returns only changes, and rejects a wrong session epoch or id (KIP-227)."""
     produce_values(leader, topic, b"x")
     topic_id = leader.ask("metadata", 12, topics=[{"name": topic}]).topics[0].topic_id
     answer = leader.ask("fetch", version, **fetch_body(topic, 0, topic_id=topic_id, session_epoch=-1))
@@ -133,7 +133,10 @@ def test_sessions(topic: str, leader: RawConnection, version: int) -> None:
 
 @pytest.mark.parametrize("version", [4, 11, 12])
 def test_a_fetch_of_a_broker_is_refused(topic: str, leader: RawConnection, version: int) -> None:
-    """Our followers do not use this protocol; a stranger that says it is a broker gets nothing above the high watermark."""
+    """A Fetch with a broker's replica id is rejected, so that no client can read above the high watermark.
+
+    quorumlog's followers replicate with another protocol.
+    """
     answer = leader.ask("fetch", version, **fetch_body(topic, 0, replica_id=2))
     assert answer.responses[0].partitions[0].error_code == ErrorCode.invalid_request
     assert fetch(leader, topic, 0, replica_id=-2).error_code == ErrorCode.none
@@ -143,7 +146,7 @@ def test_a_fetch_of_a_broker_is_refused(topic: str, leader: RawConnection, versi
 
 
 def test_a_fetch_waits_for_records(cluster: Cluster, topic: str, leader: RawConnection) -> None:
-    """Long poll: the answer comes with the first record, far before the time is over."""
+    """A waiting fetch returns as soon as a record arrives, long before `max_wait_ms`."""
     with to_leader(cluster, topic) as other:
         started = time.monotonic()
         timer = later(0.3, lambda: produce_values(other, topic, b"woken"))
@@ -154,7 +157,7 @@ def test_a_fetch_waits_for_records(cluster: Cluster, topic: str, leader: RawConn
 
 
 def test_a_fetch_waits_no_longer_than_it_says(topic: str, leader: RawConnection) -> None:
-    """Without records the answer is empty after max_wait_ms, at once if that is 0, and not before."""
+    """A fetch that finds no records returns empty after `max_wait_ms`, or at once if the wait is not positive."""
     for wait_ms in (0, -5, 400):
         started = time.monotonic()
         answer = fetch(leader, topic, 0, max_wait_ms=wait_ms)
@@ -163,8 +166,8 @@ def test_a_fetch_waits_no_longer_than_it_says(topic: str, leader: RawConnection)
         assert wait_ms / 1000 - 0.01 <= waited < max(0, wait_ms / 1000) + 5
 
 
-def test_a_fetch_waits_for_as_much_as_it_wants(cluster: Cluster, topic: str, leader: RawConnection) -> None:
-    """min_bytes: one batch of three is too little, the third completes it; who wants too much gets all there is at the end."""
+def test_a_fetch_waits_for_min_bytes(cluster: Cluster, topic: str, leader: RawConnection) -> None:
+    """A fetch waits until `min_bytes` are available, or returns the available records after `max_wait_ms`."""
     one = batch(b"x" * 1000)
     with to_leader(cluster, topic) as other:
         leader.send("fetch", 12, **fetch_body(topic, 0, min_bytes=3 * len(one), max_wait_ms=10_000))
@@ -176,8 +179,8 @@ def test_a_fetch_waits_for_as_much_as_it_wants(cluster: Cluster, topic: str, lea
     assert time.monotonic() - started >= 0.29
 
 
-def test_who_wants_more_than_may_be_in_an_answer_does_not_wait(topic: str, leader: RawConnection) -> None:
-    """min_bytes counts no more than max_bytes, as in Kafka."""
+def test_min_bytes_is_capped_at_max_bytes(topic: str, leader: RawConnection) -> None:
+    """A fetch whose `min_bytes` exceeds its `max_bytes` returns as soon as `max_bytes` are available, as in Kafka."""
     produce_values(leader, topic, b"x" * 5000)
     started = time.monotonic()
     answer = fetch(leader, topic, 0, min_bytes=1_000_000, max_bytes=1000, max_wait_ms=10_000)
@@ -186,7 +189,7 @@ def test_who_wants_more_than_may_be_in_an_answer_does_not_wait(topic: str, leade
 
 
 def test_an_error_does_not_wait(topic: str, leader: RawConnection) -> None:
-    """One partition that cannot be read ends the wait for the others."""
+    """A fetch returns without waiting if any of its partitions has an error."""
     body = fetch_body(topic, 0, max_wait_ms=10_000)
     body["topics"][0]["partitions"].append(body["topics"][0]["partitions"][0] | {"partition": 77})
     started = time.monotonic()
@@ -199,7 +202,7 @@ def test_an_error_does_not_wait(topic: str, leader: RawConnection) -> None:
 
 
 def test_a_deleted_topic_ends_the_wait(cluster: Cluster, topic: str, leader: RawConnection) -> None:
-    """Whoever waits for its records hears that there will be none."""
+    """A waiting fetch returns with an error as soon as its topic is deleted."""
     with to_leader(cluster, topic) as other:
         timer = later(0.2, lambda: other.ask("delete_topics", 3, topic_names=[topic], timeout_ms=5000))
         started = time.monotonic()
@@ -213,7 +216,7 @@ def test_a_deleted_topic_ends_the_wait(cluster: Cluster, topic: str, leader: Raw
 
 
 def test_limits_of_a_partition_and_of_an_answer(cluster: Cluster) -> None:
-    """Only the first batch of an answer may exceed them, so that a reader gets on; the order of the request decides."""
+    """A fetch respects the partition's and the response's size limits, but always returns at least one batch."""
     create(cluster, "limited", partitions=1)
     one = batch(b"x" * 1000)
     with to_leader(cluster, "limited") as node:
@@ -227,8 +230,8 @@ def test_limits_of_a_partition_and_of_an_answer(cluster: Cluster) -> None:
         assert len(values_of(fetch(node, "limited", 3).records)) == 2
 
 
-def test_an_answer_is_shared_by_its_partitions(cluster: Cluster) -> None:
-    """What the first takes is not there for the second; a partition that is named twice is read once, as it was named last."""
+def test_the_partitions_of_a_fetch_share_max_bytes(cluster: Cluster) -> None:
+    """The partitions of a fetch share `max_bytes` in request order, and a repeated partition uses its last entry."""
     assignments = [{"partition_index": index, "broker_ids": [1, 2]} for index in (0, 1)]
     with RawConnection(address_of(cluster, 1)) as node:
         new = {"name": "shared", "num_partitions": -1, "replication_factor": -1, "assignments": assignments}
@@ -247,7 +250,10 @@ def test_an_answer_is_shared_by_its_partitions(cluster: Cluster) -> None:
 
 
 def test_an_offset_inside_a_batch_gets_the_whole_batch(topic: str, leader: RawConnection) -> None:
-    """Batches are never rebuilt: the client skips what it did not ask for. The bytes are those of the producer, but for 16."""
+    """A fetch from an offset inside a batch returns the entire batch, unchanged after its first 16 bytes.
+
+    The client skips the records before its offset.
+    """
     sent = batch(b"0", b"1", b"2", b"3")
     produce(leader, topic, sent)
     produce_values(leader, topic, b"4")
@@ -259,7 +265,7 @@ def test_an_offset_inside_a_batch_gets_the_whole_batch(topic: str, leader: RawCo
 
 
 def test_offsets_outside_the_log(topic: str, leader: RawConnection) -> None:
-    """The end is no error but a wait; beyond it and before the start is out of range, with the watermarks unknown or known."""
+    """A fetch at the log end succeeds, and a fetch beyond the end or before the start gets OFFSET_OUT_OF_RANGE."""
     produce_values(leader, topic, b"0", b"1")
     assert fetch(leader, topic, 2).error_code == ErrorCode.none
     for offset in (3, -1, 2**63 - 1, -(2**63)):
@@ -268,7 +274,7 @@ def test_offsets_outside_the_log(topic: str, leader: RawConnection) -> None:
 
 @pytest.mark.parametrize("isolation", [0, 1])
 def test_both_isolations_see_what_is_committed(topic: str, leader: RawConnection, isolation: int) -> None:
-    """Without transactions they are the same; no aborted transactions are told."""
+    """Without transactions, both isolation levels return the same records and no aborted transactions."""
     produce_values(leader, topic, b"x")
     answer = fetch(leader, topic, 0, isolation_level=isolation)
     assert (values_of(answer.records), answer.last_stable_offset) == ([(0, b"x")], 1)
@@ -277,7 +283,7 @@ def test_both_isolations_see_what_is_committed(topic: str, leader: RawConnection
 
 
 def test_what_is_not_committed_is_not_read(cluster: Cluster, topic: str) -> None:
-    """With too few replicas in sync a record is stored by acks=1, but no consumer sees it before it is safe."""
+    """While the followers are paused, a record with acks=1 is stored but is not visible to consumers."""
     with to_leader(cluster, topic) as node:
         leader = leader_of(cluster, topic)
         others = [one.node_id for one in cluster.nodes if one.node_id != leader]
@@ -302,8 +308,8 @@ def test_what_is_not_committed_is_not_read(cluster: Cluster, topic: str) -> None
 # --- epochs and leaders
 
 
-def test_the_epoch_of_the_client_is_held_against_ours(cluster: Cluster, topic: str, leader: RawConnection) -> None:
-    """One that is over is fenced, one that has not begun is unknown; none at all is taken."""
+def test_a_fetch_with_a_wrong_leader_epoch_is_refused(cluster: Cluster, topic: str, leader: RawConnection) -> None:
+    """A fetch with an older leader epoch is fenced, and a fetch with a newer one gets UNKNOWN_LEADER_EPOCH."""
     epoch = describe(cluster.nodes[0].kafka, topic).partitions[0].leader_epoch
     assert fetch(leader, topic, 0, current_leader_epoch=epoch).error_code == ErrorCode.none
     assert fetch(leader, topic, 0, current_leader_epoch=epoch + 1).error_code == ErrorCode.unknown_leader_epoch
@@ -311,8 +317,11 @@ def test_the_epoch_of_the_client_is_held_against_ours(cluster: Cluster, topic: s
         assert fetch(leader, topic, 0, current_leader_epoch=epoch - 1).error_code == ErrorCode.fenced_leader_epoch
 
 
-def test_whoever_is_not_the_leader_says_who_is(cluster: Cluster) -> None:
-    """KIP-951: with the error comes the leader, its epoch and its address, for fetch from version 16 and produce from 10 on."""
+def test_a_node_that_is_not_the_leader_names_the_leader(cluster: Cluster) -> None:
+    """A NOT_LEADER_OR_FOLLOWER error names the current leader and its epoch (KIP-951).
+
+    The leader's address is included from Fetch version 16 and Produce version 10 on.
+    """
     topic = "alone"
     create(cluster, topic, replicas=1)
     leader = leader_of(cluster, topic)
@@ -338,7 +347,7 @@ def test_whoever_is_not_the_leader_says_who_is(cluster: Cluster) -> None:
 
 
 def test_a_change_of_leader_under_a_waiting_fetch(cluster: Cluster, topic: str) -> None:
-    """The old leader ends the wait, with the new one's address; the epochs tell a consumer where its log parted."""
+    """A leader change ends a waiting fetch, and the new leader reports where a consumer's old epoch diverges."""
     old = leader_of(cluster, topic)
     with to_leader(cluster, topic) as node:
         produce_values(node, topic, b"0", b"1")
@@ -372,7 +381,10 @@ def test_a_change_of_leader_under_a_waiting_fetch(cluster: Cluster, topic: str) 
 
 @pytest.mark.slow
 def test_the_end_does_not_go_back_when_the_leader_changes(cluster: Cluster, topic: str) -> None:
-    """A new leader may not know at once how far all is committed: until it does, it says nothing older than it said before."""
+    """After a failover, ListOffsets returns a retriable error or the full end offset, but never a lower offset.
+
+    A new leader may not know the high watermark at once.
+    """
     old = leader_of(cluster, topic)
     with to_leader(cluster, topic) as node:
         for turn in range(20):
@@ -400,7 +412,7 @@ def test_the_end_does_not_go_back_when_the_leader_changes(cluster: Cluster, topi
 
 
 def test_answers_come_in_the_order_of_the_requests(topic: str, leader: RawConnection) -> None:
-    """Requests of all kinds, sent without waiting on one connection: each answer is the next one's."""
+    """Pipelined requests of different APIs on one connection get their responses in request order."""
     leader.send("produce", 9, **produce_body(topic, batch(b"0")))
     leader.send("metadata", 12, topics=[{"name": topic}])
     leader.send("fetch", 12, **fetch_body(topic, 0, max_wait_ms=200))
@@ -414,15 +426,15 @@ def test_answers_come_in_the_order_of_the_requests(topic: str, leader: RawConnec
 
 
 def test_a_hundred_produces_in_flight_keep_their_order(topic: str, leader: RawConnection) -> None:
-    """Offsets rise with the order of sending, however many wait for their replicas."""
+    """A hundred pipelined Produce requests get offsets in the order in which they were sent."""
     for index in range(100):
         leader.send("produce", 9, **produce_body(topic, batch(b"%d" % index)))
     offsets = [leader.receive().responses[0].partition_responses[0].base_offset for _ in range(100)]
     assert offsets == list(range(100))
 
 
-def test_what_is_offered_is_what_is_served(cluster: Cluster, leader: RawConnection) -> None:
-    """ApiVersions in every version tells the ranges of the table; an unknown version of its own is answered in version 0."""
+def test_api_versions_lists_the_supported_ranges(cluster: Cluster, leader: RawConnection) -> None:
+    """Every version of ApiVersions lists the version ranges of `API_TABLE`, with Produce starting at version 0."""
 
     offered = {key: (api.versions[0], api.versions[-1]) for key, api in API_TABLE.items()}
     assert offered[KEYS["produce"]] == (PRODUCE_VERSIONS[0], PRODUCE_VERSIONS[-1])

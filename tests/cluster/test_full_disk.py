@@ -1,4 +1,4 @@
-"""Disks that fill up under real nodes: producers wait, all else goes on, and records are taken again when there is room."""
+"""Tests of full disks under real nodes: the nodes keep running, and producers wait until space is freed."""
 
 import json
 import os
@@ -39,12 +39,12 @@ def is_low(cluster: LocalCluster, node: int) -> bool:
     return metric(cluster.nodes[node - 1].http, "quorumlog_disk_low") == 1
 
 
-def runs(cluster: LocalCluster) -> bool:
+def all_nodes_run(cluster: LocalCluster) -> bool:
     return all(cluster.pid(node) is not None for node in NODES)
 
 
 def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None:
-    """All disks fill up: no node stops, what deletes records works, and the producer's records are stored after that."""
+    """When all disks are full, no node stops, DeleteRecords works, and the waiting records are then stored."""
     create_topic(cluster.bootstrap_servers, "events", partitions=1)
     errors: list[object] = []
     stored: list[int] = []
@@ -66,7 +66,7 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
     wait_until(lambda: all(is_low(cluster, node) for node in NODES))
     producer.produce("events", b"waits for room", on_delivery=on_delivery)
     sent += 1
-    assert runs(cluster)
+    assert all_nodes_run(cluster)
     with urllib.request.urlopen(f"http://{cluster.nodes[0].http}/readyz", timeout=10) as response:
         ready = json.load(response)
     assert ready["status"] == "ready" and "disk has" in ready["warning"]
@@ -80,4 +80,4 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
         producer.poll(1.0)
     assert (errors, len(stored)) == ([], sent)
     assert sorted(stored) == list(range(sent))
-    assert runs(cluster)
+    assert all_nodes_run(cluster)

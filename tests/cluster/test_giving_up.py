@@ -1,4 +1,4 @@
-"""An operator follows the runbook for a batch that no replica has, and real consumers read all other records."""
+"""Tests of `partitions give-up` for batches that no replica has: consumers can read all remaining records."""
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition

@@ -1,4 +1,4 @@
-"""Groups of real clients on a real cluster: members and coordinators die, no record is skipped; groups leave each other alone."""
+"""Tests of consumer groups with real clients and nodes: killed members and coordinators, rebalances and seeks."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -43,8 +43,8 @@ def cluster() -> Iterator[LocalCluster]:
         yield cluster
 
 
-def group_of(cluster: LocalCluster, name: str, **how: object) -> MemberConfig:
-    """The config of its members; its topic is there, its offsets stand at the start."""
+def prepare_group(cluster: LocalCluster, name: str, **how: object) -> MemberConfig:
+    """Create a topic and a group with committed offsets of 0, and return the configuration for the group's members."""
     config = MemberConfig(cluster.bootstrap_servers, f"readers-{name}", f"read-{name}", **how)  # type: ignore[arg-type]
     create_topic(config.bootstrap, config.topic, partitions=PARTITIONS)
     begin_at_zero(config.bootstrap, config.group, config.topic, PARTITIONS)
@@ -54,45 +54,48 @@ def group_of(cluster: LocalCluster, name: str, **how: object) -> MemberConfig:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_no_record_is_skipped_when_a_member_and_then_the_coordinator_is_killed(cluster: LocalCluster, protocol: str) -> None:
-    """Half of a classic group are members of another client, and it rebalances the eager way."""
+    """A group reads every acknowledged record, although first a member and then the coordinator is killed.
+
+    The classic group mixes confluent-kafka and kafka-python, and rebalances eagerly.
+    """
     is_classic = protocol == "classic"
     timeouts = {"session_ms": SESSION_MS, "heartbeat_ms": HEARTBEAT_MS, "assignor": "range"} if is_classic else {}
-    config = group_of(cluster, protocol, protocol=protocol, **timeouts)
+    config = prepare_group(cluster, protocol, protocol=protocol, **timeouts)
     with Load(config.bootstrap, config.topic, PARTITIONS) as load, Members(config, PARTITIONS) as members:
         members.start(0, 1, 2)
         members.start(3, 4, 5, client="kafka-python" if is_classic else "confluent")
         members.wait_for(lambda: members.share_all(MEMBERS), "all members share the partitions")
         members.kill(0)
         members.wait_for(lambda: members.share_all(MEMBERS - 1), "the others have taken over what the dead member had")
-        _read_on(load, members, "a member was killed")
+        _wait_for_new_reads(load, members, "a member was killed")
 
         coordinator = coordinator_of(config.bootstrap, config.group)
         killed_at = time.monotonic()
         cluster.kill(coordinator)
-        _read_on(load, members, "the coordinator was killed")
-        _commit_on(members, killed_at)
+        _wait_for_new_reads(load, members, "the coordinator was killed")
+        _wait_for_new_commits(members, killed_at)
         cluster.start(coordinator)
         wait_in_sync(config.bootstrap, "__consumer_offsets")
         _finish(load, members)
 
 
-def _read_on(load: Load, members: Members, since: str) -> None:
-    """Until of each partition a record was read that was not there yet when this began."""
+def _wait_for_new_reads(load: Load, members: Members, since: str) -> None:
+    """Wait until the group has read a newly produced record from every partition."""
     members.wait_for(lambda: len(load.ends) == PARTITIONS, "each partition has an acknowledged record")
     ends = dict(load.ends)
     members.wait_for(lambda: len(members.read_behind(ends)) == PARTITIONS, f"all partitions are read on after {since}")
 
 
-def _commit_on(members: Members, since: float) -> None:
-    """Until each member has committed again, by a request that it began since then."""
+def _wait_for_new_commits(members: Members, since: float) -> None:
+    """Wait until every member has completed a commit that began after `since`."""
     members.wait_for(
-        lambda: all(any(one.began_at > since for one in members.commits[member]) for member in members.owned),
+        lambda: all(any(commit.began_at > since for commit in members.commits[member]) for member in members.owned),
         "every member commits again",
     )
 
 
 def _finish(load: Load, members: Members) -> None:
-    """Every record that was acknowledged has been read by somebody, and no member had to reset an offset."""
+    """Stop the producer, and assert that the group reads every acknowledged record without errors or offset resets."""
     load.stop()
     last = {partition: end - 1 for partition, end in load.ends.items()}
     members.wait_for(lambda: len(members.read_behind(last)) == PARTITIONS, "everything is read to its end")
@@ -104,14 +107,17 @@ def _finish(load: Load, members: Members) -> None:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_rebalance_moves_only_what_must_move(cluster: LocalCluster, protocol: str) -> None:
-    """Of static members with the default session timeout; the classic ones are cooperative-sticky, the others KIP-848's."""
+    """A restarted static member moves no partition, and a new member takes only its fair share.
+
+    The members have the default session timeout, and use cooperative-sticky assignment or KIP-848.
+    """
     timeouts = {"heartbeat_ms": HEARTBEAT_MS, "assignor": "cooperative-sticky"} if protocol == "classic" else {}
-    config = group_of(cluster, f"few-moves-{protocol}", protocol=protocol, **timeouts)
+    config = prepare_group(cluster, f"few-moves-{protocol}", protocol=protocol, **timeouts)
     _set_session_timeout(config, 45_000)
     with Load(config.bootstrap, config.topic, PARTITIONS) as load, Members(config, PARTITIONS) as members:
         members.start(*range(MEMBERS), instance="static-{number}")
         members.wait_for(lambda: members.share_all(MEMBERS), "all members share the partitions")
-        _read_on(load, members, "the group came together")
+        _wait_for_new_reads(load, members, "the group came together")
         before, began_at = dict(members.owned), time.monotonic()
         members.given_up.clear()
 
@@ -130,7 +136,7 @@ def test_a_rebalance_moves_only_what_must_move(cluster: LocalCluster, protocol: 
         # What classic members give up is decided by a client, which may exchange some more.
         assert given_up == moved if protocol == "consumer" else set(given_up) >= set(moved)
         assert len(moved) == PARTITIONS // (MEMBERS + 1), "the new member takes the least that is fair"
-        _read_on(load, members, "a member has joined")
+        _wait_for_new_reads(load, members, "a member has joined")
         _finish(load, members)
         kept = set(range(PARTITIONS)) - set(given_up) - set(before[0])
         assert kept
@@ -138,7 +144,7 @@ def test_a_rebalance_moves_only_what_must_move(cluster: LocalCluster, protocol: 
 
 
 def _set_session_timeout(config: MemberConfig, session_ms: int) -> None:
-    """Of this group alone, if it is one of KIP-848; classic members bring their own."""
+    """Set the group's `consumer.session.timeout.ms`, which affects only KIP-848 members."""
     entry = ConfigEntry("consumer.session.timeout.ms", str(session_ms), incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.GROUP, config.group, incremental_configs=[entry])
     admin = AdminClient({"bootstrap.servers": config.bootstrap})  # must live until the answer is there
@@ -146,7 +152,7 @@ def _set_session_timeout(config: MemberConfig, session_ms: int) -> None:
 
 
 def _check_read_without_pause(members: Members, partitions: set[int], since: float) -> None:
-    """One member read them, each record once, and never stood still."""
+    """Assert that after `since`, a single member read each partition without repeats, gaps or long pauses."""
     for partition in partitions:
         readings = [reading for reading in members.readings if reading.partition == partition and reading.at > since]
         assert len({reading.member for reading in readings}) == 1
@@ -163,7 +169,10 @@ GROUPS = 10
 
 
 def test_ten_groups_that_rewind_do_not_disturb_each_other(cluster: LocalCluster) -> None:
-    """Each by offset, by time, to the start and to the end, in both protocols and with two clients, all at the same time."""
+    """Ten groups seek and commit in one topic at the same time, and each sees only its own positions and offsets.
+
+    They seek by offset, by time, to the start and to the end, with both protocols and two client libraries.
+    """
     bootstrap = cluster.bootstrap_servers
     kept = {"min.insync.replicas": "2", "retention.ms": "-1"}  # records of 2020 would be gone at the next look of retention
     create_topic(bootstrap, REWOUND, partitions=len(BOTH), config=kept)
@@ -184,7 +193,7 @@ def test_ten_groups_that_rewind_do_not_disturb_each_other(cluster: LocalCluster)
 
 
 def _is_loaded(cluster: LocalCluster, group: str) -> bool:
-    """Whether a running node coordinates the group, and has read its offsets."""
+    """Return whether the group's coordinator is running and has loaded the group's offsets."""
     with RawConnection(address_of(cluster, cluster.coordinator(group))) as node:
         return bool(node.ask("offset_fetch", 7, group_id=group, topics=None).error_code == ErrorCode.none)
 
@@ -197,7 +206,7 @@ def _rewinder(bootstrap: str, index: int) -> Rewinder:
 
 
 def _rewind(bootstrap: str, index: int) -> list[object]:
-    """What the group reads, and what it then finds committed."""
+    """Run one group through all seeks, and return the offsets that it read and committed after each."""
     begin_at_zero(bootstrap, f"rewinder-{index}", REWOUND, len(BOTH))
     rewinder, seen = _rewinder(bootstrap, index), list[object]()
     for go, count in _steps(rewinder, index):
@@ -214,7 +223,7 @@ def _rewind(bootstrap: str, index: int) -> list[object]:
 
 
 def _steps(rewinder: Rewinder, index: int) -> Iterator[tuple[Callable[[], None], int]]:
-    """A way to go, and how many records to read from there on."""
+    """Yield pairs of a seek action and the number of records to read after that seek."""
     yield (lambda: None), 10 + index  # as it is assigned
     yield partial(rewinder.to_offset, 3 * index), 5
     yield partial(rewinder.to_time, FIRST_MS + 50 + index), RECORDS - 50 - index
@@ -231,8 +240,8 @@ def _expected(index: int) -> list[object]:
 
 
 def _committed(bootstrap: str, index: int) -> list[int]:
-    """As a tool sees it."""
-    asked = ConsumerGroupTopicPartitions(f"rewinder-{index}", [TopicPartition(REWOUND, partition) for partition in BOTH])
+    """Return the committed offsets of the group with this index, as an admin client fetches them."""
+    request = ConsumerGroupTopicPartitions(f"rewinder-{index}", [TopicPartition(REWOUND, partition) for partition in BOTH])
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})  # must live until the answer is there
-    answer = admin.list_consumer_group_offsets([asked], request_timeout=30)
-    return [place.offset for place in answer[asked.group_id].result(40).topic_partitions]
+    answer = admin.list_consumer_group_offsets([request], request_timeout=30)
+    return [place.offset for place in answer[request.group_id].result(40).topic_partitions]

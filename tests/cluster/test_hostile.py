@@ -1,4 +1,4 @@
-"""What broken and hostile clients send: each is refused by Kafka's rules, and nobody else notices.
+"""Tests that invalid requests and excess connections are rejected as in Kafka, without disturbing other clients.
 
 test_exhaustion.py has the clients that could exhaust a node.
 """
@@ -50,7 +50,7 @@ def bystander(cluster: Cluster) -> Iterator[Bystander]:
 
 @pytest.fixture(autouse=True)
 def nobody_notices(cluster: Cluster, bystander: Bystander) -> Iterator[None]:
-    """After each test: the nodes are ready, their logs have no bug, and the bystander has no complaints."""
+    """A check after each test that all nodes are ready, none logged a bug, and no ordinary client was disturbed."""
     before = len(bystander.round_trips_s)
     yield
     bystander.wait_round_trips(10)
@@ -67,7 +67,7 @@ def topic(cluster: Cluster) -> str:
 
 @pytest.mark.parametrize("acks", [-1, 1, 0])
 def test_broken_records_are_refused(cluster: Cluster, topic: str, acks: int) -> None:
-    """Each fault has its code; with acks=0, where no code can be told, the connection is closed. Nothing is stored."""
+    """Each kind of malformed batch is rejected with its error code, or with acks=0 by closing the connection."""
     good = bytearray(batch(b"one", b"two"))
     cases = {
         "checksum": (flip(good, len(good) - 1), ErrorCode.corrupt_message),
@@ -101,8 +101,8 @@ def put(data: bytearray, position: int, piece: bytes) -> bytes:
     return bytes(data[:position]) + piece + bytes(data[position + len(piece) :])
 
 
-def test_a_request_over_the_bound_is_refused_before_it_is_there(cluster: Cluster) -> None:
-    """The size alone closes the connection; below the bound requests are read, whatever follows the message in their frame."""
+def test_an_oversized_request_is_refused_before_its_body_arrives(cluster: Cluster) -> None:
+    """A size prefix above the limit closes the connection; smaller requests are served, even with trailing bytes."""
     with RawConnection(cluster.nodes[0].kafka) as node:
         node.send_bytes(struct.pack(">i", REQUEST_BYTES_MAX + 1))
         assert node.is_closed()
@@ -115,7 +115,7 @@ def test_a_request_over_the_bound_is_refused_before_it_is_there(cluster: Cluster
 
 
 def test_more_connections_than_are_allowed(cluster: Cluster) -> None:
-    """Those that are there go on; one more is closed, and finds room when another goes."""
+    """A connection above `connections_max` is closed, existing ones keep working, and freed slots can be reused."""
     address = cluster.nodes[1].kafka
     open_ones: list[RawConnection] = []
     try:
@@ -136,7 +136,7 @@ def test_more_connections_than_are_allowed(cluster: Cluster) -> None:
 
 
 def test_connections_that_come_and_go(cluster: Cluster, topic: str) -> None:
-    """A thousand connections, each closed in the middle of something."""
+    """Nodes stay healthy when a thousand connections are closed or reset in the middle of a request."""
     chance = random.Random(SEED)
     frame = framed(request_frame("fetch", 12, fetch_body(topic, 0, max_wait_ms=5000)))
     for turn in range(1000):

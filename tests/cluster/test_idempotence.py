@@ -1,4 +1,4 @@
-"""The idempotent producer, batch by batch: what it repeats is there once, what it skips is refused, whoever leads (KIP-98)."""
+"""Tests of idempotent producing (KIP-98): retries are stored once and sequence gaps are rejected, across failovers."""
 
 from collections.abc import Iterator
 
@@ -68,18 +68,22 @@ class Producer:
         answer = produce(node, self.topic, self.batch(sequence, *values, epoch=epoch))
         return ErrorCode(answer.error_code), answer.base_offset
 
-    def send_when_led(self, cluster: Cluster, sequence: int, *values: bytes, epoch: int | None = None) -> tuple[ErrorCode, int]:
-        """As a client does it, that looks for the leader again when it hears of another. On a busy machine a leader that has just
-        started may be replaced once more."""
+    def send_with_retries(
+        self, cluster: Cluster, sequence: int, *values: bytes, epoch: int | None = None
+    ) -> tuple[ErrorCode, int]:
+        """Send a batch to the current leader, retry on leader changes, and return the error code and base offset.
+
+        On a busy machine, a newly elected leader may be replaced again.
+        """
         moved = (ErrorCode.not_leader_or_follower, ErrorCode.not_enough_replicas, ErrorCode.unknown_topic_or_partition)
 
         def attempt() -> tuple[ErrorCode, int] | None:
             try:
                 with to_leader(cluster, self.topic) as node:
-                    found = self.send(node, sequence, *values, epoch=epoch)
+                    result = self.send(node, sequence, *values, epoch=epoch)
             except OSError:
                 return None
-            return None if found[0] in moved else found
+            return None if result[0] in moved else result
 
         return wait_until(attempt)
 
@@ -89,7 +93,7 @@ def stored(node: RawConnection, topic: str) -> list[tuple[int, bytes | None]]:
 
 
 def test_ids_are_given_once(cluster: Cluster) -> None:
-    """By every node, in every version: no two producers have the same."""
+    """InitProducerId returns a unique producer id from every node and in every version."""
     ids = []
     for one in cluster.nodes:
         with RawConnection(one.kafka) as node:
@@ -102,7 +106,7 @@ def test_ids_are_given_once(cluster: Cluster) -> None:
 
 
 def test_a_repeat_is_answered_with_its_first_offset(topic: str, node: RawConnection) -> None:
-    """Each of the last five batches may come again, in any order; the log does not grow."""
+    """Resending any of a producer's last five batches returns the original offset, and appends nothing."""
     producer = Producer(topic, new_producer(node))
     for sequence in range(6):
         assert producer.send(node, 2 * sequence, b"a%d" % sequence, b"b%d" % sequence) == (ErrorCode.none, 2 * sequence)
@@ -112,8 +116,8 @@ def test_a_repeat_is_answered_with_its_first_offset(topic: str, node: RawConnect
     assert producer.send(node, 12) == (ErrorCode.none, 12)
 
 
-def test_what_is_older_than_the_last_five_is_refused(topic: str, node: RawConnection) -> None:
-    """A producer may have five requests under way, so an older repeat is none of its own."""
+def test_a_retry_older_than_the_last_five_batches_is_refused(topic: str, node: RawConnection) -> None:
+    """A resent batch older than the producer's last five is rejected, since at most five can be in flight."""
     producer = Producer(topic, new_producer(node))
     for sequence in range(7):
         producer.send(node, sequence)
@@ -124,7 +128,7 @@ def test_what_is_older_than_the_last_five_is_refused(topic: str, node: RawConnec
 
 
 def test_a_gap_is_refused(topic: str, node: RawConnection) -> None:
-    """A lost batch must not be passed over; when it comes after all, the rest may follow."""
+    """A batch that skips a sequence number is rejected, and is accepted after the missing batch has arrived."""
     producer = Producer(topic, new_producer(node))
     assert producer.send(node, 0)[0] == ErrorCode.none
     assert producer.send(node, 2)[0] == ErrorCode.out_of_order_sequence_number
@@ -133,7 +137,7 @@ def test_a_gap_is_refused(topic: str, node: RawConnection) -> None:
 
 
 def test_a_part_of_a_batch_is_no_repeat(topic: str, node: RawConnection) -> None:
-    """The same first sequence with fewer or more records is another batch, and out of order."""
+    """A batch whose sequence range overlaps a stored batch without matching it is rejected as out of order."""
     producer = Producer(topic, new_producer(node))
     assert producer.send(node, 0, b"a", b"b", b"c")[0] == ErrorCode.none
     for values in ((b"a",), (b"a", b"b", b"c", b"d")):
@@ -142,7 +146,7 @@ def test_a_part_of_a_batch_is_no_repeat(topic: str, node: RawConnection) -> None
 
 
 def test_producers_do_not_disturb_each_other(topic: str, node: RawConnection) -> None:
-    """Each has its own sequence, and who has none is not counted at all."""
+    """Sequence numbers are tracked per producer, and batches without a producer id do not affect them."""
     first, second = Producer(topic, new_producer(node)), Producer(topic, new_producer(node))
     for sequence in range(3):
         assert first.send(node, sequence)[0] == second.send(node, sequence)[0] == ErrorCode.none
@@ -153,7 +157,7 @@ def test_producers_do_not_disturb_each_other(topic: str, node: RawConnection) ->
 
 
 def test_sequences_count_per_partition(cluster: Cluster) -> None:
-    """The same producer begins at zero in each partition."""
+    """A producer's sequence numbers start at zero in each partition."""
     create(cluster, "sequenced", partitions=3)
     with RawConnection(cluster.nodes[0].kafka) as node:
         producer = Producer("sequenced", new_producer(node))
@@ -165,7 +169,7 @@ def test_sequences_count_per_partition(cluster: Cluster) -> None:
 
 
 def test_a_newer_epoch_fences_the_older(topic: str, node: RawConnection) -> None:
-    """It begins at sequence zero; from then on the old epoch is refused, repeats included."""
+    """A new producer epoch must start at sequence zero, and then fences the old epoch, including its retries."""
     producer = Producer(topic, new_producer(node))
     assert producer.send(node, 0)[0] == producer.send(node, 1)[0] == ErrorCode.none
     assert producer.send(node, 2, epoch=1)[0] == ErrorCode.out_of_order_sequence_number
@@ -176,27 +180,34 @@ def test_a_newer_epoch_fences_the_older(topic: str, node: RawConnection) -> None
     assert producer.send(node, 1, epoch=1) == (ErrorCode.none, 3)
 
 
-def delete_the_first(node: RawConnection, topic: str) -> None:
-    """From then on a producer that is not known may be one whose records are gone, and begins where it likes."""
+def advance_log_start(node: RawConnection, topic: str) -> None:
+    """Produce and delete a record, so that the leader allows unknown producers to start at any sequence.
+
+    After a deletion, an unknown producer may be one whose records are gone.
+    """
     produce_values(node, topic, b"first")
-    asked = [{"name": topic, "partitions": [{"partition_index": 0, "offset": 1}]}]
-    answer = node.ask("delete_records", 2, topics=asked, timeout_ms=10_000)
+    topics = [{"name": topic, "partitions": [{"partition_index": 0, "offset": 1}]}]
+    answer = node.ask("delete_records", 2, topics=topics, timeout_ms=10_000)
     assert answer.topics[0].partitions[0].low_watermark == 1, answer
 
 
 def test_a_new_producer_begins_in_order(topic: str, node: RawConnection) -> None:
-    """Else the second of two requests that are under way would overtake the first at a new leader. A repeat is taken."""
+    """An unknown producer's first batch gets a retriable error if its sequence is not zero.
+
+    Otherwise the second of two requests in flight could overtake the first at a new leader. If the log has deleted records, the
+    retry is accepted.
+    """
     producer = Producer(topic, new_producer(node))
     assert producer.send(node, 1)[0] == ErrorCode.not_leader_or_follower
     assert [producer.send(node, sequence) for sequence in (0, 1)] == [(ErrorCode.none, 0), (ErrorCode.none, 1)]
-    delete_the_first(node, topic)
+    advance_log_start(node, topic)
     other = Producer(topic, new_producer(node))
     assert [other.send(node, 7)[0] for _ in range(2)] == [ErrorCode.not_leader_or_follower, ErrorCode.none]
 
 
-def test_sequences_go_on_at_zero_after_the_last(topic: str, node: RawConnection) -> None:
-    """2^31-1 is followed by 0, between batches and inside one; repeats are known on both sides."""
-    delete_the_first(node, topic)
+def test_sequence_numbers_wrap_around_to_zero(topic: str, node: RawConnection) -> None:
+    """Sequence numbers wrap from 2^31-1 to 0, between or inside batches, and retries are still recognised."""
+    advance_log_start(node, topic)
     producer = Producer(topic, new_producer(node))
     assert producer.send(node, SEQUENCE_MAX - 2, b"a", b"b")[0] == ErrorCode.not_leader_or_follower  # asked to send it again
     assert producer.send(node, SEQUENCE_MAX - 2, b"a", b"b") == (ErrorCode.none, 1)
@@ -211,14 +222,14 @@ def test_sequences_go_on_at_zero_after_the_last(topic: str, node: RawConnection)
     assert other.send(node, SEQUENCE_MAX)[0] == other.send(node, 0)[0] == ErrorCode.none
 
 
-def test_half_of_an_identity_is_refused(topic: str, node: RawConnection) -> None:
-    """A producer id without an epoch or a sequence is no idempotence."""
+def test_a_producer_id_without_epoch_or_sequence_is_refused(topic: str, node: RawConnection) -> None:
+    """A batch with a producer id but no epoch or no sequence number is rejected with INVALID_RECORD."""
     for how in ({"producer_epoch": -1, "base_sequence": 0}, {"producer_epoch": 0, "base_sequence": -1}):
         assert produce(node, topic, batch(b"x", producer_id=5, **how)).error_code == ErrorCode.invalid_record
 
 
-def test_five_under_way_on_one_connection(topic: str, node: RawConnection) -> None:
-    """Pipelined, then all again, as after a lost connection: five batches, and the offsets of the first time."""
+def test_five_pipelined_batches_sent_twice_are_stored_once(topic: str, node: RawConnection) -> None:
+    """Five pipelined batches that are all resent are stored once, and the retries get the original offsets."""
     producer = Producer(topic, new_producer(node))
     for _ in range(2):
         for sequence in range(5):
@@ -231,8 +242,8 @@ def test_five_under_way_on_one_connection(topic: str, node: RawConnection) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_the_next_leader_knows_what_the_last_one_knew(cluster: Cluster, topic: str, end: str) -> None:
-    """After a failover a repeat is still a repeat, a gap a gap, and an old epoch fenced."""
+def test_producer_state_survives_a_failover(cluster: Cluster, topic: str, end: str) -> None:
+    """After a failover, the new leader still deduplicates retries, rejects sequence gaps and fences old epochs."""
     with to_leader(cluster, topic) as node:
         producer = Producer(topic, new_producer(node), epoch=3)
         for sequence in range(4):
@@ -240,11 +251,11 @@ def test_the_next_leader_knows_what_the_last_one_knew(cluster: Cluster, topic: s
     old = leader_of(cluster, topic)
     getattr(cluster, end)(old)
     try:
-        assert producer.send_when_led(cluster, 3) == (ErrorCode.none, 3)
+        assert producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3)
         assert leader_of(cluster, topic) != old
-        assert producer.send_when_led(cluster, 5)[0] == ErrorCode.out_of_order_sequence_number
-        assert producer.send_when_led(cluster, 4, epoch=2)[0] == ErrorCode.invalid_producer_epoch
-        assert producer.send_when_led(cluster, 4) == (ErrorCode.none, 4)
+        assert producer.send_with_retries(cluster, 5)[0] == ErrorCode.out_of_order_sequence_number
+        assert producer.send_with_retries(cluster, 4, epoch=2)[0] == ErrorCode.invalid_producer_epoch
+        assert producer.send_with_retries(cluster, 4) == (ErrorCode.none, 4)
         with to_leader(cluster, topic) as node:
             assert len(stored(node, topic)) == 5
     finally:
@@ -253,8 +264,8 @@ def test_the_next_leader_knows_what_the_last_one_knew(cluster: Cluster, topic: s
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "kill"])
-def test_a_cluster_that_comes_back_knows_its_producers(cluster: Cluster, topic: str, end: str) -> None:
-    """All nodes down, cleanly or not: what was acknowledged is there, its repeats are known, and ids are not given again."""
+def test_producer_state_survives_a_restart_of_all_nodes(cluster: Cluster, topic: str, end: str) -> None:
+    """After all nodes are stopped or killed and restarted, retries are deduplicated and producer ids are not reused."""
     with to_leader(cluster, topic) as node:
         producer = Producer(topic, new_producer(node), epoch=1)
         for sequence in range(3):
@@ -264,11 +275,11 @@ def test_a_cluster_that_comes_back_knows_its_producers(cluster: Cluster, topic: 
     for one in cluster.nodes:
         cluster.start(one.node_id, wait=False)
     cluster.wait_ready()
-    assert producer.send_when_led(cluster, 4, b"x2", b"y2") == (ErrorCode.none, 4)
-    assert producer.send_when_led(cluster, 2, b"x1", b"y1") == (ErrorCode.none, 2)
-    assert producer.send_when_led(cluster, 8, b"gap")[0] == ErrorCode.out_of_order_sequence_number
-    assert producer.send_when_led(cluster, 0, b"old", epoch=0)[0] == ErrorCode.invalid_producer_epoch
-    assert producer.send_when_led(cluster, 6, b"next") == (ErrorCode.none, 6)
+    assert producer.send_with_retries(cluster, 4, b"x2", b"y2") == (ErrorCode.none, 4)
+    assert producer.send_with_retries(cluster, 2, b"x1", b"y1") == (ErrorCode.none, 2)
+    assert producer.send_with_retries(cluster, 8, b"gap")[0] == ErrorCode.out_of_order_sequence_number
+    assert producer.send_with_retries(cluster, 0, b"old", epoch=0)[0] == ErrorCode.invalid_producer_epoch
+    assert producer.send_with_retries(cluster, 6, b"next") == (ErrorCode.none, 6)
     with to_leader(cluster, topic) as node:
         assert len(stored(node, topic)) == 7
         assert new_producer(node) > producer.producer_id
@@ -276,23 +287,23 @@ def test_a_cluster_that_comes_back_knows_its_producers(cluster: Cluster, topic: 
 
 @pytest.mark.slow
 def test_a_restarted_replica_that_leads_again_knows_its_producers(cluster: Cluster, topic: str) -> None:
-    """Killed, caught up from the log, then made the leader by the end of the other two."""
+    """Retries are still deduplicated after a killed leader has rejoined the ISR and its successor is killed too."""
     with to_leader(cluster, topic) as node:
         producer = Producer(topic, new_producer(node))
         for sequence in range(3):
             assert producer.send(node, sequence)[0] == ErrorCode.none
     first = leader_of(cluster, topic)
     cluster.kill(first)
-    assert producer.send_when_led(cluster, 3) == (ErrorCode.none, 3)
+    assert producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3)
     cluster.start(first)
     cluster.wait_ready()
     second = leader_of(cluster, topic)
-    wait_until(lambda: producer.send_when_led(cluster, 3) == (ErrorCode.none, 3) and first in in_sync(cluster, topic))
+    wait_until(lambda: producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3) and first in in_sync(cluster, topic))
     cluster.kill(second)
     try:
-        assert producer.send_when_led(cluster, 2) == (ErrorCode.none, 2)
-        assert producer.send_when_led(cluster, 3) == (ErrorCode.none, 3)
-        assert producer.send_when_led(cluster, 4) == (ErrorCode.none, 4)
+        assert producer.send_with_retries(cluster, 2) == (ErrorCode.none, 2)
+        assert producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3)
+        assert producer.send_with_retries(cluster, 4) == (ErrorCode.none, 4)
     finally:
         cluster.start(second)
 

@@ -1,4 +1,4 @@
-"""A node imports all of quorumlog that it needs at its start, and no library of clients or of features that are off."""
+"""Tests that a node imports its own modules at startup, and imports no library of clients or disabled features."""
 
 import json
 import re
@@ -21,7 +21,7 @@ def imported(cluster: LocalCluster) -> set[str]:
 
 
 def test_a_running_node_imports_no_module_of_its_own() -> None:
-    """An upgrade may have replaced their files."""
+    """A node imports no quorumlog module after startup, because an upgrade may have replaced the files."""
     with LocalCluster(nodes=1, node_command=[sys.executable, "-v", "-P", "-m", "quorumlog.node"]) as cluster:
         at_start, url = imported(cluster), f"http://{cluster.nodes[0].http}"
         assert cluster.records(cluster.create_topic()) == []

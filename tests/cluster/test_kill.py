@@ -1,4 +1,4 @@
-"""kill -9 of nodes while real clients produce: nothing that was acknowledged is lost, doubled or out of order."""
+"""Tests that killing nodes while real clients produce loses, duplicates or reorders no acknowledged record."""
 
 import functools
 import os
@@ -16,9 +16,9 @@ from tests.cluster.production import (
     ConfluentClient,
     Fault,
     KafkaPythonClient,
-    produce_through,
+    produce_with_faults,
 )
-from tests.support.events import Promises, create_topic, judge, made_up, numbered, order_lines, read_all
+from tests.support.events import Promises, compare_with_acks, create_topic, numbered, order_lines, read_all, synthetic_events
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -30,17 +30,17 @@ SETTINGS = {"leader_rebalance_interval_s": 1}  # so that every node leads again 
 
 
 def check(cluster: LocalCluster, promises: Promises, count: int) -> None:
-    """Every event was acknowledged, and is there once, in order per key, at the place that was told."""
+    """Assert that all `count` events were acknowledged, and are stored once, in order per key, at their offsets."""
     assert promises.failed == {}
     assert len(promises.acknowledged) == count
     found = read_all(cluster.bootstrap_servers, TOPIC)
-    verdict = judge(promises, found)
+    verdict = compare_with_acks(promises, found)
     assert verdict.is_clean, verdict
     assert len(found) == count, "an idempotent producer's events are there once, and nothing else is"
 
 
-class Crash:
-    """Kills a leader, starts it again after a while, waits until all is in sync. Remembers whom it killed, and what that was."""
+class NodeKiller:
+    """A fault injector that kills a node, restarts it, waits for full ISRs, and records which nodes it killed."""
 
     def __init__(self, cluster: LocalCluster, rng: random.Random) -> None:
         self._cluster = cluster
@@ -56,7 +56,7 @@ class Crash:
         self._kill(active_controller(self._cluster))
 
     def follower(self) -> None:
-        """A node that leads none of partition 0's records: for its leader it is a follower."""
+        """Kill and restart a random follower of partition 0."""
         leader = leaders_of(self._cluster.bootstrap_servers, TOPIC)[0]
         self._kill(self._rng.choice([node.node_id for node in self._cluster.nodes if node.node_id != leader]))
 
@@ -71,39 +71,41 @@ class Crash:
 
 @pytest.mark.timeout(480)
 def test_the_real_order_lines_survive_five_kills(real_events: str) -> None:
-    """The real order lines by an idempotent producer; five leaders die on the way, the active controller among them."""
+    """An idempotent producer stores a real order data set exactly once through five kills of leaders and controllers."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
-        crash = Crash(cluster, random.Random(2))
+        crash = NodeKiller(cluster, random.Random(2))
         faults: list[Fault] = [crash.leader, crash.controller, crash.leader, crash.leader, crash.controller]
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC)
-        promises = produce_through(client, numbered(order_lines(real_events, limit=REAL_LINES)), REAL_LINES, faults)
+        promises = produce_with_faults(client, numbered(order_lines(real_events, limit=REAL_LINES)), REAL_LINES, faults)
         assert len(crash.killed) == 5
         assert crash.controllers_killed >= 2
         check(cluster, promises, REAL_LINES)
 
 
 @pytest.mark.parametrize("make_client", [AiokafkaClient, KafkaPythonClient])
-def test_other_clients_lose_nothing_either(real_events: str, make_client: Callable[[str, str], Client]) -> None:
-    """aiokafka and kafka-python, both idempotent, produce while a leader and the active controller die."""
+def test_aiokafka_and_kafka_python_lose_nothing_when_nodes_are_killed(
+    real_events: str, make_client: Callable[[str, str], Client]
+) -> None:
+    """Idempotent aiokafka and kafka-python producers lose nothing when a leader and the controller are killed."""
     count = 30_000
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
-        crash = Crash(cluster, random.Random(3))
+        crash = NodeKiller(cluster, random.Random(3))
         client = make_client(cluster.bootstrap_servers, TOPIC)
         lines = numbered(order_lines(real_events, limit=count))
-        promises = produce_through(client, lines, count, [crash.leader, crash.controller])
+        promises = produce_with_faults(client, lines, count, [crash.leader, crash.controller])
         assert len(crash.killed) == 2
         check(cluster, promises, count)
 
 
-def test_death_of_followers_stops_nobody() -> None:
-    """Followers die, one over and over while it catches up: leaders go on, what is half there is never taken for whole."""
+def test_killing_followers_does_not_stall_a_producer() -> None:
+    """Killing followers, even repeatedly while they catch up, loses no record and stalls the producer only briefly."""
     count = 40_000
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
         rng = random.Random(4)
-        crash = Crash(cluster, rng)
+        crash = NodeKiller(cluster, rng)
 
         def crash_loop() -> None:
             for _ in range(3):
@@ -114,13 +116,13 @@ def test_death_of_followers_stops_nobody() -> None:
             wait_in_sync(cluster.bootstrap_servers, TOPIC)
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC)
-        promises = produce_through(client, numbered(made_up(count)), count, [crash.follower, crash_loop])
+        promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [crash.follower, crash_loop])
         check(cluster, promises, count)
         assert promises.longest_silence_s < 10.0
 
 
 def test_more_than_a_minority_dies_at_once() -> None:
-    """Two nodes die at the same moment, and later all three: producers wait, and go on where they stood when all are back."""
+    """When two and later all three nodes are killed at once, the producer resumes after the restart without loss."""
     count = 40_000
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
@@ -136,6 +138,6 @@ def test_more_than_a_minority_dies_at_once() -> None:
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC)
         faults = [functools.partial(crash, (2, 3)), functools.partial(crash, (1, 2, 3))]
-        promises = produce_through(client, numbered(made_up(count)), count, faults)
+        promises = produce_with_faults(client, numbered(synthetic_events(count)), count, faults)
         check(cluster, promises, count)
         assert all(isr == [1, 2, 3] for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values())

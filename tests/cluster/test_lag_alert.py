@@ -1,4 +1,4 @@
-"""Prometheus scrapes three nodes, and evaluates the alert on lag."""
+"""Tests of the consumer lag alert, with a real Prometheus that scrapes three nodes."""
 
 import json
 import subprocess
@@ -24,7 +24,7 @@ FIRING = 'ALERTS{alertname="GroupLags", alertstate="firing", group="billing"}'
 
 @contextmanager
 def prometheus(cluster, directory, port):
-    """Yields a function that returns the values of a query. The rules are ours, with shorter waits."""
+    """Run Prometheus with quorumlog's alert rules and short delays, and yield a function that evaluates a query."""
     rules = {"groups": [{"name": "quorumlog", "rules": [rule | {"for": "1s"} for rule in RULES]}]}
     job = {"job_name": "quorumlog", "static_configs": [{"targets": [node.http for node in cluster.nodes]}]}
     intervals = {"scrape_interval": "1s", "evaluation_interval": "1s"}
@@ -36,7 +36,7 @@ def prometheus(cluster, directory, port):
     def query(expression):
         try:
             with urlopen(f"http://{address}/api/v1/query?{urlencode({'query': expression})}", timeout=30) as response:
-                return [float(one["value"][1]) for one in json.load(response)["data"]["result"]]
+                return [float(series["value"][1]) for series in json.load(response)["data"]["result"]]
         except URLError:  # it is starting
             return None
 

@@ -1,4 +1,4 @@
-"""Clients of several listeners (KIP-103) of one cluster of real nodes."""
+"""Tests of a real cluster with several Kafka listeners (KIP-103), including TLS listeners."""
 
 import os
 import signal
@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.cluster.listeners import cluster_with
 from tests.node.certificates import Authority, Files
-from tests.support.events import create_topic, judge, made_up, numbered, produce_all, read_all
+from tests.support.events import compare_with_acks, create_topic, numbered, produce_all, read_all, synthetic_events
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -19,7 +19,7 @@ TOPIC = "events"
 
 
 def known_brokers(bootstrap: str, timeout_s: float = 3, /, **config: str) -> str:
-    """As a client learns them."""
+    """Return the comma-separated broker addresses that a client gets in the metadata from `bootstrap`."""
     settings: dict[str, str | int | float | bool] = {"bootstrap.servers": bootstrap, "log_level": 0}
     settings |= {name.replace("_", "."): value for name, value in config.items()}
     brokers = AdminClient(settings).list_topics(timeout=timeout_s).brokers
@@ -27,12 +27,12 @@ def known_brokers(bootstrap: str, timeout_s: float = 3, /, **config: str) -> str
 
 
 def test_each_listener_has_its_own_addresses() -> None:
-    """What a client of one listener writes, a client of the other one reads; neither sees the other's addresses."""
+    """Clients of two listeners share the same records, but each sees only its own listener's broker addresses."""
     with cluster_with({"OTHER": "PLAINTEXT"}) as cluster:
         other = cluster.bootstrap("OTHER")
         create_topic(other, TOPIC, partitions=6)
-        promises = produce_all(other, TOPIC, numbered(made_up(1_000)))
-        assert judge(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
+        promises = produce_all(other, TOPIC, numbered(synthetic_events(1_000)))
+        assert compare_with_acks(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
         assert known_brokers(other, 30) == other
         assert known_brokers(cluster.bootstrap_servers, 30) == cluster.bootstrap_servers
 
@@ -43,7 +43,7 @@ def authority(tmp_path: Path) -> Authority:
 
 
 def tls_settings(authority: Authority) -> dict[str, Any]:
-    """Of a node that requires certificates."""
+    """Return the TLS settings of a node that requires client certificates from this CA."""
     server = authority.pair("server")
     files = {"tls_certificate_file": server.certificate, "tls_key_file": server.key, "tls_ca_file": authority.file}
     return {"tls_client_auth": "required"} | {name: str(file) for name, file in files.items()}
@@ -60,7 +60,7 @@ def client_settings(authority: Authority, files: Files) -> dict[str, Any]:
 
 
 def test_certificates_are_renewed_while_a_client_produces(authority: Authority) -> None:
-    """Nothing is lost, and clients with certificates of an additional authority are served from then on."""
+    """Reloading certificates with SIGHUP under load loses no record, and admits clients of a newly added CA."""
     count = 20_000
     settings = tls_settings(authority)
     additional = Authority(authority.file.parent / "additional")
@@ -83,13 +83,13 @@ def test_certificates_are_renewed_while_a_client_produces(authority: Authority) 
                 os.kill(pid, signal.SIGHUP)
 
         old = client_settings(authority, authority.pair("old"))
-        promises = produce_all(secure, TOPIC, numbered(made_up(count)), on_progress=renew, **old)
+        promises = produce_all(secure, TOPIC, numbered(synthetic_events(count)), on_progress=renew, **old)
         assert promises.failed == {}
-        assert judge(promises, read_all(secure, TOPIC, **newcomer)).is_clean
+        assert compare_with_acks(promises, read_all(secure, TOPIC, **newcomer)).is_clean
 
 
 def test_a_client_that_uses_the_wrong_protocol_is_named_in_the_log(authority: Authority) -> None:
-    """Without TLS on a port for TLS, and the other way round."""
+    """A node logs the address of a client that uses plaintext on a TLS listener, or TLS on a plaintext listener."""
     with cluster_with({"SECURE": "SSL"}, nodes=1, **tls_settings(authority)) as cluster:
         with pytest.raises(KafkaException):
             known_brokers(cluster.bootstrap("SECURE"))

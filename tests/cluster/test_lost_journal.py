@@ -1,4 +1,4 @@
-"""A node without other replicas has lost its journal, and with it the end of a log."""
+"""Tests of a single node that has lost its journal, and with it the last records of a log."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""A voter whose disk was replaced, or set back to an older copy: what was acknowledged stays, and the voter counts again."""
+"""Tests that a voter whose disk is replaced or restored from an old copy rejoins without losing records."""
 
 import json
 import shutil
@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import wait_in_sync
-from tests.support.events import judge, made_up, numbered, produce_all, read_all
+from tests.support.events import compare_with_acks, numbered, produce_all, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -33,7 +33,7 @@ def data_dir(cluster: LocalCluster, node_id: int) -> Path:
 
 
 def replace_disk(cluster: LocalCluster, node_id: int) -> None:
-    """As an operator does it after putting in a new disk."""
+    """Delete a node's data directory and format it again, as after a disk replacement."""
     shutil.rmtree(data_dir(cluster, node_id))
     cluster_id = json.loads((cluster.directory / "layout.json").read_text())["cluster_id"]
     command = [sys.executable, "-m", "quorumlog.node", "format", "--data-dir", str(data_dir(cluster, node_id))]
@@ -41,7 +41,7 @@ def replace_disk(cluster: LocalCluster, node_id: int) -> None:
 
 
 def unreadiness(cluster: LocalCluster, node_id: int) -> str:
-    """What /readyz says is missing; empty if nothing, or if nobody answers."""
+    """Return the reason that the node's /readyz gives, or an empty string if the node is ready or unreachable."""
     try:
         urllib.request.urlopen(f"http://{cluster.nodes[node_id - 1].http}/readyz", timeout=5).close()
     except urllib.error.HTTPError as error:
@@ -52,11 +52,11 @@ def unreadiness(cluster: LocalCluster, node_id: int) -> str:
 
 
 def test_a_replaced_disk_and_a_voter_that_was_away_lose_nothing() -> None:
-    """The two are a majority of the voters, and neither knows the topic. Only the third one does."""
+    """A wiped voter and a stale voter do not form a quorum, so a topic that only the third voter knows survives."""
     with LocalCluster(nodes=3) as cluster:
         cluster.stop(3)
         create_on(cluster, 2, 1)
-        promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(made_up(COUNT)))
+        promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(synthetic_events(COUNT)))
         assert promises.failed == {}
         cluster.stop(1)
         cluster.stop(2)
@@ -67,22 +67,25 @@ def test_a_replaced_disk_and_a_voter_that_was_away_lose_nothing() -> None:
         cluster.start(2, wait=False)
         cluster.wait_ready(timeout_s=120)
         wait_in_sync(cluster.bootstrap_servers, TOPIC, replicas=2)
-        assert judge(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
+        assert compare_with_acks(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
 
 
 def test_an_older_copy_of_a_disk_catches_up(tmp_path: Path) -> None:
-    """The controller stays the same, and remembers what the voter had. The node comes back by itself, with all records."""
+    """A voter that restarts from an old copy of its disk notices the missing entries, and catches up unaided.
+
+    The controller does not change, and so knows what the voter had acknowledged.
+    """
     with LocalCluster(nodes=3) as cluster:
         cluster.stop(1)
         shutil.copytree(data_dir(cluster, 1), tmp_path / "copy")
         cluster.start(1)
         create_on(cluster, 1, 2, 3)
-        promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(made_up(COUNT)))
+        promises = produce_all(cluster.bootstrap_servers, TOPIC, numbered(synthetic_events(COUNT)))
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         cluster.kill(1)
         shutil.rmtree(data_dir(cluster, 1))
         shutil.copytree(tmp_path / "copy", data_dir(cluster, 1))
         cluster.start(1)
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
-        assert judge(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
+        assert compare_with_acks(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
         assert "lacks entries that it had acknowledged" in cluster.log(1)

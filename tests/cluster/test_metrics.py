@@ -1,4 +1,4 @@
-"""The metrics of node processes are those that the manual lists."""
+"""Tests that node processes export exactly the documented metrics."""
 
 import urllib.request
 from collections.abc import Iterator
@@ -37,8 +37,8 @@ def cluster() -> Iterator[LocalCluster]:
         assert not bugs_in(cluster)
 
 
-def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader: RawConnection) -> None:
-    """All nodes together have each declared metric, with its labels, and no other one."""
+def test_nodes_export_exactly_the_declared_metrics(cluster: LocalCluster, topic: str, leader: RawConnection) -> None:
+    """The nodes export every declared metric of the features in use, with its labels, and no undeclared metric."""
     produce_values(leader, topic, b"value")
     wait_committed(leader, topic, 1)
     schemas = f"http://{cluster.nodes[0].http}/subjects/{topic}-value/versions"
@@ -101,7 +101,7 @@ def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
 
 
 def samples_of(http: str) -> Iterator[tuple[str, dict[str, str], float]]:
-    """The family, labels and value of each sample at /metrics."""
+    """Yield the metric name, labels and value of each sample on a node's /metrics page."""
     with urllib.request.urlopen(f"http://{http}/metrics", timeout=20) as response:
         for family in text_string_to_metric_families(response.read().decode()):
             name = family.name + "_total" * (family.type == "counter")

@@ -1,7 +1,7 @@
-"""A leader stands still (SIGSTOP), another one is elected, the old one wakes up: it acknowledges and serves nothing of its own.
+"""Tests that a leader that resumes after SIGSTOP and a failover neither acknowledges nor serves divergent records.
 
-Clients are connected to the old leader all the time, as raw sockets: no client library redirects them, and what they sent while
-it stood still waits in its receive buffers for the moment of its waking.
+The clients are raw sockets that stay connected to the old leader, so no library redirects them. What they send during the pause
+waits in the node's receive buffers until it resumes.
 """
 
 import contextlib
@@ -52,7 +52,7 @@ PartitionOffset = tuple[int, int]
 
 @dataclass(slots=True)
 class Observed:
-    """What the old leader said, and whether it was before or after its sleep."""
+    """The records that the old leader acknowledged before and after its pause, those it served, and its rejections."""
 
     acknowledged_before: dict[PartitionOffset, bytes] = field(default_factory=dict)
     acknowledged_after: dict[PartitionOffset, bytes] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class Observed:
 
 
 class PinnedProducer:
-    """Produces to partitions of one node without ever asking who leads them: a thread that sends, one that listens."""
+    """A producer that keeps sending to one node regardless of leadership, and records the responses."""
 
     def __init__(self, address: str, partitions: list[int], acks: int, observed: Observed, name: str) -> None:
         self._node = RawConnection(address, timeout_s=30)
@@ -124,7 +124,7 @@ class PinnedProducer:
 
 
 class PinnedReader:
-    """Fetches from one node all the time, from the beginning on, whoever leads."""
+    """A consumer that keeps fetching from one node regardless of leadership, and records what it gets."""
 
     def __init__(self, address: str, partitions: list[int], observed: Observed) -> None:
         self._node = RawConnection(address, timeout_s=30)
@@ -156,7 +156,7 @@ class PinnedReader:
 
 @contextlib.contextmanager
 def pinned(address: str, partitions: list[int], observed: Observed, name: str) -> Iterator[list[PinnedProducer]]:
-    """Two producers of each kind and a reader, all connected to one node."""
+    """Run a reader, two acks=all producers and two acks=1 producers against one node, and yield the producers."""
     producers = [
         PinnedProducer(address, partitions, acks, observed, f"{name} acks={acks} {number}")
         for acks in (ALL, LEADER)
@@ -172,28 +172,31 @@ def pinned(address: str, partitions: list[int], observed: Observed, name: str) -
 
 
 @pytest.mark.parametrize("victim_is", ["controller", "leader"])
-def test_a_leader_that_stood_still_says_nothing_of_its_own(victim_is: str) -> None:
-    """What a woken leader acknowledges (acks=all and acks=1) and serves is in the log of the new leader; the rest is cut."""
+def test_a_resumed_leader_acknowledges_and_serves_no_divergent_records(victim_is: str) -> None:
+    """Every record that a replaced leader acknowledges or serves after a pause is in the new leader's log.
+
+    This holds for acks=all and acks=1. The old leader truncates its other records.
+    """
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         create(cluster, TOPIC, partitions=PARTITIONS)
         cut = 0
         for number in range(ROUNDS):
-            wait_spread(cluster)
+            elect_preferred_leaders(cluster)
             controller = active_controller(cluster)
             victim = controller if victim_is == "controller" else other_than(cluster, controller)
             observed = Observed()
             led = [partition for partition, leader in leaders_of(cluster.bootstrap_servers, TOPIC).items() if leader == victim]
-            stand_still(cluster, victim, led, observed, f"round {number}")
+            pause_and_resume_leader(cluster, victim, led, observed, f"round {number}")
             wait_in_sync(cluster.bootstrap_servers, TOPIC)
             logs = wait_equal(cluster, TOPIC, range(PARTITIONS))
             kept = {(partition, offset): value for partition in led for offset, value in values_of(logs[partition])}
-            judge(observed, kept)
+            check_against_final_log(observed, kept)
             cut += cluster.log(victim).count("log cut to offset")
         assert cut > 0, "no round left the old leader anything of its own: the test proves nothing"
 
 
-def stand_still(cluster: LocalCluster, victim: int, led: list[int], observed: Observed, name: str) -> None:
-    """The whole story: production, sleep, another leader with records of its own, waking, a while of listening."""
+def pause_and_resume_leader(cluster: LocalCluster, victim: int, led: list[int], observed: Observed, name: str) -> None:
+    """Pause a leader under load, write to its successors, resume it, and record its responses in `observed`."""
     with pinned(address_of(cluster, victim), led, observed, name) as producers:
         wait_until(lambda: len(observed.acknowledged_before) >= ACKNOWLEDGED_BEFORE)
         cluster.pause(victim)
@@ -212,10 +215,10 @@ def stand_still(cluster: LocalCluster, victim: int, led: list[int], observed: Ob
     assert observed.refused_after > SENT_ASLEEP
 
 
-def judge(observed: Observed, kept: Mapping[PartitionOffset, bytes | None]) -> None:
-    """Nothing was decided after the sleep, or served at any time, that is not in the log that all agree on.
+def check_against_final_log(observed: Observed, kept: Mapping[PartitionOffset, bytes | None]) -> None:
+    """Assert that the final log has every record that was served, or was acknowledged with acks=all or after the pause.
 
-    An answer with acks=1 to what was sent before the sleep may have been on its way already; it promised one disk, no more.
+    Records sent with acks=1 before the pause are exempt: their responses may have been in flight, and promise only one copy.
     """
     after = {place: value for place, value in observed.acknowledged_after.items() if b"acks=-1" in value or b"asleep" in value}
     alone = {place: value for place, value in after.items() if kept.get(place) != value}
@@ -227,7 +230,7 @@ def judge(observed: Observed, kept: Mapping[PartitionOffset, bytes | None]) -> N
 
 
 def produce_elsewhere(cluster: LocalCluster, victim: int, partition: int) -> None:
-    """Give the partition a record by its new leader, as soon as there is one."""
+    """Wait until a node other than `victim` leads the partition, and produce one record there."""
     witness = next(node for node in cluster.nodes if node.node_id != victim)
 
     def is_taken() -> bool:
@@ -240,7 +243,7 @@ def produce_elsewhere(cluster: LocalCluster, victim: int, partition: int) -> Non
     wait_until(is_taken)
 
 
-def wait_spread(cluster: LocalCluster) -> None:
+def elect_preferred_leaders(cluster: LocalCluster) -> None:
     """Elect the preferred replicas, and wait until all nodes know of it. Each node then leads a partition."""
     cluster.settled()
     with Admin(cluster.bootstrap_servers, timeout_s=60) as admin:

@@ -1,4 +1,4 @@
-"""Power cuts of real file systems under real nodes: what was acknowledged was on the disks."""
+"""Tests that acknowledged records survive power cuts, with real nodes on real file systems."""
 
 import contextlib
 import itertools
@@ -21,8 +21,8 @@ from tests.chaos.disks import allocate_all
 from tests.chaos.faults.damage import damage_journal
 from tests.cluster.images import Images
 from tests.cluster.leaders import active_controller, busiest_leader, in_sync_of, wait_in_sync
-from tests.cluster.production import ConfluentClient, produce_through
-from tests.support.events import Event, EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.cluster.production import ConfluentClient, produce_with_faults
+from tests.support.events import Event, EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts")]
@@ -50,13 +50,13 @@ def check(cluster: LocalCluster, client: ConfluentClient, count: int) -> None:
     assert promises.failed == {}
     assert len(promises.acknowledged) == count
     found = read_all(cluster.bootstrap_servers, TOPIC)
-    verdict = judge(promises, found)
+    verdict = compare_with_acks(promises, found)
     assert verdict.is_clean, verdict
     assert len(found) == count
 
 
 def test_the_cut_drops_what_was_not_synced(images: Images, tmp_path: Path) -> None:
-    """The tool is sharp: of two files only the synced one is there after the cut."""
+    """The harness's power cut keeps a synced file, drops unsynced data, and fails later writes."""
     directory = tmp_path / "cluster" / "node-1"
     with (directory / "synced").open("wb") as file:
         file.write(b"x" * 5000)
@@ -72,7 +72,7 @@ def test_the_cut_drops_what_was_not_synced(images: Images, tmp_path: Path) -> No
 
 
 def test_many_files_synced_together_survive_the_cut(images: Images, tmp_path: Path) -> None:
-    """What one sync of the whole file system covered is there, names and bytes, names and bytes."""
+    """The names and contents of 200 files survive a power cut after one sync of the entire file system."""
     root = tmp_path / "cluster" / "node-1"
     disk = RealDisk(root, create=True)
     assert disk.can_sync_together, "ext4 is one of those that can"
@@ -95,7 +95,7 @@ def test_many_files_synced_together_survive_the_cut(images: Images, tmp_path: Pa
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("cuts", [1, 3])
 def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int) -> None:
-    """All nodes lose power under production: every acknowledged record is there, in its place, and the cluster goes on."""
+    """When all nodes lose power under load, every acknowledged record keeps its offset, and the cluster recovers."""
     count = 30_000 * cuts
     rng = random.Random(6)
     with LocalCluster(nodes=3, directory=tmp_path / "cluster", settings=SETTINGS) as cluster:
@@ -104,7 +104,7 @@ def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int)
 
         def power_cut() -> None:
             time.sleep(rng.uniform(0, 0.2))
-            # Standing still, all lose the same moment. Running on, the last sees the first one's disk fail.
+            # Paused nodes lose power at the same instant. Running nodes can see another node's disk fail first.
             if next(still):
                 for node in NODES:
                     cluster.pause(node)
@@ -120,7 +120,7 @@ def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int)
 
         # Small batches, so that at every moment some are written and not yet synced.
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC, batch_num_messages=50)
-        produce_through(client, numbered(made_up(count)), count, [power_cut] * cuts)
+        produce_with_faults(client, numbered(synthetic_events(count)), count, [power_cut] * cuts)
         check(cluster, client, count)
         assert not any("the journal is damaged" in cluster.log(node) for node in NODES)
         assert all(isr == list(NODES) for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values())
@@ -128,10 +128,13 @@ def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int)
 
 @pytest.mark.timeout(180)
 def test_records_that_only_the_journals_have_survive(images: Images, tmp_path: Path) -> None:
-    """No segment has the last records. The leader's journal is damaged, and another node has no space for the replay at first."""
+    """Records that are in the journals but not yet in any segment survive a power cut of all nodes.
+
+    In addition, the leader's journal is damaged, and another node at first has no space for the replay.
+    """
     with LocalCluster(nodes=3, directory=tmp_path / "cluster", settings={"journal_bytes": 1 << 20}) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=1)
-        producer, events = EventProducer(cluster.bootstrap_servers, TOPIC), numbered(made_up(1000, size=5000))
+        producer, events = EventProducer(cluster.bootstrap_servers, TOPIC), numbered(synthetic_events(1000, size=5000))
 
         def produce(count: int) -> None:
             for event in itertools.islice(events, count):
@@ -165,7 +168,7 @@ def test_records_that_only_the_journals_have_survive(images: Images, tmp_path: P
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         assert all("bytes of records from the journal" in cluster.log(node) for node in (full, healthy))
         assert [node for node in NODES if "the journal is damaged" in cluster.log(node)] == [damaged]
-        verdict = judge(producer.promises, read_all(cluster.bootstrap_servers, TOPIC))
+        verdict = compare_with_acks(producer.promises, read_all(cluster.bootstrap_servers, TOPIC))
         assert verdict.is_clean and not producer.promises.failed, verdict
         copies = [path.read_bytes() for path in tmp_path.glob(f"cluster/*/logs/{TOPIC}-*/*.log")]
         assert (len(copies), len(set(copies))) == (3, 1)
@@ -173,7 +176,7 @@ def test_records_that_only_the_journals_have_survive(images: Images, tmp_path: P
 
 @pytest.mark.parametrize("kind", ["leader", "controller"])
 def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str) -> None:
-    """One disk answers EIO from now on: that node ends by itself and at once, the others go on, nothing is lost."""
+    """A node whose disk returns EIO exits promptly, and the remaining nodes continue without losing records."""
     count = 40_000
     with LocalCluster(nodes=3, directory=tmp_path / "cluster", settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
@@ -181,8 +184,8 @@ def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str
         process = psutil.Process(cluster.pid(victim))
 
         def events() -> Iterator[Event]:
-            """The disk fails before the second half is sent: a node notices that only when it writes."""
-            for number, event in enumerate(numbered(made_up(count))):
+            """Yield the events, and fail the victim's disk halfway, since a node notices the failure only when it writes."""
+            for number, event in enumerate(numbered(synthetic_events(count))):
                 if number == count // 2:
                     images.cut_power(data_dir(cluster, victim))
                 yield event
@@ -197,13 +200,13 @@ def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str
             wait_in_sync(cluster.bootstrap_servers, TOPIC)
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC)
-        produce_through(client, events(), count, [end_and_return])
+        produce_with_faults(client, events(), count, [end_and_return])
         check(cluster, client, count)
         assert client.promises.longest_silence_s < 5.0
 
 
 def wait_in_sync_without(cluster: LocalCluster, gone: int, timeout_s: float = 60.0) -> None:
-    """Wait until every partition is led, with the others in sync."""
+    """Wait until every partition's ISR consists of all nodes except `gone`."""
     others = [node for node in NODES if node != gone]
     wait_until(
         lambda: all(isr == others for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values()),

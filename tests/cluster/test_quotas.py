@@ -1,4 +1,4 @@
-"""Quotas on a real node: a client beyond its quota is slowed down, and its neighbour is not."""
+"""Tests that a node throttles a client that exceeds its quota, without slowing other clients."""
 
 import json
 import threading
@@ -21,7 +21,7 @@ LIMIT = 50_000  # bytes per second
 
 
 class Sender(threading.Thread):
-    """Produces for some seconds, with a pause after each record."""
+    """A thread that produces at a steady pace for a few seconds, and records the delivery latencies."""
 
     def __init__(self, bootstrap_servers: str, client_id: str, pause_s: float) -> None:
         super().__init__()
@@ -44,7 +44,7 @@ class Sender(threading.Thread):
 
 
 def test_a_noisy_client_is_slowed_down_and_a_quiet_one_is_not() -> None:
-    """Both produce to the same partition; one tries to send ten times what its quota allows."""
+    """A producer that tries ten times its quota is throttled, while another producer of the partition stays fast."""
     with Cluster(nodes=1) as cluster:
         at = ("--bootstrap-server", cluster.bootstrap_servers)
         for command in (

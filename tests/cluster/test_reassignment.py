@@ -1,4 +1,4 @@
-"""Partitions move between nodes under load: throttled, taken back, over the death of a node; nothing is lost, old files go."""
+"""Tests of partition reassignment (under load, throttled, cancelled, with a killed node) and of ElectLeaders."""
 
 import time
 from collections.abc import Iterator
@@ -10,10 +10,10 @@ import pytest
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.errors import ErrorCode
 from tests.cluster.leaders import active_controller, metric
-from tests.cluster.production import ConfluentClient, produce_through
+from tests.cluster.production import ConfluentClient, produce_with_faults
 from tests.cluster.raw import RawConnection, address_of, bugs_in, create, describe
 from tests.cluster.segments import segment_files, wait_equal
-from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.support.events import compare_with_acks, create_topic, numbered, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -33,7 +33,7 @@ def cluster() -> Iterator[LocalCluster]:
 
 
 def ask(cluster: LocalCluster, api: str, version: int, **body: Any) -> Any:
-    """Of node 1: any node forwards to the controller."""
+    """Send a request to node 1, which forwards it to the controller if needed, and return the response."""
     with RawConnection(cluster.nodes[0].kafka) as node:
         return node.ask(api, version, **body)
 
@@ -44,32 +44,32 @@ def move(cluster: LocalCluster, topic: str, target: list[int] | None, *, partiti
         cluster, "alter_partition_reassignments", 1, timeout_ms=20_000, topics=[{"name": topic, "partitions": wanted}]
     )  # fmt: skip
     assert answer.error_code == ErrorCode.none
-    return {ErrorCode(one.error_code) for one in answer.responses[0].partitions}
+    return {ErrorCode(partition.error_code) for partition in answer.responses[0].partitions}
 
 
 def moving(cluster: LocalCluster, topic: str) -> list[Any]:
     answer = ask(cluster, "list_partition_reassignments", 0, timeout_ms=20_000, topics=None)
-    return [one for listed in answer.topics if listed.name == topic for one in listed.partitions]
+    return [partition for listed in answer.topics if listed.name == topic for partition in listed.partitions]
 
 
 def settle(cluster: LocalCluster, topic: str) -> None:
     wait_until(lambda: not moving(cluster, topic), timeout_s=60)
 
 
-def places(cluster: LocalCluster, topic: str) -> set[tuple[int, ...]]:
-    return {tuple(one.replica_nodes) for one in describe(cluster.nodes[0].kafka, topic).partitions}
+def replica_lists(cluster: LocalCluster, topic: str) -> set[tuple[int, ...]]:
+    return {tuple(partition.replica_nodes) for partition in describe(cluster.nodes[0].kafka, topic).partitions}
 
 
 def directory_of(cluster: LocalCluster, node_id: int) -> Path:
     return next(node.data_dir for node in cluster.nodes if node.node_id == node_id)
 
 
-def holds(cluster: LocalCluster, node_id: int, topic: str, partition: int = 0) -> bool:
+def has_segments(cluster: LocalCluster, node_id: int, topic: str, partition: int = 0) -> bool:
     return bool(segment_files(directory_of(cluster, node_id), topic, partition))
 
 
 def throttle(cluster: LocalCluster, topic: str, rate: int | None) -> None:
-    """As kafka-reassign-partitions sets and takes back what its --throttle says."""
+    """Set the replication throttle as `kafka-reassign-partitions --throttle` does, or remove it if `rate` is None."""
     operation = DELETE if rate is None else SET
     rates = [{"name": name, "config_operation": operation, "value": rate and str(rate)} for name in RATES]
     lists = [{"name": name, "config_operation": operation, "value": rate and "*"} for name in LISTS]
@@ -80,14 +80,15 @@ def throttle(cluster: LocalCluster, topic: str, rate: int | None) -> None:
 
 
 def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -> None:
-    """Four partitions go from nodes 1, 2, 3 to 4, 3, 2 while records come, with the controller killed in the middle, then to one
-    node more, and to two. The topic is whole at the end, the same on all who hold it, and gone from the disks of the others.
+    """Three reassignments under load, one with a killed controller, lose no record and delete the old replicas.
+
+    Four partitions move from nodes 1, 2, 3 to nodes 4, 3, 2, then to all four nodes, and then to two.
     """
     topic, count, partitions = "moved", 40_000, 4
     create_topic(cluster.bootstrap_servers, topic, partitions=partitions)
     assert move(cluster, topic, [1, 2, 3], partitions=partitions) == {ErrorCode.none}
     settle(cluster, topic)
-    assert places(cluster, topic) == {(1, 2, 3)}
+    assert replica_lists(cluster, topic) == {(1, 2, 3)}
 
     def to_others() -> None:
         assert move(cluster, topic, [4, 3, 2], partitions=partitions) == {ErrorCode.none}
@@ -96,8 +97,8 @@ def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -
         time.sleep(0.5)
         cluster.start(victim)
         settle(cluster, topic)
-        assert places(cluster, topic) == {(4, 3, 2)}
-        wait_until(lambda: not any(holds(cluster, 1, topic, index) for index in range(partitions)))
+        assert replica_lists(cluster, topic) == {(4, 3, 2)}
+        wait_until(lambda: not any(has_segments(cluster, 1, topic, index) for index in range(partitions)))
 
     def to_one_more() -> None:
         assert move(cluster, topic, [4, 3, 2, 1], partitions=partitions) == {ErrorCode.none}
@@ -108,49 +109,52 @@ def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -
         settle(cluster, topic)
 
     client = ConfluentClient(cluster.bootstrap_servers, topic)
-    promises = produce_through(client, numbered(made_up(count)), count, [to_others, to_one_more, to_fewer])
+    promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [to_others, to_one_more, to_fewer])
     assert promises.failed == {}
     found = read_all(cluster.bootstrap_servers, topic)
-    assert judge(promises, found).is_clean
+    assert compare_with_acks(promises, found).is_clean
     assert len(found) == count
-    assert places(cluster, topic) == {(1, 3)}
+    assert replica_lists(cluster, topic) == {(1, 3)}
     wait_equal(cluster, topic, range(partitions), (1, 3))
-    wait_until(lambda: not any(holds(cluster, node, topic, index) for node in (2, 4) for index in range(partitions)))
+    wait_until(lambda: not any(has_segments(cluster, node, topic, index) for node in (2, 4) for index in range(partitions)))
     wait_until(lambda: {one.leader_id for one in describe(cluster.nodes[0].kafka, topic).partitions} == {1})
 
 
-def test_a_throttled_move_is_listed_and_can_be_taken_back(cluster: LocalCluster) -> None:
-    """At next to no bytes a second it stands still; taken back, the copies go; without the limit, it is over soon."""
+def test_a_throttled_move_is_listed_and_can_be_cancelled(cluster: LocalCluster) -> None:
+    """A throttled reassignment stays listed, deletes its new replica if cancelled, and completes if unthrottled."""
     topic, count = "throttled", 20_000
     create(cluster, topic, replicas=1)
     assert move(cluster, topic, [1]) <= {ErrorCode.none}
     settle(cluster, topic)
     client = ConfluentClient(cluster.bootstrap_servers, topic)
-    promises = produce_through(client, numbered(made_up(count)), count, [])
+    promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [])
     throttle(cluster, topic, 10)  # enough for the first batch, with which the new replica gets its files
     assert move(cluster, topic, [4]) == {ErrorCode.none}
     (listed,) = moving(cluster, topic)
     assert (listed.replicas, listed.adding_replicas, listed.removing_replicas) == ((4, 1), (4,), (1,))
-    wait_until(lambda: holds(cluster, 4, topic))
-    # What is only coming is not missed.
+    wait_until(lambda: has_segments(cluster, 4, topic))
+    # A replica that is being added does not make the partition under-replicated.
     wait_until(lambda: not any(metric(node.http, "quorumlog_partitions_under_replicated") for node in cluster.nodes))
     assert len(moving(cluster, topic)) == 1
     assert move(cluster, topic, None) == {ErrorCode.none}
     assert moving(cluster, topic) == []
-    wait_until(lambda: not holds(cluster, 4, topic))
+    wait_until(lambda: not has_segments(cluster, 4, topic))
     assert move(cluster, topic, None) == {ErrorCode.no_reassignment_in_progress}
 
     assert move(cluster, topic, [4]) == {ErrorCode.none}
     assert len(moving(cluster, topic)) == 1
     throttle(cluster, topic, None)
     settle(cluster, topic)
-    assert judge(promises, read_all(cluster.bootstrap_servers, topic)).is_clean
+    assert compare_with_acks(promises, read_all(cluster.bootstrap_servers, topic)).is_clean
     assert describe(address_of(cluster, 4), topic).partitions[0].leader_id == 4
-    wait_until(lambda: not holds(cluster, 1, topic))
+    wait_until(lambda: not has_segments(cluster, 1, topic))
 
 
 def test_leaders_are_elected_on_request(cluster: LocalCluster) -> None:
-    """The codes of Kafka: not needed, not available; and for all partitions only those that something was done for."""
+    """ElectLeaders returns Kafka's error codes if an election is not needed, or the preferred leader is down.
+
+    A request for all partitions omits those that need no election.
+    """
     topic = "elected"
     create(cluster, topic)
     move(cluster, topic, [2, 3, 4])

@@ -1,4 +1,4 @@
-"""Clients that authenticate by SCRAM and PLAIN, with the libraries that people use."""
+"""Tests of SASL authentication (SCRAM, PLAIN and OAUTHBEARER) with real client libraries."""
 
 import asyncio
 import json
@@ -41,7 +41,7 @@ LIFETIME_MS = 3_000
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[ListenersCluster]:
-    """The user's credentials serve PLAIN, too; the plain listener is for the administrator."""
+    """A node with a SASL listener, one user who can log in by SCRAM or PLAIN, and a plaintext admin listener."""
     settings = {"sasl_mechanisms": ",".join(MECHANISMS), "authorization": "none", "connections_max_reauth_ms": LIFETIME_MS}
     with cluster_with({"SASL": "SASL_PLAINTEXT"}, nodes=1, **settings) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=1, replicas=1)
@@ -103,7 +103,7 @@ def aiokafka(bootstrap: str, mechanism: str, password: str) -> None:
 
 @pytest.mark.parametrize("produce", [confluent, kafka_python, aiokafka])
 def test_clients_log_in_with_the_right_password(cluster: ListenersCluster, produce: Callable[[str, str, str], None]) -> None:
-    """By each mechanism; a wrong password is refused."""
+    """Each client library can log in with every SASL mechanism, and is rejected with a wrong password."""
     before = record_count(cluster)
     for mechanism in MECHANISMS:
         produce(cluster.bootstrap("SASL"), mechanism, PASSWORD)
@@ -113,7 +113,7 @@ def test_clients_log_in_with_the_right_password(cluster: ListenersCluster, produ
 
 
 def produce_in_sessions(producer: Producer, *, count: int, session_s: float) -> None:
-    """Send one record early in each session, then close the producer.
+    """Send one record early in each of `count` SASL sessions, and then close the producer.
 
     librdkafka renews a session when a tenth is left. A record sent just before would be refused after a stall of 0.3 s.
     """
@@ -128,7 +128,7 @@ def produce_in_sessions(producer: Producer, *, count: int, session_s: float) -> 
 
 
 def test_a_client_authenticates_again_on_its_connection(cluster: ListenersCluster) -> None:
-    """librdkafka does so before the end of the session (KIP-368), and sees no error."""
+    """librdkafka reauthenticates before its SASL session expires (KIP-368), and sees no error."""
     logged = len(cluster.log(1))
     errors: list[KafkaError] = []
     security = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512"}
@@ -140,7 +140,7 @@ def test_a_client_authenticates_again_on_its_connection(cluster: ListenersCluste
 
 
 def test_credentials_are_described_without_their_keys(cluster: ListenersCluster) -> None:
-    """An administrator sees which ones exist; what does not exist cannot be deleted."""
+    """An administrator sees a user's SCRAM mechanisms and iterations, and cannot delete a missing credential."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
     described = admin.describe_user_scram_credentials([USER])
     assert isinstance(described, dict)
@@ -151,7 +151,7 @@ def test_credentials_are_described_without_their_keys(cluster: ListenersCluster)
 
 
 def test_a_new_cluster_is_open_to_its_first_user_only(tmp_path: Path) -> None:
-    """Three nodes on which everybody must authenticate. The first user was given when they were formatted."""
+    """The super user from `format --add-scram` can administer a SASL-only cluster, while a new user has no access."""
     write_layout(tmp_path, ClusterLayout("closed", 3, DEFAULT_BASE_PORT))
     for node_id in (1, 2, 3):
         words = ["--data-dir", str(tmp_path / f"node-{node_id}"), "--cluster-id", "closed", "--node-id", str(node_id)]
@@ -174,8 +174,8 @@ def test_a_new_cluster_is_open_to_its_first_user_only(tmp_path: Path) -> None:
         assert TOPIC in admin.list_topics(timeout=10).topics
 
 
-def test_a_client_brings_a_token_of_an_identity_provider(tmp_path: Path) -> None:
-    """librdkafka calls for a new one before the session ends, and keeps its connection."""
+def test_a_client_logs_in_with_an_oauth_token_and_renews_it(tmp_path: Path) -> None:
+    """librdkafka logs in with an OAuth token, renews it before the session expires, and keeps its connection."""
     key = RSAKey.generate_key(2048, auto_kid=True)
     (tmp_path / "keys.json").write_text(json.dumps(KeySet([key]).as_dict()))
     tokens = []

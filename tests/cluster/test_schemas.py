@@ -1,4 +1,4 @@
-"""The schema registry of a cluster, with Confluent's own client for Python."""
+"""Tests of the built-in schema registry with Confluent's Python client."""
 
 import json
 import threading
@@ -30,7 +30,7 @@ RECORD_KEY = b'{"keytype":"SCHEMA","subject":"copied","version":1,"magic":1}'
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    """Another program has made the topic, with more partitions than the registry uses."""
+    """Three nodes whose `_schemas` topic was created by a client, with more partitions than the registry uses."""
     with Cluster(nodes=3) as cluster:
         create_topic(cluster.bootstrap_servers, "_schemas", partitions=3)
         yield cluster
@@ -46,7 +46,10 @@ def schema(name: str) -> str:
 
 
 def test_a_consumer_reads_with_the_schema_that_a_producer_registered(cluster: Cluster) -> None:
-    """They use different nodes. Records that another program writes to the topic count at once."""
+    """An Avro schema that a producer registers at one node is available to a consumer at another node.
+
+    A schema that another program writes directly to `_schemas` takes effect at once.
+    """
     serialize = AvroSerializer(client(cluster, 1), schema("Order"))
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
     producer.produce("orders", serialize({"id": "a"}, VALUE))
@@ -63,7 +66,7 @@ def test_a_consumer_reads_with_the_schema_that_a_producer_registered(cluster: Cl
 
 
 def test_serializers_for_json_and_protobuf_work_too(cluster: Cluster) -> None:
-    """That of Protobuf registers a schema for each imported file."""
+    """Confluent's JSON and Protobuf serializers work, and an imported Protobuf file is registered as a reference."""
     value = {"id": "a"}
     serialized = JSONSerializer(json.dumps({"title": "Order", "type": "object"}), client(cluster, 1))(value, VALUES_2)
     assert JSONDeserializer(None, schema_registry_client=client(cluster, 2))(serialized, VALUES_2) == value
@@ -82,7 +85,7 @@ def test_serializers_for_json_and_protobuf_work_too(cluster: Cluster) -> None:
 
 
 def test_a_topic_refuses_records_that_do_not_fit_their_schema(cluster: Cluster) -> None:
-    """Each schema is registered at one node, and used at once at the others, which lead partitions of the topic."""
+    """Every partition leader validates records against a schema right after it was registered at one node."""
     create_topic(cluster.bootstrap_servers, "checked", partitions=3, config={"quorumlog.schema.validation": "payload"})
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "linger.ms": 0})
     serialize = AvroSerializer(client(cluster, 1), schema("Checked"))
@@ -98,7 +101,7 @@ def test_a_topic_refuses_records_that_do_not_fit_their_schema(cluster: Cluster) 
 
 
 def test_no_id_is_given_twice_when_the_leader_dies(cluster: Cluster) -> None:
-    """Clients of the other nodes notice only that one answer takes longer."""
+    """Registrations at other nodes succeed with unique schema ids while the leader of `_schemas` is killed."""
     client(cluster, 1).register_schema("first", Schema(schema("First"), "AVRO"))
     leader = leaders_of(cluster.bootstrap_servers, "_schemas")[0]
     others = [node.node_id for node in cluster.nodes if node.node_id != leader]

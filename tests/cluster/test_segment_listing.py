@@ -1,4 +1,4 @@
-"""The helpers that read a replica's segments, while its node deletes them."""
+"""Tests that the helpers that read segment files tolerate a node deleting the files at the same time."""
 
 import os
 import shutil
@@ -21,7 +21,7 @@ def replica(tmp_path: Path) -> Path:
 
 
 def test_a_directory_is_deleted_before_it_is_listed(tmp_path: Path, replica: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Path.glob of Python 3.11 raises FileNotFoundError then."""
+    """`segment_files` tolerates a directory that is deleted during the listing, where Python 3.11's glob raises."""
     scandir = os.scandir
 
     def delete_and_list(path: Any) -> Any:
@@ -39,7 +39,7 @@ def test_a_directory_is_deleted_before_it_is_listed(tmp_path: Path, replica: Pat
 def test_a_segment_is_deleted_after_it_was_listed(
     tmp_path: Path, replica: Path, monkeypatch: pytest.MonkeyPatch, read: Callable[[Path, str, int], object], expected: object
 ) -> None:
-    """The result is that of the remaining segments."""
+    """If a segment is deleted between listing and reading, the helpers return the remaining segments."""
     glob = Path.glob
 
     def list_and_delete(directory: Path, pattern: str) -> Iterator[Path]:

@@ -1,4 +1,4 @@
-"""The segment files of real nodes, judged by others' readers: Kafka's format to the byte, the same on every replica."""
+"""Tests of real nodes' segment files: Kafka's format, identical replicas, recovery and retention."""
 
 import itertools
 import subprocess
@@ -18,9 +18,9 @@ from kio.records.readers import read_batch
 
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import in_sync_of, wait_in_sync
-from tests.cluster.production import Client, ConfluentClient, KafkaPythonClient, produce_through
+from tests.cluster.production import Client, ConfluentClient, KafkaPythonClient, produce_with_faults
 from tests.cluster.segments import batches, log_bytes, segment_files, segment_sizes, wait_equal
-from tests.support.events import Found, create_topic, made_up, number_of, numbered, produce_all, read_all
+from tests.support.events import StoredEvent, create_topic, number_of, numbered, produce_all, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -35,31 +35,34 @@ COMPRESSION_BITS = 0x07
 RECOVERED = "after a crash"  # with or without the number of partitions
 
 
-def fill(cluster: LocalCluster, topic: str, **config: str) -> list[Found]:
-    """A topic with events in every compression, batches of many sizes; what a consumer reads of it."""
+def fill(cluster: LocalCluster, topic: str, **config: str) -> list[StoredEvent]:
+    """Create a topic, write batches of various sizes in every compression, and return what a consumer reads."""
     create_topic(cluster.bootstrap_servers, topic, partitions=PARTITIONS, config={"min.insync.replicas": "2", **config})
-    events = numbered(made_up(COUNT, size=60))
+    events = numbered(synthetic_events(COUNT, size=60))
     for number, compression in enumerate(COMPRESSIONS):
         client = client_for(cluster, topic, compression, batch_size=3_000 * (number + 1))
         part = itertools.islice(events, COUNT // len(COMPRESSIONS))
-        assert produce_through(client, part, COUNT // len(COMPRESSIONS), []).failed == {}
+        assert produce_with_faults(client, part, COUNT // len(COMPRESSIONS), []).failed == {}
     return read(cluster, topic)
 
 
 def client_for(cluster: LocalCluster, topic: str, compression: str, *, batch_size: int) -> Client:
-    """librdkafka, but for lz4: that it uses only with brokers that know FindCoordinator, and else sends plain batches."""
+    """Return a producer with this compression: kafka-python for lz4, and librdkafka otherwise.
+
+    librdkafka uses lz4 only with brokers that support FindCoordinator, and otherwise sends uncompressed batches.
+    """
     if compression == "lz4":
         return KafkaPythonClient(cluster.bootstrap_servers, topic, compression_type=compression, batch_size=batch_size)
     return ConfluentClient(cluster.bootstrap_servers, topic, compression_type=compression, batch_size=batch_size)
 
 
-def read(cluster: LocalCluster, topic: str) -> list[Found]:
+def read(cluster: LocalCluster, topic: str) -> list[StoredEvent]:
     return sorted(read_all(cluster.bootstrap_servers, topic), key=lambda one: (one.partition, one.offset))
 
 
 @pytest.fixture(scope="module")
-def stopped(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, list[Found]]:
-    """The directory of a cluster that was stopped cleanly, and what was in its topic. Tests may start it, and leave it so."""
+def stopped(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, list[StoredEvent]]:
+    """The directory of a cleanly stopped cluster, and its topic's records. Tests that start it must leave it so."""
     directory = tmp_path_factory.mktemp("segments")
     with LocalCluster(nodes=3, directory=directory, settings=SETTINGS) as cluster:
         found = fill(cluster, TOPIC)
@@ -77,7 +80,7 @@ OffsetKeyValue = tuple[int, bytes | None, bytes | None]
 
 
 def by_kafka_python(log: bytes) -> Iterator[OffsetKeyValue]:
-    """Every record, with kafka-python's reader; it checks the CRC of each batch and undoes all five compressions."""
+    """Yield each record's offset, key and value, using kafka-python to check CRCs and decompress."""
     reader = MemoryRecords(log)
     assert reader.valid_bytes() == len(log)
     while (batch := reader.next_batch()) is not None:
@@ -87,7 +90,7 @@ def by_kafka_python(log: bytes) -> Iterator[OffsetKeyValue]:
 
 
 def by_kio(log: bytes) -> Iterator[OffsetKeyValue]:
-    """Every record, with kio's reader. It knows no compression, so compressed batches are given to it unpacked."""
+    """Yield each record's offset, key and value, using kio. Batches are decompressed first, since kio cannot do so."""
     for _, batch in batches(log):
         plain = unpacked(batch)
         parsed, size = read_batch(plain, 0)
@@ -97,7 +100,7 @@ def by_kio(log: bytes) -> Iterator[OffsetKeyValue]:
 
 
 def unpacked(batch: bytes) -> bytes:
-    """The same batch without compression, by the letter of Kafka's protocol guide."""
+    """Rebuild a record batch without compression, following Kafka's protocol guide."""
     attributes = int.from_bytes(batch[21:23], "big")
     undo: dict[int, Callable[[bytes], bytes]] = {
         0: lambda data: data,
@@ -113,15 +116,15 @@ def unpacked(batch: bytes) -> bytes:
 
 
 def unpacked_snappy(data: bytes) -> bytes:
-    """librdkafka's snappy, without xerial's blocks."""
+    """Decompress raw snappy data as librdkafka writes it, without xerial framing."""
     return bytes(cramjam.snappy.decompress_raw(data))
 
 
 @pytest.mark.parametrize("parse", [by_kafka_python, by_kio])
 def test_other_readers_find_every_record(
-    stopped: tuple[Path, list[Found]], parse: Callable[[bytes], Iterator[OffsetKeyValue]]
+    stopped: tuple[Path, list[StoredEvent]], parse: Callable[[bytes], Iterator[OffsetKeyValue]]
 ) -> None:
-    """Every batch of every segment parses, and holds just the records that a consumer was given, at their offsets."""
+    """kafka-python and kio parse the segment files, and find exactly the records and offsets that a consumer got."""
     directory, found = stopped
     for partition in range(PARTITIONS):
         expected = [(one.offset, one.key, one.number) for one in found if one.partition == partition]
@@ -129,8 +132,8 @@ def test_other_readers_find_every_record(
         assert places == expected
 
 
-def test_segments_are_equal_and_without_gaps(stopped: tuple[Path, list[Found]]) -> None:
-    """Byte for byte the same on all replicas; offsets go on from batch to batch; a file is named by its first offset."""
+def test_segments_are_equal_and_without_gaps(stopped: tuple[Path, list[StoredEvent]]) -> None:
+    """All replicas have identical bytes and contiguous offsets, and each segment is named after its first offset."""
     directory, _ = stopped
     seen = set()
     for partition in range(PARTITIONS):
@@ -152,7 +155,7 @@ def test_segments_are_equal_and_without_gaps(stopped: tuple[Path, list[Found]]) 
 
 
 def new_log(directory: Path, start: dict[int, int]) -> str:
-    """What the nodes have logged since `start`."""
+    """Return the text that the nodes have logged after the positions in `start`."""
     return "".join((directory / f"node-{node}.log").read_text()[start[node] :] for node in (1, 2, 3))
 
 
@@ -160,14 +163,14 @@ def log_sizes(directory: Path) -> dict[int, int]:
     return {node: len((directory / f"node-{node}.log").read_text()) for node in (1, 2, 3)}
 
 
-def test_a_start_after_a_clean_stop_scans_nothing(stopped: tuple[Path, list[Found]]) -> None:
-    """Everything was synced and checkpointed: no log is read at the start. After kill -9 it is, so the judge can see it."""
+def test_a_start_after_a_clean_stop_scans_nothing(stopped: tuple[Path, list[StoredEvent]]) -> None:
+    """A node skips log recovery after a clean stop, but runs it after kill -9."""
     directory, found = stopped
     before = log_sizes(directory)
     with LocalCluster(directory=directory, settings=SETTINGS) as cluster:
         assert read(cluster, TOPIC) == found
         assert RECOVERED not in new_log(directory, before)
-        produce_all(cluster.bootstrap_servers, "more", numbered(made_up(1000)))
+        produce_all(cluster.bootstrap_servers, "more", numbered(synthetic_events(1000)))
         cluster.kill(2)
         cluster.start(2)
         wait_in_sync(cluster.bootstrap_servers, "more")
@@ -176,8 +179,8 @@ def test_a_start_after_a_clean_stop_scans_nothing(stopped: tuple[Path, list[Foun
         admin.delete_topics(["more"])["more"].result(10)
 
 
-def test_rebuild_recreates_what_the_store_holds(stopped: tuple[Path, list[Found]]) -> None:
-    """With all that the store knows of the segments made anew from the files, nodes serve the same, and scan nothing."""
+def test_rebuild_recreates_what_the_store_holds(stopped: tuple[Path, list[StoredEvent]]) -> None:
+    """After `rebuild` recreates the indexes from the segments, nodes serve the same records without a recovery scan."""
     directory, found = stopped
     times = {partition: timestamp_in_the_middle(replicas(directory, partition)[0]) for partition in range(PARTITIONS)}
     with LocalCluster(directory=directory, settings=SETTINGS) as cluster:
@@ -217,7 +220,7 @@ def offsets_by_time(cluster: LocalCluster, times: dict[int, int]) -> dict[int, i
 
 
 def log_starts(cluster: LocalCluster, topic: str) -> list[dict[int, int]]:
-    """Of each node: partition -> the first offset of its replica, as its metrics say."""
+    """Return each node's log start offsets for the topic by partition, from its metrics."""
     return [_log_starts(node.http, topic) for node in cluster.nodes]
 
 
@@ -239,9 +242,8 @@ def all_sizes(cluster: LocalCluster, topic: str) -> list[list[int]]:
     return [segment_sizes(node.data_dir, topic, partition) for node in cluster.nodes for partition in range(PARTITIONS)]
 
 
-def test_deleting_from_the_beginning() -> None:
-    """retention.bytes and retention.ms delete whole segment files on every replica; DeleteRecords moves the start on all of them,
-    deletes the files below, and holds over crashes."""
+def test_retention_and_delete_records_remove_segments_on_every_replica() -> None:
+    """Retention by size or time and DeleteRecords remove segments on every replica, and the result survives a crash."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         by_size = fill(cluster, "by-size", **{"retention.bytes": str(RETAINED_BYTES)})
         wait_until(  # until retention has finished: no replica can spare its oldest segment
@@ -277,13 +279,13 @@ def test_deleting_from_the_beginning() -> None:
         assert set(in_sync_of(cluster.bootstrap_servers, "by-time")) == {0, 1}
 
 
-def check_tail(cluster: LocalCluster, topic: str, once_there: list[Found]) -> None:
-    """What is left of each partition is an end of what was there, on every replica from the same offset on."""
+def check_tail(cluster: LocalCluster, topic: str, once_there: list[StoredEvent]) -> None:
+    """Assert that all replicas share an advanced log start, and that exactly the records from there on remain."""
     starts = log_starts(cluster, topic)
     assert starts[0] == starts[1] == starts[2]
     assert all(start > 0 for start in starts[0].values())
     left = read(cluster, topic)
-    assert left == [one for one in once_there if one.offset >= starts[0][one.partition]]
+    assert left == [record for record in once_there if record.offset >= starts[0][record.partition]]
 
 
 def delete_records(cluster: LocalCluster, topic: str, before: dict[int, int]) -> None:

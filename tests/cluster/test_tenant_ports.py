@@ -1,4 +1,4 @@
-"""What a tenant gets at the ports of three nodes."""
+"""Tests of tenant isolation and limits at the metrics, registry and Kafka ports of three nodes."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Tiered storage on real nodes with a real S3 server, which is killed, too."""
+"""Tests of tiered storage with real nodes and a real S3 server, both of which are killed."""
 
 import json
 import time
@@ -24,7 +24,7 @@ EARLIEST_LOCAL = -4
 
 
 def write(cluster: LocalCluster, name: str) -> list[bytes]:
-    """A committed transaction around an aborted one, each longer than an object. Returns the committed values."""
+    """Interleave a committed and an aborted transaction, each larger than an object, and return the committed values."""
     producers = [Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": name + kind}) for kind in "ca"]
     values = [f"{name} {number} ".encode().ljust(1000, b"x") for number in range(1000)]
     for producer in producers:

@@ -1,4 +1,4 @@
-"""Mutual TLS between real nodes: `quorumlog certs` makes what they need, and who has no right certificate is left outside."""
+"""Tests of mutual TLS between nodes: certificates from `quorumlog certs` are accepted, and others are rejected."""
 
 import asyncio
 import dataclasses
@@ -19,8 +19,8 @@ from quorumlog.host.ports import PeerGone
 from quorumlog.local.layout import DEFAULT_BASE_PORT, ClusterLayout, LocalNode, write_layout
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import busiest_leader, wait_in_sync
-from tests.cluster.production import ConfluentClient, produce_through
-from tests.support.events import create_topic, judge, made_up, numbered, read_all
+from tests.cluster.production import ConfluentClient, produce_with_faults
+from tests.support.events import compare_with_acks, create_topic, numbered, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -31,7 +31,7 @@ EXIT_REFUSED = 1
 
 
 def make_certificates(directory: Path, cluster_id: str = CLUSTER_ID) -> Path:
-    """With the operator's command; nodes 1 to 4."""
+    """Create certificates for nodes 1 to 4 with `quorumlog certs`, and return their directory."""
     words = ["certs", "--dir", str(directory), "--cluster-id", cluster_id, "--nodes", "1,2,3,4"]
     command = [sys.executable, "-c", "from quorumlog.cli.main import main; main()", *words]
     subprocess.run(command, check=True, capture_output=True, timeout=60)
@@ -45,16 +45,20 @@ def certs(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """Set up for a cluster of the name that is in the certificates."""
+    """A cluster directory whose layout has the cluster id of the test certificates."""
     directory = tmp_path / "cluster"
     directory.mkdir()
     write_layout(directory, ClusterLayout(CLUSTER_ID, 3, DEFAULT_BASE_PORT))
     return directory
 
 
-def test_a_cluster_speaks_tls_and_strangers_are_left_outside(certs: Path, directory: Path, tmp_path: Path) -> None:
-    """Three nodes with certificates live through a kill; whoever has none, or another authority's, or claims to be another
-    node or of another cluster is refused, and who has the right one is heard."""
+def test_a_tls_cluster_survives_a_kill_and_rejects_peers_without_a_valid_certificate(
+    certs: Path, directory: Path, tmp_path: Path
+) -> None:
+    """A cluster with mutual TLS survives a killed node, and accepts only peers with a matching certificate.
+
+    A peer is rejected if it has no certificate or one from another CA, or claims another node id or cluster id.
+    """
     count = 20_000
     with LocalCluster(nodes=3, directory=directory, settings={"certs_dir": certs, "leader_rebalance_interval_s": 1}) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=3)
@@ -66,29 +70,31 @@ def test_a_cluster_speaks_tls_and_strangers_are_left_outside(certs: Path, direct
             wait_in_sync(cluster.bootstrap_servers, TOPIC)
 
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC)
-        promises = produce_through(client, numbered(made_up(count)), count, [crash])
+        promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [crash])
         assert promises.failed == {}
-        assert judge(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
+        assert compare_with_acks(promises, read_all(cluster.bootstrap_servers, TOPIC)).is_clean
 
         node = cluster.nodes[0]
         right = PeerCredentials.read(certs, 4)
-        assert speaks(node, right) == "heard"
-        assert "gone" in speaks(node, None)
+        assert try_peer_connection(node, right) == "heard"
+        assert "gone" in try_peer_connection(node, None)
         stranger = PeerCredentials.read(make_certificates(tmp_path / "strangers"), 4)
-        assert "gone" in speaks(node, stranger)
-        assert "gone" in speaks(node, dataclasses.replace(stranger, ca_pem=right.ca_pem))
-        assert "the certificate is for 'node-4'" in speaks(node, right, node_id=2)
-        assert "this is cluster" in speaks(node, right, cluster_id="another")
+        assert "gone" in try_peer_connection(node, stranger)
+        assert "gone" in try_peer_connection(node, dataclasses.replace(stranger, ca_pem=right.ca_pem))
+        assert "the certificate is for 'node-4'" in try_peer_connection(node, right, node_id=2)
+        assert "this is cluster" in try_peer_connection(node, right, cluster_id="another")
         assert not accepts_tls_without_certificate(node, certs)
         cluster.wait_ready()
 
 
-def speaks(node: LocalNode, credentials: PeerCredentials | None, *, node_id: int = 4, cluster_id: str = CLUSTER_ID) -> str:
-    """Try to observe the metadata as a node would: 'heard', or why not."""
+def try_peer_connection(
+    node: LocalNode, credentials: PeerCredentials | None, *, node_id: int = 4, cluster_id: str = CLUSTER_ID
+) -> str:
+    """Open a metadata stream to the node as a peer, and return "heard" on success, or the reason for the failure."""
 
     async def attempt() -> str:
         peers = GrpcPeers(cluster_id=CLUSTER_ID, node_id=4, credentials=credentials)
-        peers.node_id, peers.cluster_id = node_id, cluster_id  # of a liar, the hello says something else than the certificate
+        peers.node_id, peers.cluster_id = node_id, cluster_id  # the hello may claim another identity than the certificate
         host, _, port = node.peer.rpartition(":")
         peers.set_address(node.node_id, host, int(port))
         try:
@@ -104,7 +110,7 @@ def speaks(node: LocalNode, credentials: PeerCredentials | None, *, node_id: int
 
 
 def accepts_tls_without_certificate(node: LocalNode, certs: Path) -> bool:
-    """Shake hands with TLS alone, trusting the right authority: does the node go on with someone who shows nothing?"""
+    """Return whether the node's peer port responds to a TLS client that presents no certificate."""
     context = ssl.create_default_context(cafile=str(certs / "ca.pem"))
     context.set_alpn_protocols(["h2"])
     host, _, port = node.peer.rpartition(":")
@@ -120,7 +126,7 @@ def accepts_tls_without_certificate(node: LocalNode, certs: Path) -> bool:
 
 
 def test_a_node_with_a_wrong_certificate_does_not_get_in(certs: Path, directory: Path, tmp_path: Path) -> None:
-    """Signed by a stranger, it is left outside while the others go on; with another node's certificate it refuses to start."""
+    """A node with a certificate from another CA cannot register, and one with another node's certificate exits."""
     with LocalCluster(nodes=3, directory=directory, settings={"certs_dir": certs}) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=3)
         cluster.stop(3)
@@ -130,7 +136,7 @@ def test_a_node_with_a_wrong_certificate_does_not_get_in(certs: Path, directory:
             shutil.copy(strangers / name, certs / name)
         cluster.start(3, wait=False)
         client = ConfluentClient(cluster.nodes[0].kafka, TOPIC)
-        promises = produce_through(client, numbered(made_up(2_000)), 2_000, [])
+        promises = produce_with_faults(client, numbered(synthetic_events(2_000)), 2_000, [])
         assert promises.failed == {}
         wait_until(lambda: "not registered" in cluster.status()[2].reason)
         time.sleep(1)
@@ -151,7 +157,7 @@ def test_a_node_with_a_wrong_certificate_does_not_get_in(certs: Path, directory:
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "[::]"])
 def test_without_certificates_peers_are_served_on_loopback_only(tmp_path: Path, host: str) -> None:
-    """The node says what is wrong and what is allowed, and ends."""
+    """A node without certificates refuses to serve peers on a wildcard address, and exits with an explanation."""
     node = [sys.executable, "-m", "quorumlog.node"]
     subprocess.run(
         [*node, "format", "--data-dir", str(tmp_path), "--cluster-id", "open", "--node-id", "1"],

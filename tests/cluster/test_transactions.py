@@ -1,4 +1,4 @@
-"""Transactions of real clients on a real cluster: each is there whole or not at all, whoever dies meanwhile."""
+"""Tests of transactions with real clients: timeouts, killed coordinators, the CLI and change data capture."""
 
 import json
 import time
@@ -58,7 +58,7 @@ def producer(cluster: Cluster, name: str, **settings: Any) -> Producer:
 
 
 def values(cluster: Cluster, topic: str, *, isolation: str = "read_committed") -> list[str]:
-    """All that can be read now."""
+    """Read the topic to its end at the given isolation level, and return the values sorted."""
     consumer = Consumer(
         {
             "bootstrap.servers": cluster.bootstrap_servers,
@@ -71,23 +71,23 @@ def values(cluster: Cluster, topic: str, *, isolation: str = "read_committed") -
     )
     numbers = list(consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions)
     consumer.assign([TopicPartition(topic, number, 0) for number in numbers])
-    found: list[str] = []
+    received: list[str] = []
     at_end: set[int | None] = set()
     deadline = time.monotonic() + TIMEOUT_S
     while len(at_end) < len(numbers) and time.monotonic() < deadline:
         for message in consumer.consume(500, 0.2):
             if (error := message.error()) is None:
-                found.append((message.value() or b"").decode())
+                received.append((message.value() or b"").decode())
             elif error.code() == KafkaError._PARTITION_EOF:
                 at_end.add(message.partition())
     consumer.close()
     assert len(at_end) == len(numbers), f"the end of {topic} was not reached: {at_end}"
-    return sorted(found)
+    return sorted(received)
 
 
 @pytest.mark.slow
 def test_a_transaction_that_takes_too_long_is_aborted(cluster: Cluster, topic: str) -> None:
-    """Readers of what comes behind it in its partition do not wait for its producer."""
+    """A transaction that exceeds its timeout is aborted, so that later committed records become readable."""
     slow = producer(cluster, topic, **{"transaction.timeout.ms": 1000})
     slow.list_topics(topic, TIMEOUT_S)  # or the record may expire in the client, which has only the same second for it
     slow.begin_transaction()
@@ -107,7 +107,7 @@ def test_a_transaction_that_takes_too_long_is_aborted(cluster: Cluster, topic: s
 @pytest.mark.timeout(400)
 @pytest.mark.slow
 def test_nothing_is_moved_twice_or_lost_while_the_coordinator_is_killed(run: Run, cluster: Cluster, topic: str) -> None:
-    """The transactions' coordinator is killed twice, in the midst of a stream of transactions."""
+    """A transactional copy between topics moves each record exactly once, although its coordinator is killed twice."""
     target, name = f"{topic}-target", f"moves-{topic}"
     create_topic(cluster.bootstrap_servers, target, partitions=3)
     source = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "log_level": 0})
@@ -133,7 +133,7 @@ def test_nothing_is_moved_twice_or_lost_while_the_coordinator_is_killed(run: Run
 
 
 def give_back_leadership(run: Run, cluster: Cluster) -> None:
-    """Each coordinator is where it was at first."""
+    """Elect the preferred leaders of the internal topics, so that each coordinator returns to its original node."""
     for topic in ("__transaction_state", "__consumer_offsets"):
         coordinator(cluster, "anyone", 1 if topic == "__transaction_state" else 0)
         wait_in_sync(cluster.bootstrap_servers, topic)
@@ -153,7 +153,10 @@ def coordinator(cluster: Cluster, key: str, key_type: int) -> int:
 
 @pytest.mark.slow
 def test_an_open_transaction_is_seen_and_aborted_from_the_command_line(run: Run, cluster: Cluster, topic: str) -> None:
-    """list, describe, find-hanging, abort. One that its coordinator knows of does not hang."""
+    """The `transactions` commands list, describe and abort an open transaction.
+
+    `find-hanging` does not report the transaction, because its coordinator knows it.
+    """
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     writer = producer(cluster, topic)
     writer.begin_transaction()
@@ -182,7 +185,10 @@ def test_an_open_transaction_is_seen_and_aborted_from_the_command_line(run: Run,
 
 @pytest.mark.slow
 def test_a_capture_that_was_replaced_can_try_again(cluster: Cluster) -> None:
-    """librdkafka raises a fatal error once more in the next poll. That must not end the process."""
+    """A CDC publisher that a newer one has fenced raises TransientError, so that its process can retry.
+
+    librdkafka raises a fatal error again in the next poll, which must not end the process.
+    """
     settings, config = {"bootstrap.servers": cluster.bootstrap_servers}, CaptureConfig("replaced", ())
     with closing(EventPublisher(settings, config)) as first, closing(EventPublisher(settings, config)) as second:
         first.start()
@@ -194,7 +200,7 @@ def test_a_capture_that_was_replaced_can_try_again(cluster: Cluster) -> None:
 @pytest.mark.needs("postgres")
 @pytest.mark.slow
 def test_a_capture_publishes_each_change_once(run: Run, cluster: Cluster, tmp_path: Path) -> None:
-    """And leads to the rows of the database, though the capture and the database are killed."""
+    """Replaying CDC events reproduces the tables exactly, although the capture and PostgreSQL are killed."""
     at = ("--bootstrap-server", cluster.bootstrap_servers, "--config", tmp_path / "warehouse.toml")
     with (
         postgres_server() as postgres,
@@ -216,8 +222,8 @@ def test_a_capture_publishes_each_change_once(run: Run, cluster: Cluster, tmp_pa
 
 
 @pytest.mark.parametrize("version", [0, 2, 5])
-def test_a_raw_producer_is_told_what_its_version_knows(cluster: Cluster, topic: str, version: int) -> None:
-    """Timeouts over the maximum, ids that are not his, ends of nothing."""
+def test_invalid_transaction_requests_get_the_error_codes_of_their_version(cluster: Cluster, topic: str, version: int) -> None:
+    """An excessive timeout, a wrong epoch and EndTxn without a transaction get the error codes of the API version."""
     name = f"{topic}-x"
     with RawConnection(address_of(cluster, coordinator(cluster, name, 1))) as node:
         begin = {"transactional_id": name, "producer_id": -1, "producer_epoch": -1}

@@ -1,4 +1,4 @@
-"""After an unclean election, an operator follows the runbook's page CommittedRecordsSetAside."""
+"""Tests of salvaging records that an unclean election set aside, as the runbook's CommittedRecordsSetAside describes."""
 
 import json
 import shutil

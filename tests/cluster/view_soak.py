@@ -1,4 +1,4 @@
-"""Kills nodes and the processes of views while a topic is written and compacted, and compares the views with what was written.
+"""A soak test of views: kills nodes and view processes while a compacted topic is written, and checks the views.
 
 python -m tests.cluster.view_soak --seconds 120 --seed 7
 """
@@ -32,7 +32,7 @@ FAULTS = ("kill a leader", "restart the view", "restart the view", "leave the vi
 
 
 class Prices:
-    """What the topic should lead to."""
+    """A producer of random updates and tombstones that tracks the expected latest value of each key."""
 
     def __init__(self, bootstrap: str, rng: random.Random) -> None:
         self._producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "log_level": 2})
@@ -57,32 +57,32 @@ class Prices:
         self.ends[int(message.partition() or 0)] = int(message.offset() or 0)
 
     def differences(self, view: View[bytes]) -> int:
-        """After it has read everything that was written."""
+        """Wait until the view has read all records, and return the number of keys whose value is wrong."""
         for partition, offset in self.ends.items():
             view.wait_for(partition, offset, timeout_s=60)
-        found = dict(view)
-        return sum(found.get(key) != self.expected.get(key) for key in found.keys() | self.expected.keys())
+        actual = dict(view)
+        return sum(actual.get(key) != self.expected.get(key) for key in actual.keys() | self.expected.keys())
 
 
 def follow(bootstrap: str, path: str) -> None:
-    """A process with a view on disk."""
+    """Keep an on-disk view of the topic up to date until the process is killed."""
     with View(TOPIC, {"bootstrap.servers": bootstrap, "log_level": 2}, path=path):
         signal.pause()
 
 
 def soak(seconds: float, seed: int, path: Path) -> bool:
-    """Whether all views were right whenever they were compared."""
+    """Write a topic under random faults, and return whether the views matched the written data at every check."""
     rng, faults, wrong, compared = random.Random(seed), Counter[str](), 0, 0
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
         bootstrap = cluster.bootstrap_servers
         settings = {"bootstrap.servers": bootstrap, "log_level": 2}
         create_topic(bootstrap, TOPIC, partitions=PARTITIONS, config=POLICY)
         prices = Prices(bootstrap, rng)
-        words = [sys.executable, "-m", "tests.cluster.view_soak", "--follow", bootstrap, str(path)]
+        command = [sys.executable, "-m", "tests.cluster.view_soak", "--follow", bootstrap, str(path)]
         with View(TOPIC, settings) as in_memory:
             end = time.monotonic() + seconds
             while time.monotonic() < end:
-                with subprocess.Popen(words) as process:
+                with subprocess.Popen(command) as process:
                     for _ in range(rng.randrange(1, 20)):
                         prices.write(500)
                     fault = rng.choice(FAULTS)

@@ -1,7 +1,7 @@
-"""A warehouse whose tables are captured while everything around it is killed.
+"""A change data capture (CDC) workload for fault tests, and a checker of its events.
 
-Each row has a version, and each update increments it. So the events of a row have the versions 1, 2, 3 and so on until it is
-deleted, if none is lost, repeated, out of order or from a transaction that was rolled back. At the end, they lead to the rows.
+Each update increments the row's version. So a row's events have the versions 1, 2, 3 and so on until its deletion, unless an
+event is lost, repeated, reordered or from a rolled-back transaction. Replaying all events must reproduce the tables.
 """
 
 import contextlib
@@ -28,7 +28,10 @@ UNAVAILABLE = "__debezium_unavailable_value"
 
 
 class Warehouse:
-    """Use it with `with`: no worker and no capture outlives the block."""
+    """A CDC workload: worker threads change database tables, and capture processes publish the changes.
+
+    Workers and captures stop at the end of the `with` block.
+    """
 
     def __init__(self, stock: Stock, bootstrap: str, directory: Path, *, rows: int) -> None:
         self.stock, self._bootstrap, self._rows = stock, bootstrap, rows
@@ -42,19 +45,21 @@ class Warehouse:
     # Changes.
 
     def open(self, transactions: int, workers: int = 3) -> None:
-        """Each worker makes so many transactions, unless the warehouse closes earlier."""
+        """Start worker threads that each run `transactions` transactions, or fewer if `close` is called first."""
         self._workers = [threading.Thread(target=self._work, args=(transactions, seed), daemon=True) for seed in range(workers)]
         for worker in self._workers:
             worker.start()
 
     def _work(self, transactions: int, seed: int) -> None:
-        """If the database crashes, the last transaction may have happened or not."""
+        """Run random transactions, and reconnect after database errors. An interrupted one may or may not have committed."""
         rng = random.Random(seed)
         while transactions and not self._is_closed.is_set():
             with contextlib.suppress(*PASSING), self.stock.session() as transact:
                 while transactions and not self._is_closed.is_set():
                     changes = rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=rng.choice([1, 1, 2, 5, 30]))
-                    transact([Step(one, rng.randint(1, self._rows), rng.choice("abcdef")) for one in changes], rng.random() < 0.9)
+                    transact(
+                        [Step(change, rng.randint(1, self._rows), rng.choice("abcdef")) for change in changes], rng.random() < 0.9
+                    )
                     transactions -= 1
             time.sleep(0.1)
 
@@ -81,7 +86,7 @@ class Warehouse:
 
     @contextlib.contextmanager
     def paused_captures(self) -> Iterator[None]:
-        """They lose their turn, but do not know it. Others can take over."""
+        """Pause all capture processes for the block, and release their database lock so that another can take over."""
         for capture in self.captures:
             capture.send_signal(signal.SIGSTOP)
         self.stock.end_turn()
@@ -92,7 +97,7 @@ class Warehouse:
                 capture.send_signal(signal.SIGCONT)
 
     def finish(self) -> None:
-        """Waits for the last change, and ends the captures as their user would. Another one publishes the rest."""
+        """Wait for the workers, stop the captures with SIGTERM, and run one more capture to publish the remaining changes."""
         for worker in self._workers:
             worker.join(TIMEOUT_S)
             assert not worker.is_alive()
@@ -111,7 +116,7 @@ class Warehouse:
 
 
 class Replay:
-    """The rows to which the events of a table lead, and what is wrong with the events."""
+    """A table rebuilt from its change events, with a list of the events that were out of sequence."""
 
     def __init__(self, table: str) -> None:
         self._table = table
@@ -141,7 +146,7 @@ class Replay:
 
 def replay(bootstrap: str, schema: str, table: str) -> Replay:
     topic = f"{NAME}.{schema}.{table}"
-    found = Replay(table)
+    replayed = Replay(table)
     settings = {"group.id": "replay", "enable.partition.eof": True, "isolation.level": "read_committed"}
     with closing(Consumer({"bootstrap.servers": bootstrap, **settings})) as consumer:
         partitions = consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions
@@ -153,18 +158,18 @@ def replay(bootstrap: str, schema: str, table: str) -> Replay:
             if message.error():
                 unfinished -= 1
             elif value := message.value():
-                found.apply(json.loads(value))
-    return found
+                replayed.apply(json.loads(value))
+    return replayed
 
 
 def differences(warehouse: Warehouse, bootstrap: str) -> list[str]:
-    """What is wrong with the events, and which rows are not those to which they lead."""
+    """Replay each table's change events, and return messages for invalid events and rows that differ from the database."""
     wrong = []
     for table in KEYS:
-        found, rows = replay(bootstrap, warehouse.stock.schema, table), warehouse.rows(table)
-        print(f"{table}: {found.events} events, {len(rows)} rows")
-        wrong += [f"{table}: {problem}" for problem in found.problems]
-        for key in found.rows.keys() | rows.keys():
-            if found.rows.get(key) != rows.get(key):
-                wrong.append(f"{table}: {rows.get(key)}, but the events lead to {found.rows.get(key)}")
+        replayed, rows = replay(bootstrap, warehouse.stock.schema, table), warehouse.rows(table)
+        print(f"{table}: {replayed.events} events, {len(rows)} rows")
+        wrong += [f"{table}: {problem}" for problem in replayed.problems]
+        for key in replayed.rows.keys() | rows.keys():
+            if replayed.rows.get(key) != rows.get(key):
+                wrong.append(f"{table}: {rows.get(key)}, but the events lead to {replayed.rows.get(key)}")
     return wrong

@@ -1,1 +1,1 @@
-"""The containers judged from outside: `make compose-test`."""
+"""Black-box checks of the container image and the Compose cluster, run by `make compose-test`."""

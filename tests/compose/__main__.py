@@ -1,4 +1,4 @@
-"""Builds the image, runs three containers, kills the leader's, holds the cluster to its acknowledgments; then a secured one."""
+"""Builds the image, checks that a Compose cluster survives a killed leader, and then checks a secured cluster."""
 
 import argparse
 import shlex
@@ -9,13 +9,13 @@ from contextlib import contextmanager
 import tenacity
 
 from tests.cluster.leaders import busiest_leader, in_sync_of
-from tests.compose.console import judge_console
-from tests.compose.development import judge_development
-from tests.compose.gateway import judge_gateway
+from tests.compose.console import check_console
+from tests.compose.development import check_development_setup
+from tests.compose.gateway import check_gateway
 from tests.compose.health_check import print_health_check_cost
-from tests.compose.image import judge_image
+from tests.compose.image import check_image
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
-from tests.compose.secured import OTHER_HOST, OVERRIDES, judge_moved, judge_secured
+from tests.compose.secured import OTHER_HOST, OVERRIDES, check_address_change, check_authentication
 from tests.compose.stack import NODES, EngineError, Stack, build_image, compose_command, step
 from tests.support.events import create_topic
 
@@ -29,7 +29,7 @@ TOPIC = "orders"
     reraise=True,
 )
 def wait_until_in_sync(stack: Stack) -> None:
-    """BrokenPromiseError after 60 seconds."""
+    """Wait until every partition has three in-sync replicas. Raises BrokenPromiseError after 60 seconds."""
     in_sync = in_sync_of(stack.bootstrap_servers, TOPIC)
     if {len(nodes) for nodes in in_sync.values()} != {3}:
         raise BrokenPromiseError(f"in-sync replicas by partition: {in_sync}")
@@ -39,9 +39,9 @@ def kill_the_leader(stack: Stack, ledger: Ledger) -> int:
     leader = busiest_leader(stack.bootstrap_servers, TOPIC)
     with (
         step(f"kill node-{leader}, which leads most partitions, while 2,000 records are produced"),
-        ThreadPoolExecutor(1) as aside,
+        ThreadPoolExecutor(1) as executor,
     ):
-        killed = aside.submit(stack.kill, leader)
+        killed = executor.submit(stack.kill, leader)
         ledger.produce(2_000, per_second=400)
         killed.result(timeout=30)
     print(f"  longest wait for an acknowledgment: {ledger.longest_wait_seconds:.2f} s")
@@ -73,7 +73,7 @@ def stop_and_start_all(stack: Stack, ledger: Ledger) -> None:
         ledger.verify()
 
 
-def judge(stack: Stack) -> None:
+def check_cluster(stack: Stack) -> None:
     with step("start three containers and wait until they are healthy"):
         stack.up()
         stack.wait_until_healthy()
@@ -88,11 +88,11 @@ def judge(stack: Stack) -> None:
         ledger.produce(2_000, per_second=1_000)
     killed = kill_the_leader(stack, ledger)
     with step("use the console while the node is down"):
-        judge_console(stack, TOPIC)
+        check_console(stack, TOPIC)
     bring_back(stack, ledger, killed)
     stop_and_start_all(stack, ledger)
     with step("start the gateway"):
-        judge_gateway(stack, TOPIC)
+        check_gateway(stack, TOPIC)
     print(f"all {len(ledger.acknowledged):,} acknowledged records are there, once and in order")
 
 
@@ -101,14 +101,14 @@ def check_secured(compose: Sequence[str]) -> None:
     with step("a new cluster with docker-compose.secure.yml: admin gets in, nobody else does"), running(stack, keep=False):
         stack.up()
         stack.wait_until_healthy()
-        judge_secured(stack)
+        check_authentication(stack)
         with step("the same cluster at another address"):
-            judge_moved(stack, Stack(compose, project="quorumlog-secure-test", host=OTHER_HOST, overrides=OVERRIDES))
+            check_address_change(stack, Stack(compose, project="quorumlog-secure-test", host=OTHER_HOST, overrides=OVERRIDES))
 
 
 @contextmanager
 def running(stack: Stack, *, keep: bool) -> Iterator[None]:
-    """Shows what the containers logged if the block fails, and removes them."""
+    """Remove the stack's containers after the block unless `keep` is set, and print their logs if the block fails."""
     try:
         yield
     except Exception as error:
@@ -132,11 +132,11 @@ def main() -> None:
     with step("build the image"):
         build_image()
     with step("check its size, its libraries, and the health of a cluster in memory"):
-        judge_image()
+        check_image()
     with step("run an application beside the image for development, behind a proxy"):
-        judge_development(compose)
+        check_development_setup(compose)
     with running(stack, keep=arguments.keep):
-        judge(stack)
+        check_cluster(stack)
     if not arguments.keep:  # its ports are the same
         check_secured(compose)
 

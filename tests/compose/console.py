@@ -1,4 +1,4 @@
-"""The console that docker-compose starts beside the nodes."""
+"""A check of the web console that docker-compose starts beside the nodes."""
 
 import httpx2
 import tenacity
@@ -13,8 +13,11 @@ from tests.compose.stack import Stack
     stop=tenacity.stop_after_delay(60),
     reraise=True,
 )
-def judge_console(stack: Stack, topic: str, login: dict[str, str] | None = None) -> None:
-    """It has its files, and reaches the nodes and the registry; with `login`, only after that. Raises BrokenPromiseError."""
+def check_console(stack: Stack, topic: str, login: dict[str, str] | None = None) -> None:
+    """Check that the console serves its files, and reaches the nodes and the registry. Raises BrokenPromiseError.
+
+    With `login`, also check that the console rejects requests before the login.
+    """
     with httpx2.Client(base_url=stack.console(), timeout=30, trust_env=False) as http:
         if login:
             if (status := http.get("api/cluster").status_code) != 401:

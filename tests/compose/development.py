@@ -1,4 +1,4 @@
-"""The compose file of docs/guides/connect.md: a container and a client on the host use the image at the same time."""
+"""A check of the Compose file in docs/guides/connect.md, with clients in a container and on the host."""
 
 import sys
 import tempfile
@@ -23,8 +23,11 @@ quorumlog schema list --registry $SCHEMA_REGISTRY_URL
 PROXIES = dict.fromkeys(("http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY"), "http://127.0.0.1:3128")
 
 
-def judge_development(compose: Sequence[str], image: str = IMAGE) -> None:
-    """Run the file of the page on free ports. Raises EngineError or AssertionError."""
+def check_development_setup(compose: Sequence[str], image: str = IMAGE) -> None:
+    """Run the guide's Compose file on free ports, and check that clients in containers and on the host can connect.
+
+    Raises EngineError or AssertionError.
+    """
     with ExitStack() as stack:
         ports = ReservedPorts(1)
         stack.callback(ports.release)

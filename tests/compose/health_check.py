@@ -1,4 +1,4 @@
-"""Measures what the image's health check costs, beside the node that it checks."""
+"""Measures the CPU time of the image's health check, compared with that of the idle node."""
 
 from tests.compose.stack import Stack
 

@@ -1,4 +1,4 @@
-"""The image by itself: its size, what it has taken from its base, and the test cluster of docs/reference/testcontainers.md."""
+"""Checks of the container image: its size, its libraries, and the test cluster of docs/reference/testcontainers.md."""
 
 import tenacity
 
@@ -17,8 +17,11 @@ for folder in filter(None, sys.path):
 """
 
 
-def judge_image() -> None:
-    """Raises EngineError or UnhealthyError."""
+def check_image() -> None:
+    """Print the image's size, and check its user, its libraries and the health of an in-memory cluster in it.
+
+    Raises EngineError or UnhealthyError.
+    """
     # The sum of the layers: with containerd's store, `docker image inspect` tells the compressed size.
     size = sum(map(int, run(["docker", "history", "--human=false", "--format", "{{.Size}}", IMAGE], timeout_s=30).split()))
     print(f"  {size / 1e6:.0f} MB")

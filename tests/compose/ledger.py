@@ -1,4 +1,4 @@
-"""What a client on the host was promised, and whether the cluster keeps it."""
+"""A producer that records its acknowledgements, and a check that the cluster still has every acknowledged record."""
 
 import time
 from collections import defaultdict
@@ -12,7 +12,7 @@ PARTITIONS = 6
 
 
 class BrokenPromiseError(Exception):
-    """A promise that the cluster did not keep; the sentence says which."""
+    """An error that says which guarantee the cluster under test has violated."""
 
 
 PartitionOffset = tuple[int | None, int | None]
@@ -21,7 +21,7 @@ PartitionOffset = tuple[int | None, int | None]
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """What the consumer was given."""
+    """A consumed record: its key, its sequence number, and its partition and offset."""
 
     key: str | bytes | None
     number: int
@@ -29,16 +29,16 @@ class Record:
 
 
 def compare(acknowledged: Mapping[int, PartitionOffset], records: Iterable[Record]) -> None:
-    """Every acknowledged record is there once, where it was acknowledged, in order per key; BrokenPromiseError if not."""
-    found: dict[int, PartitionOffset] = {}
+    """Raise BrokenPromiseError unless exactly the acknowledged records were read, at their offsets and in key order."""
+    stored_at: dict[int, PartitionOffset] = {}
     last_of_key: dict[str | bytes | None, int] = defaultdict(lambda: -1)
     for record in records:
-        if record.number in found:
-            raise BrokenPromiseError(f"record {record.number} is there twice, at {found[record.number]} and {record.place}")
+        if record.number in stored_at:
+            raise BrokenPromiseError(f"record {record.number} is there twice, at {stored_at[record.number]} and {record.place}")
         if record.number < last_of_key[record.key]:
             raise BrokenPromiseError(f"record {record.number} of {record.key!r} follows record {last_of_key[record.key]}")
-        found[record.number], last_of_key[record.key] = record.place, record.number
-    differing = sorted(number for number in {*acknowledged, *found} if acknowledged.get(number) != found.get(number))
+        stored_at[record.number], last_of_key[record.key] = record.place, record.number
+    differing = sorted(number for number in {*acknowledged, *stored_at} if acknowledged.get(number) != stored_at.get(number))
     if differing:
         raise BrokenPromiseError(
             f"{len(differing)} records are not where they were acknowledged, the first of them {differing[:5]}"
@@ -46,12 +46,12 @@ def compare(acknowledged: Mapping[int, PartitionOffset], records: Iterable[Recor
 
 
 class Ledger:
-    """Produces numbered records with acks=all and remembers every acknowledgment; one idempotent producer for its whole life."""
+    """An idempotent acks=all producer of numbered records that keeps every acknowledgement for later verification."""
 
     def __init__(self, bootstrap_servers: str, topic: str, access: Mapping[str, str] | None = None) -> None:
-        """`access`: librdkafka's settings for TLS and a user."""
+        """Create the producer. `access` holds librdkafka's settings for TLS and authentication."""
         self.topic = topic
-        # Nodes die here by intent: the client's lines about lost connections would hide the story.
+        # Nodes are killed on purpose, so the client's messages about lost connections are noise.
         self._client = {"bootstrap.servers": bootstrap_servers, "log_level": 2, **(access or {})}
         self.acknowledged: dict[int, PartitionOffset] = {}
         """Where each record was stored, by its number."""
@@ -63,7 +63,7 @@ class Ledger:
         self._producer = confluent_kafka.Producer(self._client | settings)
 
     def produce(self, count: int, per_second: int) -> None:
-        """Sends the next records at an even pace and waits for every acknowledgment; BrokenPromiseError if one does not come."""
+        """Send `count` records at an even rate, and raise BrokenPromiseError unless all are acknowledged."""
         started = time.monotonic()
         for position in range(count):
             number = len(self._sent_at)
@@ -76,7 +76,7 @@ class Ledger:
             raise BrokenPromiseError(f"{missing} of {len(self._sent_at)} records were not acknowledged: {self.refused[:3]}")
 
     def verify(self) -> None:
-        """Reads everything and compares. BrokenPromiseError if it is not what was acknowledged."""
+        """Read the entire topic, and raise BrokenPromiseError if it differs from the acknowledged records."""
         compare(self.acknowledged, self._read_all())
 
     def _on_delivery(self, error: confluent_kafka.KafkaError | None, message: confluent_kafka.Message) -> None:
@@ -88,7 +88,7 @@ class Ledger:
         self.acknowledged[number] = (message.partition(), message.offset())
 
     def _read_all(self) -> list[Record]:
-        """Every record, each partition from its beginning to its present end. BrokenPromiseError after 60 seconds."""
+        """Read all partitions from start to end, and return the records. Raises BrokenPromiseError after 60 seconds."""
         settings = {"group.id": "compose-test", "enable.auto.commit": False, "enable.partition.eof": True}
         consumer = confluent_kafka.Consumer(self._client | settings)
         try:

@@ -1,4 +1,4 @@
-"""The cluster with docker-compose.secure.yml: nobody gets in without the password that the first start prints."""
+"""Checks that the cluster of docker-compose.secure.yml admits only clients with TLS and the generated password."""
 
 import ipaddress
 import re
@@ -10,7 +10,7 @@ from pathlib import Path
 import confluent_kafka
 from confluent_kafka.admin import AdminClient
 
-from tests.compose.console import judge_console
+from tests.compose.console import check_console
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
 from tests.compose.stack import HOST, ROOT, Stack
 
@@ -20,23 +20,26 @@ TOPIC = "secured-orders"
 REFUSED_AFTER_S = 5.0
 
 
-def judge_secured(stack: Stack) -> None:
-    """The stack is up and healthy. Raises BrokenPromiseError."""
-    said = re.search(r"the user admin has the password (\S+)", stack.logs(20, "certs"))
-    if said is None:
+def check_authentication(stack: Stack) -> None:
+    """Check that a running secured stack serves the admin user, and rejects plaintext and wrong passwords.
+
+    Raises BrokenPromiseError.
+    """
+    password_match = re.search(r"the user admin has the password (\S+)", stack.logs(20, "certs"))
+    if password_match is None:
         raise BrokenPromiseError("the service certs did not print the password of the user admin")
     stack.execute(1, "quorumlog", "topics", "create", TOPIC, "--partitions", str(PARTITIONS))
     stack.execute(1, "quorumlog", "schema", "list")
-    judge_console(stack, TOPIC, {"user": "admin", "password": said[1]})
+    check_console(stack, TOPIC, {"user": "admin", "password": password_match[1]})
     with tempfile.TemporaryDirectory() as directory:
-        authority = Path(directory) / "ca.pem"
-        authority.write_text(stack.execute(1, "cat", "/certs/ca.pem"))
+        ca_file = Path(directory) / "ca.pem"
+        ca_file.write_text(stack.execute(1, "cat", "/certs/ca.pem"))
         access = {
             "security.protocol": "SASL_SSL",
-            "ssl.ca.location": str(authority),
+            "ssl.ca.location": str(ca_file),
             "sasl.mechanism": "SCRAM-SHA-512",
             "sasl.username": "admin",
-            "sasl.password": said[1],
+            "sasl.password": password_match[1],
         }
         ledger = Ledger(stack.bootstrap_servers, TOPIC, access)
         ledger.produce(500, per_second=1_000)
@@ -45,8 +48,8 @@ def judge_secured(stack: Stack) -> None:
             _require_refused(stack.bootstrap_servers, how, refused)
 
 
-def judge_moved(stack: Stack, moved: Stack) -> None:
-    """After an `up` with another address, clients accept each node there with the former CA."""
+def check_address_change(stack: Stack, moved: Stack) -> None:
+    """Restart the cluster on another host address, and check that its certificates still verify with the original CA."""
     context = ssl.create_default_context(cadata=stack.execute(1, "cat", "/certs/ca.pem"))
     moved.up()
     moved.wait_until_healthy()

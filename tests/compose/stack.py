@@ -1,4 +1,4 @@
-"""The cluster of docker-compose.yml, under a project name of its own so that nobody's running cluster is touched."""
+"""Controls the containers of docker-compose.yml, under a separate project name that spares a developer's cluster."""
 
 import json
 import os
@@ -25,15 +25,15 @@ STOP_TIMEOUT_S = 25
 
 
 class EngineError(TargetError):
-    """The container engine did not do what it was told; the message has the command and what it answered."""
+    """A failed or timed-out Docker command. The message has the command and its output."""
 
 
 class UnhealthyError(Exception):
-    """Not every node is healthy yet."""
+    """An error raised while a container's health check does not pass yet."""
 
 
 def compose_command() -> list[str]:
-    """Compose v2 where it is installed, docker-compose 1.29 otherwise. EngineError without either, or without an engine."""
+    """Return the command for Compose v2, or else docker-compose 1.29. Raises EngineError without Docker or Compose."""
     if not shutil.which("docker"):
         raise EngineError("no container engine: 'docker' is not installed")
     run(["docker", "info", "--format", "{{.ServerVersion}}"], timeout_s=30)
@@ -47,7 +47,7 @@ def compose_command() -> list[str]:
 
 
 def run(command: Sequence[str], timeout_s: float, environment: dict[str, str] | None = None) -> str:
-    """Runs in the repository; returns what the command printed. Raises EngineError."""
+    """Run a command in the repository's root, and return its standard output. Raises EngineError if it fails."""
     try:
         done = subprocess.run(
             command,
@@ -68,7 +68,7 @@ def run(command: Sequence[str], timeout_s: float, environment: dict[str, str] | 
 
 @contextmanager
 def step(title: str) -> Iterator[None]:
-    """Print what the block does, and how long it took."""
+    """Print the title before the `with` block, and the elapsed time after it."""
     print(f"- {title} ...", flush=True)
     started = time.monotonic()
     yield
@@ -82,12 +82,15 @@ def build_image() -> None:
 
 
 class Stack:
-    """Three containers and their volumes, from up() to down(); whoever called up() calls down(). They raise EngineError."""
+    """A three-node Compose cluster with its volumes.
+
+    The caller of `up` must call `down`. Methods raise EngineError if Docker fails.
+    """
 
     def __init__(
         self, compose: Sequence[str], *, project: str = "quorumlog-compose-test", host: str = HOST, overrides: Path | None = None
     ) -> None:
-        """`host` is the address of this machine that the ports are published on; `overrides` a second Compose file."""
+        """Configure a Compose project that publishes its ports on `host`. `overrides` is an additional Compose file."""
         files = [ROOT / "docker-compose.yml", *([overrides] if overrides else [])]
         self._compose = [*compose, "--project-name", project, *(word for file in files for word in ("--file", str(file)))]
         self._environment = {"QUORUMLOG_IMAGE": IMAGE, "QUORUMLOG_HOST_ADDRESS": host, "QUORUMLOG_CONSOLE_PORT": "0"}
@@ -102,15 +105,15 @@ class Stack:
         return ",".join(f"{self._host}:{KAFKA_PORTS[node]}" for node in NODES)
 
     def http(self, node: int) -> str:
-        """host:port of a node's /readyz and /metrics."""
+        """Return the host:port at which a node serves /readyz and /metrics."""
         return f"{self._host}:{HTTP_PORTS[node]}"
 
     def console(self) -> str:
-        """The URL of the console, whose port the engine has chosen."""
+        """Return the web console's URL, with the port that Docker has chosen."""
         return f"http://{run(['docker', 'port', self._find('console'), '19080'], timeout_s=30).split()[0]}/"
 
     def start_gateway(self) -> str:
-        """Returns its URL."""
+        """Start the gateway's container, and return its URL."""
         self._run_compose("--profile", "gateway", "up", "--detach", "--no-build", "--no-deps", "gateway", timeout_s=120)
         return f"http://{run(['docker', 'port', self._find('gateway'), '19082'], timeout_s=30).split()[0]}/"
 
@@ -125,7 +128,7 @@ class Stack:
         self._containers.clear()
 
     def logs(self, lines: int, *services: str) -> str:
-        """Of the services that are named, or of all."""
+        """Return the last log lines of the named services, or of all services if none is named."""
         return self._run_compose("logs", "--no-color", f"--tail={lines}", *services, timeout_s=60)
 
     @tenacity.retry(
@@ -135,45 +138,45 @@ class Stack:
         reraise=True,
     )
     def wait_until_healthy(self) -> None:
-        """Raises UnhealthyError after 90 seconds."""
-        health = {node: found["State"]["Health"]["Status"] for node, found in self.inspect(NODES).items()}
+        """Wait until Docker reports all nodes as healthy. Raises UnhealthyError after 90 seconds."""
+        health = {node: container["State"]["Health"]["Status"] for node, container in self.inspect(NODES).items()}
         if set(health.values()) != {"healthy"}:
             raise UnhealthyError(f"health of the nodes: {health}")
 
-    # Some of them
+    # Individual containers
 
     def inspect(self, nodes: Sequence[int]) -> dict[int, dict[str, Any]]:
-        """All that the engine knows of each container."""
-        found: list[dict[str, Any]] = json.loads(self._run_docker("inspect", nodes=nodes)) if nodes else []
-        return dict(zip(nodes, found, strict=True))
+        """Return the output of `docker inspect` for each node's container."""
+        containers: list[dict[str, Any]] = json.loads(self._run_docker("inspect", nodes=nodes)) if nodes else []
+        return dict(zip(nodes, containers, strict=True))
 
     def exit_codes(self) -> dict[int, int]:
-        return {node: int(found["State"]["ExitCode"]) for node, found in self.inspect(NODES).items()}
+        return {node: int(container["State"]["ExitCode"]) for node, container in self.inspect(NODES).items()}
 
     def kill(self, *nodes: int) -> None:
-        """SIGKILL, all at once; returns when they are gone. The engine does not start them again."""
+        """Kill the nodes' containers with SIGKILL, and wait until they exit. Docker does not restart them."""
         self._run_docker("kill", nodes=nodes)
 
     def stop(self, *nodes: int) -> None:
-        """SIGTERM, and SIGKILL after 25 seconds: the exit codes tell."""
+        """Stop the nodes' containers with SIGTERM, or with SIGKILL after 25 seconds. The exit codes show which."""
         self._run_docker("stop", f"--time={STOP_TIMEOUT_S}", nodes=nodes, timeout_s=STOP_TIMEOUT_S + 30)
 
     def start(self, *nodes: int) -> None:
         self._run_docker("start", nodes=nodes)
 
     def pause(self, node: int) -> None:
-        """Freezes every process of the container, which keeps its connections."""
+        """Freeze all processes of the node's container, leaving its connections open."""
         self._run_docker("pause", nodes=[node])
 
     def unpause(self, node: int) -> None:
         self._run_docker("unpause", nodes=[node])
 
     def disconnect(self, node: int) -> None:
-        """Takes the container's one network from it, and with it the ports on the host."""
+        """Detach the node's container from its network, which also removes its published ports."""
         self._run_docker("network", "disconnect", self._network, nodes=[node])
 
     def connect(self, node: int) -> None:
-        """Gives it back, perhaps with another address, under the name that the other nodes know."""
+        """Reattach the node's container to the network under its usual host name. Its IP address may change."""
         self._run_docker("network", "connect", "--alias", f"node-{node}", self._network, nodes=[node])
 
     def is_connected(self, node: int) -> bool:
@@ -184,11 +187,11 @@ class Stack:
         return run(["sh", "-c", 'exec docker logs --tail="$1" "$2" 2>&1', "-", str(lines), self._containers[node]], timeout_s=30)
 
     def execute(self, node: int, *command: str) -> str:
-        """What a command prints in the node's container."""
+        """Run a command in the node's container, and return its output."""
         return run(["docker", "exec", self._containers[node], *command], timeout_s=60)
 
     def copy_data(self, node: int, directory: Path) -> None:
-        """A copy of the node's data directory, wherever the engine keeps it."""
+        """Copy the node's data directory from its container to `directory`."""
         run(["docker", "cp", f"{self._containers[node]}:{DATA_DIR}", str(directory)], timeout_s=120)
 
     def _run_docker(self, *words: str, nodes: Iterable[int], timeout_s: float = 30) -> str:
@@ -200,7 +203,7 @@ class Stack:
     def _find(self, service: str) -> str:
         # By its labels: Compose 1 and 2 name their containers differently, and docker-compose needs most of a second to tell.
         labels = [f"label=com.docker.compose.project={self._project}", f"label=com.docker.compose.service={service}"]
-        found = run(
+        output = run(
             ["docker", "ps", "--all", "--quiet", *(word for label in labels for word in ("--filter", label))], timeout_s=30
         )
-        return found.strip()
+        return output.strip()

@@ -1,4 +1,4 @@
-"""The container's command passes signals on and ends as the node ends, whenever the signal comes."""
+"""Tests of the container's entry point: signals, exit statuses, environment variables and volumes."""
 
 import os
 import signal
@@ -44,7 +44,7 @@ FORMAT = "format new-cluster"
 def container(
     tmp_path: Path, *, waits_in: str = "", status: int = 0, replaced_disk: str = ""
 ) -> Iterator["subprocess.Popen[str]"]:
-    """The command, with a node that waits for a signal in one of its two steps, or ends by itself with a status."""
+    """Run deploy/container.sh with a fake node that waits for a signal in the step `waits_in`, or exits with `status`."""
     (tmp_path / "python").write_text(FAKE)
     (tmp_path / "python").chmod(0o755)
     environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "WAITS_IN": waits_in, "STATUS": str(status)}
@@ -65,30 +65,30 @@ def next_step(process: "subprocess.Popen[str]") -> str:
 
 
 @pytest.mark.parametrize("status", [0, 3])
-def test_it_formats_and_runs_and_ends_as_the_node_ends(tmp_path: Path, status: int) -> None:
-    """A node that ends by itself decides the container's status."""
+def test_the_entry_point_formats_runs_and_exits_with_the_nodes_status(tmp_path: Path, status: int) -> None:
+    """The entry point formats the data directory, runs the node, and exits with the node's status."""
     with container(tmp_path, status=status) as process:
         assert [next_step(process), next_step(process)] == [FORMAT, "run"]
         assert process.wait(10) == status
 
 
 def test_an_empty_volume_joins_an_old_cluster_only_when_told_to(tmp_path: Path) -> None:
-    """By default the directory is formatted for a new cluster."""
+    """With QUORUMLOG_REPLACED_DISK set, the entry point formats the volume without the default `--only-new-cluster`."""
     with container(tmp_path, replaced_disk="yes") as process:
         assert next_step(process) == "format any-cluster"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_running_node_is_stopped_cleanly(tmp_path: Path, number: signal.Signals) -> None:
-    """The node hears of the signal, and the command waits for it."""
+    """On SIGTERM or SIGINT, the entry point stops the node and waits for its clean exit."""
     with container(tmp_path, waits_in="run") as process:
         assert [next_step(process), next_step(process)] == [FORMAT, "run"]
         process.send_signal(number)
         assert process.wait(10) == 0
 
 
-def test_a_stop_before_the_node_runs_is_heard(tmp_path: Path) -> None:
-    """No node is started any more, and nobody has to wait for the engine's SIGKILL."""
+def test_sigterm_during_formatting_exits_without_starting_the_node(tmp_path: Path) -> None:
+    """SIGTERM during formatting ends the entry point at once, and the node is not started."""
     with container(tmp_path, waits_in="format") as process:
         assert next_step(process) == FORMAT
         process.send_signal(signal.SIGTERM)

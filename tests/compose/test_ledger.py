@@ -1,4 +1,4 @@
-"""The judge of the compose test sees every kind of broken promise."""
+"""Tests that the Compose test's record checker detects every kind of violation."""
 
 import pytest
 
@@ -9,7 +9,7 @@ STORED = [Record(b"a", 0, (0, 0)), Record(b"a", 2, (0, 1)), Record(b"b", 1, (1, 
 
 
 def test_everything_in_its_place_is_accepted() -> None:
-    """A cluster that kept its promises passes, whatever order the partitions are read in."""
+    """`compare` accepts records that match their acknowledgements, in any order of partitions."""
     compare(ACKNOWLEDGED, STORED)
     compare(ACKNOWLEDGED, [STORED[2], *STORED[:2]])
 
@@ -24,7 +24,7 @@ def test_everything_in_its_place_is_accepted() -> None:
         pytest.param([*STORED, Record(b"c", 9, (2, 0))], "not where they were acknowledged", id="never sent"),
     ],
 )
-def test_a_broken_promise_is_named(stored: list[Record], complaint: str) -> None:
-    """Loss, repetition, disorder, another offset and a record from nowhere are told apart from a kept promise."""
+def test_compare_reports_each_kind_of_violation(stored: list[Record], complaint: str) -> None:
+    """`compare` reports a record that is lost, duplicated, reordered, at another offset, or was never sent."""
     with pytest.raises(BrokenPromiseError, match=complaint):
         compare(ACKNOWLEDGED, stored)

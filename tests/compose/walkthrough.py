@@ -52,7 +52,10 @@ def as_default_image() -> Iterator[None]:
 
 
 def prepare_home(home: Path, compose: Path, events: Path) -> list[str]:
-    """Fill the reader's home directory, and return the words that run a command as the reader. Root becomes `nobody`."""
+    """Set up a home directory with a fresh clone, and return the command prefix that runs commands as its user.
+
+    If the caller is root, that user is `nobody`.
+    """
     run(["git", "clone", "--quiet", str(ROOT), str(home / PROJECT)], timeout_s=120)
     (home / PROJECT / "orders.csv").write_text(gzip.decompress(events.read_bytes()).decode().replace("\r\n", "\n"))
     (home / "bin").mkdir()
@@ -70,7 +73,10 @@ def prepare_home(home: Path, compose: Path, events: Path) -> list[str]:
 
 
 def follow_page(page: str, compose: Path, events: Path) -> None:
-    """Run the commands of a page with a terminal as their input. Raises AssertionError if the page is wrong."""
+    """Run a documentation page's commands in a fresh clone, with a terminal as input.
+
+    Raises AssertionError if a result differs from the page.
+    """
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         launcher = prepare_home(Path(folder), compose, events)
         clone = Path(folder, PROJECT)

@@ -1,4 +1,4 @@
-"""Captures a real database into a list instead of a cluster, and compares events with those of Debezium.
+"""Helpers that capture a real database's changes into memory, and compare the events with Debezium's.
 
 Each folder of debezium/ has the tables before the capture begins, the changes while it runs, and in events.jsonl what
 Debezium 3.4 has made of them, with the schemas of Kafka Connect's JSON converter first.
@@ -32,8 +32,8 @@ class Record:
 
 
 @dataclass(slots=True)
-class Memory:
-    """Stands for the publisher: records and the position are there after a commit, or never."""
+class MemoryPublisher:
+    """An in-memory fake of the CDC publisher that stores records and the position atomically at each commit."""
 
     position: CapturePosition | None = None
     records: list[Record] = field(default_factory=list)
@@ -56,18 +56,21 @@ class Memory:
         self.position = position
 
 
-def values_of(memory: Memory) -> list[Any]:
-    """Without tombstones."""
+def values_of(memory: MemoryPublisher) -> list[Any]:
+    """Return the decoded JSON values of the published records, skipping tombstones."""
     return [json.loads(record.value) for record in memory.records if record.value]
 
 
 def wait_for_turn(source: CaptureSource) -> None:
-    """The server may not have noticed yet that the previous connection has ended."""
+    """Wait until the source gets the capture's database lock, which a just-closed connection may still hold."""
     wait_until(source.try_lock, "the capture gets its lock", pause_s=0.01)
 
 
-def capture(url: str, memory: Memory, tables: Sequence[str], **settings: object) -> bool:
-    """Everything that is committed now; False if a table must be copied again first. Raises what the capture raises."""
+def capture(url: str, memory: MemoryPublisher, tables: Sequence[str], **settings: object) -> bool:
+    """Capture all committed changes into `memory`, and return False if a table must first be copied again.
+
+    Errors of the capture are raised to the caller.
+    """
     config = config_of({"name": "shop", "database": url, "tables": list(tables), **settings})
     stop = threading.Event()
     with closing(open_source(config)) as source:
@@ -77,7 +80,7 @@ def capture(url: str, memory: Memory, tables: Sequence[str], **settings: object)
 
 
 def event_of(record: Record) -> dict[str, Any]:
-    """Without its times and addresses, and without nulls in rows."""
+    """Decode a change event for comparison, leaving out timestamps, log positions and null columns."""
     key, value = json.loads(record.key or b"null"), json.loads(record.value or b"null")
     headers = {name: json.loads(text) for name, text in record.headers}
     event = {"table": record.topic.rpartition(".")[2], "key": key and key["payload"], "headers": headers}
@@ -86,7 +89,8 @@ def event_of(record: Record) -> dict[str, Any]:
             name: value["payload"][name] for name in ("op", "before", "after", "updateDescription") if name in value["payload"]
         }
     return {
-        name: _without_nulls(one) if name in ("before", "after") and isinstance(one, dict) else one for name, one in event.items()
+        name: _without_nulls(part) if name in ("before", "after") and isinstance(part, dict) else part
+        for name, part in event.items()
     }
 
 
@@ -100,18 +104,18 @@ def _short(value: object) -> object:
 
 
 def schemas_of(record: Record) -> dict[str, Any]:
-    """The schema of the key, and that of the value with the columns once."""
+    """Return a record's key and value schemas, listing the columns only under `after`."""
     key, value = json.loads(record.key or b"null"), json.loads(record.value or b"null")["schema"]
     before, after, *others = value["fields"]
     assert before.get("fields") == after.get("fields")
     return {"key": key and key["schema"], "value": {**value, "fields": [{**before, "fields": []}, after, *others]}}
 
 
-def assert_same_as_debezium(memory: Memory, recorded: str) -> None:
-    """`recorded` is the text of an events.jsonl."""
+def assert_same_as_debezium(memory: MemoryPublisher, recorded: str) -> None:
+    """Assert that the published events and schemas equal Debezium's in `recorded`, the text of an events.jsonl."""
     schemas, *expected = map(json.loads, recorded.splitlines())
-    for found, wanted in zip(sorted(map(event_of, memory.records), key=_order), sorted(expected, key=_order), strict=True):
-        assert found == wanted, f"\n{found}\n{wanted}"
+    for actual, wanted in zip(sorted(map(event_of, memory.records), key=_order), sorted(expected, key=_order), strict=True):
+        assert actual == wanted, f"\n{actual}\n{wanted}"
     for record in memory.records:
         if record.value and (wanted := schemas.pop(record.topic, None)):
             assert schemas_of(record) == wanted, f"\n{schemas_of(record)}\n{wanted}"
@@ -119,6 +123,6 @@ def assert_same_as_debezium(memory: Memory, recorded: str) -> None:
 
 
 def _order(event: Mapping[str, Any]) -> tuple[str, bool, str]:
-    """The changes of a table keep their order. That of copied rows does not matter."""
+    """Return a sort key that orders each table's snapshot rows by key, and keeps its changes in their original order."""
     is_copied = event.get("op") == "r"
     return event["table"], not is_copied, json.dumps(event["key"], sort_keys=True) if is_copied else ""

@@ -1,7 +1,7 @@
-"""The half of the capture's oracle that no database changes: runs a capture, folds its topics to rows, and draws seeds.
+"""The database-independent part of the CDC oracles: runs a capture, and rebuilds rows from its topics.
 
-An oracle for one kind of database draws tables and statements, runs them between and during the steps of a `Trial`, and passes
-the result of SELECT to `Trial.compare`.
+The oracle for each database generates random tables and statements, runs them between and during the steps of a `Trial`, and
+passes the result of SELECT to `Trial.compare`.
 """
 
 import argparse
@@ -29,14 +29,14 @@ from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.writers import format_of
 from quorumlog.connect.errors import TransientClusterError
 from quorumlog.connect.wal.pgoutput import UNCHANGED, Row
-from tests.connect.cdc_events import Memory, Record, wait_for_turn
+from tests.connect.cdc_events import MemoryPublisher, Record, wait_for_turn
 
 ATTEMPTS_MAX = 50
 Fields = dict[str, Any]
 
 
-class Schemas:
-    """Stands for the registry. The id of a schema is its place."""
+class FakeSchemaRegistry:
+    """An in-memory fake of the schema registry, in which a schema's id is its list index."""
 
     def __init__(self) -> None:
         self.found: list[tuple[str, Any]] = []
@@ -49,7 +49,7 @@ class Schemas:
         return self.found.index(entry)
 
     def decode(self, record: bytes) -> Any:
-        """Without logical types, so that values are those of JSON."""
+        """Decode an Avro record to plain JSON values, ignoring logical types."""
         number = int.from_bytes(record[1:5], "big")
         if number not in self._parsed:
             text = json.dumps(self.found[number][1]).replace('"logicalType"', '"ignored"')
@@ -58,18 +58,18 @@ class Schemas:
 
 
 @dataclass(slots=True)
-class Cluster(Memory):
-    """Calls `after_commit`, so that the database can change while a capture copies or streams."""
+class HookedPublisher(MemoryPublisher):
+    """An in-memory CDC publisher that calls `after_commit`, so that a test can change the database during a capture."""
 
     after_commit: Callable[[], None] = lambda: None
 
     def commit(self, position: CapturePosition) -> None:
-        Memory.commit(self, CapturePosition.from_json(position.to_json()))
+        MemoryPublisher.commit(self, CapturePosition.from_json(position.to_json()))
         self.after_commit()
 
 
-class Patience:
-    """A `Stop` that ends an attempt which hangs."""
+class DeadlineStop:
+    """A stop signal that is never set, but fails the test if the capture still runs after a deadline."""
 
     def __init__(self, limit_s: float = 120) -> None:
         self._deadline = time.monotonic() + limit_s
@@ -83,17 +83,17 @@ class Patience:
 
 
 class Trial:
-    """One capture, named `shop`, with its topics in memory. `settings` are lines of its file."""
+    """A CDC capture named `shop` that publishes to in-memory topics. `settings` are entries of its configuration file."""
 
     def __init__(self, url: str, tables: Sequence[str], **settings: object) -> None:
         registry = {"schema_registry": "http://127.0.0.1:1"} if settings.get("format") == "avro" else {}
         self.config = config_of({"name": "shop", "database": url, "tables": list(tables), **registry, **settings})
-        self.cluster, self.schemas = Cluster(), Schemas()
+        self.cluster, self.schemas = HookedPublisher(), FakeSchemaRegistry()
         self.notices: list[str] = []
 
     def attempt(self, *, commits: int = 10**9, stop: Any = None, until_current: bool = True) -> bool:
-        """Whether the capture is current. It crashes after so many commits. Raises CaptureError."""
-        self.cluster.commits_left, stop = commits, stop or Patience()
+        """Run the capture once, crashing it after `commits` commits, and return whether it caught up. Raises CaptureError."""
+        self.cluster.commits_left, stop = commits, stop or DeadlineStop()
         capture = Capture(self.config, {}, stop, lambda progress: self._notice(progress.notice))
         with (
             patch.object(avro_format, "SchemaRegistrar", lambda _url: self.schemas),
@@ -123,35 +123,39 @@ class Trial:
         return [record for record in self.cluster.records if record.topic == topic_of("shop", full_name)]
 
     def events(self, full_name: str) -> list[Any]:
-        """Without tombstones."""
+        """Return the decoded change events of a table, skipping tombstones."""
         return [self.decode(record.value) for record in self.records(full_name) if record.value]
 
     def fold(self, full_name: str, is_unavailable: Callable[[str, Any], bool] = lambda _name, _value: False) -> list[Fields]:
-        """The rows of a consumer that has applied all events. It keeps the value of a field that is unavailable."""
+        """Apply all change events of a table, and return the resulting rows. Unavailable fields keep their old values."""
         keyed: dict[str, Fields] = {}
-        others: list[Fields] = []
-        left: Fields = {}  # the row that was deleted last
+        keyless: list[Fields] = []
+        last_deleted: Fields = {}  # the row that was deleted last
         for record in self.records(full_name):
             event, key = self.decode(record.value), _text(self.decode(record.key))
             if event is None:
                 continue
             if event["op"] == "t":
-                keyed, others = {}, []
+                keyed, keyless = {}, []
             elif record.key is None:
                 if event["op"] in "ud":
-                    _remove(others, event["before"])
-                others += [event["after"]] if event["after"] is not None else []
+                    _remove(keyless, event["before"])
+                keyless += [event["after"]] if event["after"] is not None else []
             elif event["op"] == "d":
-                left = keyed.pop(key, {})
+                last_deleted = keyed.pop(key, {})
             else:
-                before = left if "__debezium.oldkey" in dict(record.headers) else keyed.get(key, {})
+                before = last_deleted if "__debezium.oldkey" in dict(record.headers) else keyed.get(key, {})
                 keyed[key] = {
-                    name: before.get(name, one) if is_unavailable(name, one) else one for name, one in event["after"].items()
+                    name: before.get(name, value) if is_unavailable(name, value) else value
+                    for name, value in event["after"].items()
                 }
-        return [*keyed.values(), *others]
+        return [*keyed.values(), *keyless]
 
     def compare(self, table: CapturedTable, rows: Iterable[Row]) -> None:
-        """Asserts that the topic has exactly these rows, which are texts of the database. A missing field is null."""
+        """Assert that the table's events result in exactly `rows`, given in the database's text format.
+
+        A missing field counts as null.
+        """
         with patch.object(avro_format, "SchemaRegistrar", lambda _url: self.schemas), closing(open_source(self.config)) as source:
             writer = source.writer(table, format_of(self.config))
 
@@ -160,15 +164,17 @@ class Trial:
                 self.decode(writer.value(ChangeEvent("r", (), None, row), EventOrigin(0, {}), {"sequence": None}))["after"]
             )
 
-        marks = fields([UNCHANGED] * len(table.columns))
-        folded = self.fold(table.full_name, lambda name, value: bool(value) and _is_mark(value, marks.get(name)))
+        placeholders = fields([UNCHANGED] * len(table.columns))
+        folded = self.fold(
+            table.full_name, lambda name, value: bool(value) and _is_unavailable_placeholder(value, placeholders.get(name))
+        )
         expected = Counter(_text(fields(row)) for row in rows)
-        found = Counter(_text({name: row.get(name) for name in marks}) for row in folded)
-        missing, extra = ([text[:600] for text in list(rest)[:3]] for rest in (expected - found, found - expected))
-        assert found == expected, f"{table.full_name}\nonly in the table: {missing}\nonly in the topic: {extra}"
+        actual = Counter(_text({name: row.get(name) for name in placeholders}) for row in folded)
+        missing, extra = ([text[:600] for text in list(rest)[:3]] for rest in (expected - actual, actual - expected))
+        assert actual == expected, f"{table.full_name}\nonly in the table: {missing}\nonly in the topic: {extra}"
 
 
-def _is_mark(value: Any, mark: Any) -> bool:
+def _is_unavailable_placeholder(value: Any, mark: Any) -> bool:
     return bool(value == mark or "__debezium_unavailable_value" in str(value)[:40])
 
 
@@ -177,7 +183,7 @@ def _text(value: Any) -> str:
 
 
 def _remove(rows: list[Fields], old: Fields) -> None:
-    """A row that is not there is no error yet: the table may be copied again."""
+    """Remove the first row that matches `old`. A missing row is no error, because the table may be copied again."""
     for place, row in enumerate(rows):
         if all(row.get(name) == value for name, value in old.items()):
             del rows[place]
@@ -185,7 +191,10 @@ def _remove(rows: list[Fields], old: Fields) -> None:
 
 
 def main(description: str, run_seeds: Callable[[Iterable[int], Mapping[str, Any]], None], **options: str) -> None:
-    """The command line of an oracle. `options` are further ones, with their help. A failure raises AssertionError."""
+    """Parse an oracle's command line, and run its seeds. A difference raises AssertionError.
+
+    `options` maps the names of additional command-line options to their help texts.
+    """
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "--seed", type=int, default=random.SystemRandom().randrange(10**9), help="the first one; default: a fresh one"
@@ -193,14 +202,14 @@ def main(description: str, run_seeds: Callable[[Iterable[int], Mapping[str, Any]
     parser.add_argument("--count", type=int, default=100, help="of seeds")
     for name, text in options.items():
         parser.add_argument(f"--{name}", help=text)
-    found = parser.parse_args()
-    print(f"seeds {found.seed} to {found.seed + found.count - 1}", file=sys.stderr)
-    run_seeds(_announced(range(found.seed, found.seed + found.count)), vars(found))
-    print(f"{found.count} seeds: no topic differs from its table")
+    arguments = parser.parse_args()
+    print(f"seeds {arguments.seed} to {arguments.seed + arguments.count - 1}", file=sys.stderr)
+    run_seeds(_announced(range(arguments.seed, arguments.seed + arguments.count)), vars(arguments))
+    print(f"{arguments.count} seeds: no topic differs from its table")
 
 
 def _announced(seeds: range) -> Iterator[int]:
-    """Prints a line before each seed, so that a log shows whether a run is slow or hangs."""
+    """Yield the seeds, and print a progress line before each, so that a log shows whether a run is slow or hangs."""
     began = time.monotonic()
     for number, seed in enumerate(seeds, 1):
         print(f"{time.monotonic() - began:6.0f} s  seed {seed}, {number} of {len(seeds)}", file=sys.stderr, flush=True)

@@ -1,7 +1,7 @@
-"""A database, a cluster and a capture on drawn schedules: the capture can die at each step, also while it copies.
+"""A randomized simulation of change data capture, in which the capture can crash at any step of copying or streaming.
 
-What is true in reality is true here: a copy sees what was committed before its address in the log, the stream begins earlier, and
-the server sends again what was not confirmed.
+As in PostgreSQL, a copy sees what was committed before its log position, the stream begins earlier, and the server resends
+unconfirmed changes.
 """
 
 import random
@@ -23,7 +23,7 @@ IN_TRANSACTION = 4
 
 
 def order(key: Key) -> str:
-    """Of the database, which is not that of Python's texts."""
+    """Return the sort key of the simulated database, which ignores case, unlike Python's string order."""
     return key[0].lower()
 
 
@@ -40,14 +40,17 @@ class Transaction:
 
 @dataclass(slots=True)
 class Attempt:
-    """One life of the capture. `events` are in an open transaction of the cluster."""
+    """One run of the simulated capture until it crashes. `events` are published but not yet committed."""
 
     steps: Iterator[None]
     events: list[ChangeEvent] = field(default_factory=list)
 
 
-class World:
-    """`log` is the topic, and `stored` the position in the cluster."""
+class CdcSimulation:
+    """A seeded simulation of a database, a crashing CDC capture and its topic.
+
+    `log` is the topic, and `stored` is the capture's committed position.
+    """
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -102,7 +105,7 @@ class World:
         return attempt
 
     def capture(self, attempt: Attempt) -> Iterator[None]:
-        """It can end after each step."""
+        """Copy the table and stream its changes, yielding at each point where the capture may crash."""
         while True:
             if not self.stored.is_copied(NAME):
                 yield from self.copy(attempt)
@@ -159,7 +162,7 @@ class World:
         attempt.events.clear()
         self.stored = CapturePosition.from_json(position.to_json())
 
-    # The course of things.
+    # The schedule.
 
     def run(self, ticks: int = 150) -> None:
         for _ in range(ticks):
@@ -178,7 +181,7 @@ class World:
                 self.attempt = self.begin()
 
     def anomalies(self) -> set[str]:
-        found: set[str] = set()
+        kinds: set[str] = set()
         rows: dict[str, int] = {}
         for event in self.log:
             if event.op == "t":
@@ -186,9 +189,9 @@ class World:
                 continue
             [key], before = event.key, rows.pop(event.key[0], None)
             if (before is None) is (event.op in "ud"):
-                found.add("lost" if before is None else "twice")
+                kinds.add("lost" if before is None else "twice")
             if event.after is not None:
                 rows[key] = int(str(event.after[1]))
                 if event.op == "u" and before is not None and rows[key] != before + 1:
-                    found.add("versions")
-        return found | ({"rows"} if rows != self.rows else set())
+                    kinds.add("versions")
+        return kinds | ({"rows"} if rows != self.rows else set())

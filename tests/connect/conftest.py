@@ -1,4 +1,4 @@
-"""Databases for the tests of connect/."""
+"""Fixtures that provide databases for the tests in connect/."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,7 +22,7 @@ def mariadb() -> Iterator[MariaServer]:
 
 @pytest.fixture(params=["sqlite", *(pytest.param(name, marks=pytest.mark.needs(name)) for name in ("postgres", "mariadb"))])
 def database_url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
-    """An empty SQLite file, or the database that all tests share: they use tables of their own."""
+    """The URL of an empty SQLite file, or of a shared PostgreSQL or MariaDB server where each test needs its own tables."""
     if request.param == "sqlite":
         return f"sqlite:///{tmp_path}/shop.db"
     server: Server = request.getfixturevalue(request.param)

@@ -1,4 +1,4 @@
-"""The oracle of the capture for MongoDB: random documents and commands, also while it is stopped or copying. Needs `mongod`.
+"""A randomized CDC test for MongoDB, with writes while the capture streams, copies or is stopped. Needs `mongod`.
 
 python -m tests.connect.mongo_oracle --count 300
 
@@ -32,6 +32,8 @@ LEAVES += [{"z": 1, "$id": 2, "$ref": "shelves", "$db": None}, {"$ref": 1}, {"a.
 
 
 class Application:
+    """A workload that runs random writes, transactions and collection replacements in MongoDB."""
+
     def __init__(self, rng, client):
         self._rng, self._client, self.database, self.accepted = rng, client, client.captured, Counter()
         client.drop_database("captured")
@@ -66,16 +68,19 @@ class Application:
             self.accepted[step.__name__] += 1
 
     def change(self, collection, **options):
-        document, some = self._document(), {self._rng.choice("abcd"): {"$type": self._rng.choice(["array", "string", "double"])}}
-        one = {"_id": {"$eq": document["_id"]}}
+        document, by_type = (
+            self._document(),
+            {self._rng.choice("abcd"): {"$type": self._rng.choice(["array", "string", "double"])}},
+        )
+        by_id = {"_id": {"$eq": document["_id"]}}
         update = self._rng.choice([{"$set": {"e": self._value()}}, {"$unset": {"b": 1}}, [{"$set": {"c": [1, 2]}}]])
         self._rng.choice(
             [
-                lambda: collection.replace_one(one, document, upsert=True, **options),
-                lambda: collection.update_one(one, update, **options),
-                lambda: collection.update_many(some, update, **options),
-                lambda: collection.delete_one(one, **options),
-                lambda: collection.delete_many(some, **options),
+                lambda: collection.replace_one(by_id, document, upsert=True, **options),
+                lambda: collection.update_one(by_id, update, **options),
+                lambda: collection.update_many(by_type, update, **options),
+                lambda: collection.delete_one(by_id, **options),
+                lambda: collection.delete_many(by_type, **options),
             ]
         )()
 
@@ -100,10 +105,10 @@ class Application:
 
 
 def plain(value):
-    """Of a raw document: the driver's DBRef would change the order of fields."""
+    """Convert raw BSON to dicts and lists, avoiding the driver's DBRef type, which would reorder fields."""
     if isinstance(value, RawBSONDocument):
-        return {name: plain(one) for name, one in value.items()}
-    return [plain(one) for one in value] if isinstance(value, list) else value
+        return {name: plain(item) for name, item in value.items()}
+    return [plain(item) for item in value] if isinstance(value, list) else value
 
 
 def run_seed(server, seed):
@@ -123,14 +128,16 @@ def run_seed(server, seed):
         trial.catch_up()
         for name, full_name in zip(NAMES, tables, strict=True):
             documents = {}
-            for record in (one for one in trial.records(full_name) if one.value):
+            for record in (published for published in trial.records(full_name) if published.value):
                 event = trial.decode(record.value)
                 documents = {} if event["op"] == "t" else documents
                 documents[record.key] = event["after"]
-            found = Counter(json.dumps(json.loads(text)) for text in documents.values() if text)
+            actual = Counter(json.dumps(json.loads(text)) for text in documents.values() if text)
             stored = application.database[name].with_options(codec_options=RAW).find()
             expected = Counter(json_util.dumps(plain(document), json_options=STRICT) for document in stored)
-            assert found == expected, f"seed {seed}, {name}: extra {[*found - expected][:2]}, missing {[*expected - found][:2]}"
+            assert actual == expected, (
+                f"seed {seed}, {name}: extra {[*actual - expected][:2]}, missing {[*expected - actual][:2]}"
+            )
     return application.accepted
 
 

@@ -1,4 +1,4 @@
-"""Conversations of a capture with a real MongoDB, recorded for machines that have none.
+"""Records and replays a capture's MongoDB commands and replies, so that tests can run without MongoDB.
 
 A line of a tape is a database, a command and its reply, in Extended JSON. Errors of the server are replies, too.
 """
@@ -27,7 +27,7 @@ def decoded(fields: dict[str, Any]) -> Any:
 
 
 class Tape:
-    """`record` and `replay` stand for the driver's `Database.command`."""
+    """A recording of MongoDB commands and replies. `record` and `replay` replace the driver's `Database.command`."""
 
     def __init__(self, path: Path | None = None) -> None:
         self.lines = path.read_text().splitlines() if path else []

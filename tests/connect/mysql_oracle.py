@@ -1,4 +1,4 @@
-"""The oracle of the capture for MariaDB and MySQL: random tables, values, DML and DDL, also while it is stopped or copying.
+"""A randomized CDC test for MariaDB and MySQL, with DML and DDL while the capture streams, copies or is stopped.
 
 python -m tests.connect.mysql_oracle --database mariadb --count 300
 
@@ -31,19 +31,19 @@ MAY_STOP = "while its copy was interrupted|an interrupted copy cannot continue" 
 
 
 class ServerLost(BaseException):
-    """The connection ended during a statement of the application. No handler of the capture may catch this."""
+    """A lost database connection during a workload statement. It is a BaseException, so that the capture cannot catch it."""
 
 
 @dataclass
 class Table:
-    """What the statements need to know."""
+    """The columns and the partitioning of a random table, as needed to generate statements for it."""
 
     columns: dict[str, Type] = field(default_factory=dict)  # without `id` and the generated ones
     is_partitioned: bool = False
 
 
 class Application:
-    """Runs random statements. The server may refuse one, for example because of a duplicate key."""
+    """A workload that runs random SQL statements, and tolerates rejections such as duplicate keys."""
 
     def __init__(self, rng, cursor):
         self._rng, self._cursor, self._numbers = rng, cursor, count(1)
@@ -67,7 +67,7 @@ class Application:
         return self.query(f"SELECT column_name, data_type FROM information_schema.columns WHERE {where}")
 
     def run(self, *statements):
-        """Whether all were accepted. The rest is left out after a refusal."""
+        """Execute the statements until the server rejects one, and return whether all were accepted."""
         for statement in statements:
             try:
                 self.query(statement)
@@ -83,7 +83,7 @@ class Application:
     def _create(self, name, rows):
         for _ in range(REFUSED_TABLES_MAX):
             rng, table = self._rng, Table({f"c{next(self._numbers)}": self._types.any() for _ in range(self._rng.randint(1, 6))})
-            parts = ["id int NOT NULL", *(f"{one} {kind.sql}{self._options()}" for one, kind in table.columns.items())]
+            parts = ["id int NOT NULL", *(f"{column} {kind.sql}{self._options()}" for column, kind in table.columns.items())]
             source, kind = rng.choice(list(table.columns.items()))
             if rng.random() < 0.4:
                 parts.append(f"g{next(self._numbers)} {kind.sql} AS ({source}) {rng.choice(['VIRTUAL', 'STORED'])}")
@@ -107,7 +107,7 @@ class Application:
 
     def _insert(self, name, table, rows, verb="INSERT IGNORE"):
         ids = self._rng.sample(range(300), rows)
-        values = (f"({', '.join([str(one), *map(self._value, table.columns.values())])})" for one in ids)
+        values = (f"({', '.join([str(row_id), *map(self._value, table.columns.values())])})" for row_id in ids)
         return f"{verb} INTO {name} ({', '.join(['id', *table.columns])}) VALUES {', '.join(values)}"
 
     def _dml(self):
@@ -142,7 +142,7 @@ class Application:
     def alter(self, name, table):
         rng, new, kind = self._rng, f"c{next(self._numbers)}", self._types.any()
         old = rng.choice(list(table.columns))
-        rest = {other: one for other, one in table.columns.items() if other != old}
+        rest = {other: column_type for other, column_type in table.columns.items() if other != old}
         kind = self._types.for_key() if old[0] == "k" else kind
         new = old[0] + new[1:]
         action, columns = rng.choice(
@@ -212,26 +212,32 @@ def assert_same(name, found, expected):
 
 
 def assert_selected(application, name, rows):
-    """Integers, texts and bytes, without the conversions of the capture. Of other types, only whether they are null."""
+    """Assert that the captured rows match SELECT: integers, texts and bytes by value, most other types by being null.
+
+    The comparison does not use the capture's conversions.
+    """
     for column, kind in application.columns(name):
-        found = [row[column] for row in rows]
+        captured = [row[column] for row in rows]
         if "blob" in kind or "binary" in kind:
-            expression, found = f"HEX({column})", [one and base64.b64decode(one).hex().upper() for one in found]
+            expression, captured = f"HEX({column})", [cell and base64.b64decode(cell).hex().upper() for cell in captured]
         elif "char" in kind or "text" in kind:
-            expression, found = f"HEX(CONVERT({column} USING utf8mb4))", [one and one.encode().hex().upper() for one in found]
+            expression, captured = (
+                f"HEX(CONVERT({column} USING utf8mb4))",
+                [cell and cell.encode().hex().upper() for cell in captured],
+            )
         elif kind in ("tinyint", "smallint", "mediumint", "int"):
             expression = f"{column} + 0"
         elif not kind.startswith(("date", "timestamp")):
-            expression, found = f"{column} IS NULL", [int(one is None) for one in found]
+            expression, captured = f"{column} IS NULL", [int(cell is None) for cell in captured]
         else:
             continue
         selected = [value for (value,) in application.query(f"SELECT {expression} FROM {name}")]
         if not any("EDA0" in str(value) for value in selected):  # JSON has no surrogates
-            assert Counter(found) == Counter(selected), (name, column, kind, Counter(found) - Counter(selected))
+            assert Counter(captured) == Counter(selected), (name, column, kind, Counter(captured) - Counter(selected))
 
 
 def run_seed(server, seed):
-    """Returns how many statements of each kind were accepted."""
+    """Run one random workload, check the captured topics, and return the number of accepted statements by kind."""
     rng = random.Random(seed)
     form, tables = rng.choice(["json", "avro"]), [f"captured.{name}" for name in NAMES]
     small = patch.multiple(change_capture, COPIED_MAX=100, CHANGES_MAX=40, PARTIAL_CHANGES=30, POLL_S=0.005)
@@ -266,7 +272,10 @@ def run_seed(server, seed):
 
 
 def run_seeds(seeds, options):
-    """MySQL 9.6 crashes at a few valid ALTER TABLE statements. Such a seed is named, and the others get a new server."""
+    """Run the seeds against MariaDB or MySQL, and start a new server if one crashes.
+
+    MySQL 9.6 crashes at a few valid ALTER TABLE statements. Such a seed is reported and skipped.
+    """
     seeds, accepted = iter(seeds), Counter()
     for _ in range(SERVER_CRASHES_MAX + 1):
         with mysql_server() if options["database"] == "mysql" else maria_server() as server:

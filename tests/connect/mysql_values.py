@@ -1,4 +1,4 @@
-"""Random types of MySQL and MariaDB, each with random values in SQL."""
+"""Generates random MySQL and MariaDB column types, and random SQL values for each."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -36,7 +36,7 @@ class Types:
         return self._rng.choice(self._makers)()
 
     def for_key(self):
-        return next(one for one in iter(self.any, None) if one.is_for_keys)
+        return next(candidate for candidate in iter(self.any, None) if candidate.is_for_keys)
 
     def _among(self, low, high):
         return self._rng.choice([low, high, max(low, 0), self._rng.randint(low, high), self._rng.randint(low, high)])
@@ -102,7 +102,9 @@ class Types:
         return Type(name, lambda: f"X'{self._bytes(4 if '4' in name else 300).hex()}'", name in ("binary(4)", "varbinary(9)"))
 
     def labels(self):
-        labels = self._rng.sample(LABELS, self._rng.randint(1, len(LABELS))) + [f"n{one}" for one in range(self._among(0, 57))]
+        labels = self._rng.sample(LABELS, self._rng.randint(1, len(LABELS))) + [
+            f"n{number}" for number in range(self._among(0, 57))
+        ]
         name, charset = self._rng.choice(["enum", "set"]), self._rng.choice(["utf8mb4", "latin1", "binary", "utf16"])
         greatest = len(labels) if name == "enum" else 2 ** min(len(labels), 63) - 1
         texts = ", ".join(f"'{label}'" for label in labels)
@@ -112,7 +114,7 @@ class Types:
         def value(depth=0):
             leaves = [self.integer().value(), self.real().value(), "NULL", "TRUE", "1.50", "'é\\n\"'", "DATE'2020-02-29'"]
             inner = [value(depth + 1) if depth < 2 and self._rng.random() < 0.3 else self._rng.choice(leaves) for _ in range(3)]
-            pairs = ", ".join(f"'{name}', {one}" for name, one in zip(("bb", "a", "é"), inner, strict=True))
+            pairs = ", ".join(f"'{name}', {item}" for name, item in zip(("bb", "a", "é"), inner, strict=True))
             return self._rng.choice([f"JSON_ARRAY({', '.join(inner)})", f"JSON_OBJECT({pairs})", "'null'", "'\"\"'"])
 
         return Type("json", value, False)

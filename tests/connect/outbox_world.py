@@ -1,7 +1,7 @@
-"""A database, a cluster and some relays on drawn schedules: each can fail before, in and after each step.
+"""A randomized simulation of outbox relays, their database and a cluster, with failures around every step.
 
-What is true in reality is true here: rows get their numbers before their transactions commit, a batch is refused as a whole, an
-acknowledgment can get lost, and what a dead relay has sent can still arrive.
+As in reality, rows are numbered before their transactions commit, a batch is rejected entirely, acknowledgements can be lost, and
+a dead relay's batches can still arrive.
 """
 
 import random
@@ -47,7 +47,7 @@ class Event:
 
 @dataclass(slots=True)
 class Sending:
-    """Batches on their way, for each partition. Only the first one of each is with a node."""
+    """A relay's undelivered batches by partition. Only the first batch of each partition is in flight."""
 
     batches: dict[Partition, list[list[Row]]]
     acknowledged: list[int] = field(default_factory=list)
@@ -67,7 +67,9 @@ class Process:
     wakes_at: float = 0.0
 
 
-class World:
+class OutboxSimulation:
+    """A seeded simulation of a service that writes to an outbox, competing relays, and a deduplicating cluster."""
+
     def __init__(self, seed: int, relays: int = 2, rows_max: int = 6) -> None:
         self.rng = random.Random(seed)
         self.rows_max = rows_max
@@ -92,7 +94,7 @@ class World:
     # The service.
 
     def write(self) -> None:
-        """One step of one transaction."""
+        """Take one random step in a database transaction: add an outbox row, commit, or roll back."""
         choice = self.rng.random()
         if not self.open or choice < 0.2:
             self.open[f"transaction-{self.ticks}"] = []
@@ -160,13 +162,13 @@ class World:
 
     def read(self, step: ReadRows) -> tuple[Row, ...]:
         held = {step.only} if step.only else set(step.excluded)
-        found = [
+        rows = [
             row
             for row in self.visible()
             if bool({BlockedEvents(row.topic), BlockedEvents(row.topic, row.key)} & held) is bool(step.only)
         ]
-        found = [row for row in found if row.seq > step.after and (step.among is None or row.seq in step.among)]
-        return tuple(found[: step.rows_max])
+        rows = [row for row in rows if row.seq > step.after and (step.among is None or row.seq in step.among)]
+        return tuple(rows[: step.rows_max])
 
     def visible(self) -> list[Row]:
         return [self.table[seq] for seq in sorted(self.table)]
@@ -187,8 +189,8 @@ class World:
         return Sending(by_partition)
 
     def deliver(self, sending: Sending) -> None:
-        """One batch reaches its partition."""
-        partition = self.rng.choice([one for one, batches in sending.batches.items() if batches])
+        """Deliver the next batch of a random partition to the simulated cluster, which stores or rejects it."""
+        partition = self.rng.choice([candidate for candidate, batches in sending.batches.items() if batches])
         batch = sending.batches[partition].pop(0)
         if any(self.now < self.events[row.seq].refused_until for row in batch):
             self.on_refused(sending, partition)
@@ -206,7 +208,7 @@ class World:
             log.append(row)
 
     def answer(self, sending: Sending, fault: float) -> Published:
-        """What the relay learns. After a failure, some acknowledgments are lost, and some batches are still on their way."""
+        """Return the publish result that the relay sees. A fault loses some acknowledgements and leaves batches in flight."""
         if sending.refused:
             return Published(tuple(sending.acknowledged), "refused", is_refused=True)
         if fault >= 0.05:
@@ -214,10 +216,10 @@ class World:
         self.ghosts.append(sending)
         return Published(tuple(seq for seq in sending.acknowledged if self.rng.random() < 0.5), "no answer in time")
 
-    # The course of things.
+    # The schedule.
 
     def run(self, ticks: int = 250) -> None:
-        """Draws what happens, then lets everything run without faults until the table is empty."""
+        """Run `ticks` random steps with faults, and then continue without faults until the outbox table is empty."""
         for _ in range(ticks):
             self.tick()
         for transaction in self.open.values():
@@ -245,7 +247,7 @@ class World:
         elif choice < 0.435:
             self.open.clear()  # the database restarts: nothing that is not committed survives
         elif choice < 0.5 and self.ghosts:
-            self.haunt()
+            self.deliver_late_batch()
         else:
             for _ in range(self.steps):
                 self.perform(self.rng.choice(self.processes), has_faults=True)
@@ -255,8 +257,8 @@ class World:
             self.ghosts.append(sending)
         self.processes[number] = self.started()
 
-    def haunt(self) -> None:
-        """A batch of a relay that is gone arrives."""
+    def deliver_late_batch(self) -> None:
+        """Deliver a late batch of a relay that has crashed or timed out, or drop that relay's remaining batches."""
         ghost = self.rng.choice(self.ghosts)
         if ghost.is_over or self.rng.random() < 0.3:
             self.ghosts.remove(ghost)
@@ -266,7 +268,7 @@ class World:
     # What must hold.
 
     def anomalies(self) -> set[str]:
-        """What is wrong at the end."""
+        """Return the kinds of violation in the final logs: lost, rolled-back, duplicate or reordered events."""
         committed = {seq for seq, event in self.events.items() if event.committed_at is not None}
         counts = Counter(row.seq for log in self.logs.values() for row in log)
         return {
@@ -277,7 +279,7 @@ class World:
         }
 
     def is_out_of_order(self, log: Sequence[Row]) -> bool:
-        """Whether an event is before another one of its key that was committed before the first one was added."""
+        """Return whether the log has an event ahead of another of its key that was committed before it was added."""
         for place, row in enumerate(log):
             added_at = self.events[row.seq].added_at
             for later in log[place + 1 :]:

@@ -1,4 +1,4 @@
-"""Draws tables, values, changes and migrations, and checks that each topic of a capture of PostgreSQL ends equal to SELECT.
+"""A randomized CDC test for PostgreSQL: after random changes and migrations, each topic must match its table.
 
 Statements run while the capture is stopped, copies or streams, and the capture crashes. The publication must not make a statement
 fail, and `cdc check` must refuse a table if the server would.
@@ -27,7 +27,7 @@ from quorumlog.connect.cdc.postgres.connection import PostgresConnection, Waits,
 from quorumlog.connect.cdc.postgres.values import kind_of
 from quorumlog.connect.cdc.source import TableFinding
 from tests.connect.cdc_oracle import Trial, main
-from tests.connect.postgres_values import KINDS, OWN_TYPES, draw_value
+from tests.connect.postgres_values import KINDS, OWN_TYPES, random_value
 from tests.support.databases import PostgresServer, own_directory, postgres_server
 
 NAMES = ("a", "b", "c")
@@ -71,23 +71,23 @@ def findings_of(trial: Trial) -> list[TableFinding]:
 
 
 def compare(trial: Trial, name: str) -> None:
-    """Asserts that the topic of the table in the schema `public` equals SELECT."""
+    """Assert that replaying the topic of the table `public.<name>` gives the rows that SELECT returns."""
     with closing(PostgresConnection(connection_text(trial.config.database), Waits())) as connection:
         published = ("", "s") if connection.version >= 18 else ("",)
-        found = [row for row in connection.rows(COLUMNS, [name]) if row[4] in published]
-        types = read_types(connection, {row[2] for row in found})
+        columns = [row for row in connection.rows(COLUMNS, [name]) if row[4] in published]
+        types = read_types(connection, {row[2] for row in columns})
         table = CapturedTable(
-            "public", name, [CapturedColumn(row[0], kind_of(types, row[2], row[3]), False) for row in found], []
+            "public", name, [CapturedColumn(row[0], kind_of(types, row[2], row[3]), False) for row in columns], []
         )
-        result = connection.raw.pgconn.exec_(f"SELECT {', '.join(row[1] for row in found)} FROM {name}".encode())
-        assert result.nfields == len(found), result.error_message
-        cells = ([result.get_value(row, place) for place in range(len(found))] for row in range(result.ntuples))
-        trial.compare(table, ([None if one is None else one.decode() for one in row] for row in cells))
+        result = connection.raw.pgconn.exec_(f"SELECT {', '.join(row[1] for row in columns)} FROM {name}".encode())
+        assert result.nfields == len(columns), result.error_message
+        cells = ([result.get_value(row, place) for place in range(len(columns))] for row in range(result.ntuples))
+        trial.compare(table, ([None if cell is None else cell.decode() for cell in row] for row in cells))
 
 
 @dataclass(frozen=True)
-class Own:
-    """A column that statements may set. Its comment is its type, as `KINDS` writes it."""
+class WritableColumn:
+    """A column that the random statements may set. Its SQL comment stores its type, spelled as in `KINDS`."""
 
     name: str
     kind: str
@@ -95,7 +95,7 @@ class Own:
 
 
 class Application:
-    """Owns the tables. A statement may fail for its own reasons, such as a duplicate key."""
+    """A workload that runs random DML and migrations in PostgreSQL, and tolerates failures such as duplicate keys."""
 
     def __init__(self, rng: random.Random, connection: psycopg.Connection[Any]) -> None:
         self.rng, self.connection, self.version = rng, connection, connection.info.server_version // 10_000
@@ -119,7 +119,7 @@ class Application:
         return True
 
     def step(self) -> str:
-        """Returns the name of its table."""
+        """Run a random change or migration on a random table, and return the table's name."""
         rng = self.rng
         actions = [self.insert, self.update, self.update, self.move, self.delete]
         if rng.random() < self._migration_share:
@@ -137,15 +137,15 @@ class Application:
     def _all_columns(self, table: str) -> list[Any]:
         return self.connection.execute(COLUMNS, [table]).fetchall()
 
-    def columns(self, table: str) -> list[Own]:
-        return [Own(row[1], row[5], row[6]) for row in self._all_columns(table) if row[5] in KINDS and row[0] != "k"]
+    def columns(self, table: str) -> list[WritableColumn]:
+        return [WritableColumn(row[1], row[5], row[6]) for row in self._all_columns(table) if row[5] in KINDS and row[0] != "k"]
 
     def leaves(self, table: str) -> list[str]:
         query = "SELECT relid::text FROM pg_partition_tree(to_regclass(%s)) WHERE isleaf ORDER BY relid"
         return [row[0] for row in self.connection.execute(query, [table])]
 
-    def value(self, column: Own) -> str:
-        return "NULL" if not column.is_required and self.rng.random() < 0.2 else draw_value(self.rng, column.kind, self.version)
+    def value(self, column: WritableColumn) -> str:
+        return "NULL" if not column.is_required and self.rng.random() < 0.2 else random_value(self.rng, column.kind, self.version)
 
     def some(self) -> str:
         return f"id % {self.rng.choice([2, 7, 30])} = {self.rng.randrange(2)}"
@@ -154,13 +154,13 @@ class Application:
 
     def insert(self, table: str, *, like: str = "", first: int | None = None, count: int = 3) -> str:
         first = self.rng.randrange(3 * SPAN - count) if first is None else first
-        values = {"id": "n", "n": "n", **{one.name: self.value(one) for one in self.columns(like or table)}}
+        values = {"id": "n", "n": "n", **{column.name: self.value(column) for column in self.columns(like or table)}}
         values |= {row[0]: SECOND_KEYS[row[5]].format("n") for row in self._all_columns(like or table) if row[0] == "k"}
         rows = f"SELECT {', '.join(values.values())} FROM generate_series({first}, {first + count - 1}) n"
         return f"INSERT INTO {table} ({', '.join(values)}) {rows}"
 
     def update(self, table: str) -> str:
-        more = [f", {one.name} = {self.value(one)}" for one in self.columns(table) if self.rng.random() < 0.3]
+        more = [f", {column.name} = {self.value(column)}" for column in self.columns(table) if self.rng.random() < 0.3]
         return f"UPDATE {table} SET n = n + 1{''.join(more)} WHERE {self.some()}"
 
     def move(self, table: str) -> str:
@@ -173,7 +173,10 @@ class Application:
     # Migrations.
 
     def create(self, table: str, *, is_careful: bool) -> None:
-        """Unless `is_careful`, the server may refuse to change rows of the table once it is published."""
+        """Create and fill a table with a random key, columns, partitioning and replica identity.
+
+        Unless `is_careful` is set, PostgreSQL may reject updates and deletes after the table is published.
+        """
         rng, index = self.rng, self.fresh("index")
         second = rng.choice([None, None, *SECOND_KEYS])
         key = rng.choice(["id, k", "k, id"]) if second else "id"
@@ -206,7 +209,7 @@ class Application:
             self.rng.choice(COLUMN_NAMES),
             self.rng.choice(self.rng.choice([KINDS, ["int4", "text", "mood", "pair", "price"]])),
         )
-        value = draw_value(self.rng, kind, self.version)
+        value = random_value(self.rng, kind, self.version)
         more = self.rng.choice(
             ["", "", f"DEFAULT {value}", f"NOT NULL DEFAULT {value}", f"DEFAULT CASE WHEN random() < 2 THEN {value} END"]
         )
@@ -214,9 +217,9 @@ class Application:
         return f"ALTER TABLE {table} ADD {name} {kind} {more}; {comment}; {EXTERNAL.format(table)}"
 
     def alter_column(self, table: str) -> str:
-        column, kind = self.rng.choice(self.columns(table) or [Own("v", "text", False)]), self.rng.choice(KINDS)
+        column, kind = self.rng.choice(self.columns(table) or [WritableColumn("v", "text", False)]), self.rng.choice(KINDS)
         alter, name, other = f"ALTER TABLE {table}", column.name, self.rng.choice(COLUMN_NAMES)
-        comment, value = f"COMMENT ON COLUMN {table}.{name} IS", self.value(Own(name, kind, True))
+        comment, value = f"COMMENT ON COLUMN {table}.{name} IS", self.value(WritableColumn(name, kind, True))
         return self.rng.choice(
             [
                 f"{alter} DROP {name}",
@@ -227,7 +230,7 @@ class Application:
                 f"{alter} ALTER {name} TYPE {column.kind} USING {self.value(column)}",
                 f"{alter} ALTER n TYPE bigint",
                 f"{alter} ALTER {name} DROP NOT NULL",
-                f"UPDATE {table} SET {name} = {self.value(Own(name, column.kind, True))}; {alter} ALTER {name} SET NOT NULL",
+                f"UPDATE {table} SET {name} = {self.value(WritableColumn(name, column.kind, True))}; {alter} ALTER {name} SET NOT NULL",
                 f"{alter} ALTER g SET EXPRESSION AS (n * 3)" if self.version >= 17 else f"{alter} ALTER g DROP EXPRESSION",
                 f"{alter} ADD h int GENERATED ALWAYS AS (id + 1) STORED",
             ]
@@ -237,7 +240,9 @@ class Application:
         query = "SELECT conname FROM pg_constraint WHERE conrelid = to_regclass(%s) AND contype = 'p'"
         alter = f"ALTER TABLE {table}"
         drop = "".join(f"{alter} DROP CONSTRAINT {row[0]}; " for row in self.connection.execute(query, [table]))
-        full = "; ".join(f"ALTER TABLE {one} REPLICA IDENTITY FULL" for one in {table: 0, **dict.fromkeys(self.leaves(table))})
+        full = "; ".join(
+            f"ALTER TABLE {relation} REPLICA IDENTITY FULL" for relation in {table: 0, **dict.fromkeys(self.leaves(table))}
+        )
         is_virtual = any(row[4] == "v" for row in self._all_columns(table))
         return self.rng.choice(
             [
@@ -263,7 +268,7 @@ class Application:
                 return f"{retire}; ALTER TABLE {staged} RENAME TO {table}"
 
     def partition(self, table: str) -> str:
-        leaves = [one for one in self.leaves(table) if one != table]
+        leaves = [relation for relation in self.leaves(table) if relation != table]
         if not leaves:
             return f"TRUNCATE {table}; {self.insert(table)}"
         leaf, new, number = self.rng.choice(leaves), self.fresh("aside.part"), self.rng.randrange(PARTITIONS_MAX)
@@ -274,10 +279,17 @@ class Application:
         ).fetchall()[0]
         detach, fill = f"ALTER TABLE {table} DETACH PARTITION {leaf}", self.insert(new, like=table, first=number * SPAN)
         attach = f"ALTER TABLE {table} ATTACH PARTITION"
-        born = f"CREATE TABLE {new} PARTITION OF {table} {_bounds(number)}; {full}{fill}"
+        create_and_fill = f"CREATE TABLE {new} PARTITION OF {table} {_bounds(number)}; {full}{fill}"
         return self.rng.choice(
             [
-                *(f"TRUNCATE {leaf}", f"TRUNCATE {table}", f"DROP TABLE {leaf}", detach, born, f"{born}; DROP TABLE {new}"),
+                *(
+                    f"TRUNCATE {leaf}",
+                    f"TRUNCATE {table}",
+                    f"DROP TABLE {leaf}",
+                    detach,
+                    create_and_fill,
+                    f"{create_and_fill}; DROP TABLE {new}",
+                ),
                 f"{detach}; DELETE FROM {leaf} WHERE id % 2 = 0; {attach} {leaf} {bounds}",
                 f"CREATE TABLE {new} (LIKE {table} INCLUDING ALL); {full}{fill}; {attach} {new} {_bounds(number)}",
             ]
@@ -294,13 +306,13 @@ class Application:
             ]
         )
 
-    def blunder(self, table: str) -> None:
+    def remove_replica_identity(self, table: str) -> None:
         self.is_careless = True
         self.run(f"ALTER TABLE {self.rng.choice(self.leaves(table) or [table])} REPLICA IDENTITY NOTHING")
         self.run(self.insert(table))
 
     def is_blocked_if_published(self, table: str) -> bool:
-        """The server's own answer."""
+        """Return whether PostgreSQL would reject a DELETE if the table were published, by trying it and rolling back."""
         options = " WITH (publish_generated_columns = stored)" if self.version >= 18 else ""
         try:
             with self.connection.transaction(force_rollback=True):
@@ -320,10 +332,10 @@ def _is_blocked(error: psycopg.Error) -> bool:
     return str(error).startswith(("cannot update table", "cannot delete from table"))
 
 
-def mend(trial: Trial, application: Application) -> None:
-    """As an operator does after `cdc check`."""
-    refused = [one for one in findings_of(trial) if one.verdict == "refused"]
-    blocked = {one.table for one in refused if "UPDATE and DELETE fail" in one.reason}
+def fix_refused_tables(trial: Trial, application: Application) -> None:
+    """Assert that `cdc check` refuses the tables that a publication would block, and run the SQL that it suggests."""
+    refused = [finding for finding in findings_of(trial) if finding.verdict == "refused"]
+    blocked = {finding.table for finding in refused if "UPDATE and DELETE fail" in finding.reason}
     assert blocked == {f"public.{name}" for name in NAMES if application.is_blocked_if_published(name)}, refused
     if refused:
         try:
@@ -334,16 +346,16 @@ def mend(trial: Trial, application: Application) -> None:
                 application.run(f"DELETE FROM {name} WHERE id < 2")
         else:
             raise AssertionError(f"the capture runs in spite of {refused}")
-    for one in refused:
-        assert one.sql, one
-        application.connection.execute(one.sql.encode())
-        application.history.append(one.sql)
+    for finding in refused:
+        assert finding.sql, finding
+        application.connection.execute(finding.sql.encode())
+        application.history.append(finding.sql)
     application.is_careless = False
-    assert not [one for one in findings_of(trial) if one.verdict == "refused"]
+    assert not [finding for finding in findings_of(trial) if finding.verdict == "refused"]
 
 
 def run_seed(server: PostgresServer, seed: int) -> Counter[str]:
-    """Returns how often each kind of statement has succeeded, and each kind of event was published."""
+    """Run one random workload, check the topics, and return the counts of successful statements and events by kind."""
     rng = random.Random(seed)
     with empty_database(server) as url, psycopg.connect(url, autocommit=True, prepare_threshold=None) as connection:
         application = Application(rng, connection)
@@ -375,7 +387,7 @@ def _run_rounds(rng: random.Random, trial: Trial, application: Application) -> N
     for name in NAMES:
         application.create(name, is_careful=False)
     for _ in range(ROUNDS):
-        mend(trial, application)
+        fix_refused_tables(trial, application)
         for _ in range(rng.randrange(4)):
             steps_left = rng.randrange(6)
             application.history.append("-- the capture starts")
@@ -385,8 +397,8 @@ def _run_rounds(rng: random.Random, trial: Trial, application: Application) -> N
                 application.step()
         steps_left = 0
         if rng.random() < 0.15:
-            application.blunder(rng.choice(NAMES))
-            mend(trial, application)
+            application.remove_replica_identity(rng.choice(NAMES))
+            fix_refused_tables(trial, application)
         trial.catch_up()
         for name in NAMES:
             compare(trial, name)

@@ -1,4 +1,4 @@
-"""Texts of values for each built-in type of PostgreSQL: ordinary ones, and those at its limits."""
+"""Sample values, both ordinary and extreme, for each built-in type of PostgreSQL."""
 
 import random
 
@@ -106,18 +106,21 @@ def literal(kind: str, text: str) -> str:
 
 
 def values_of(kind: str, version: int) -> list[str]:
-    """Expressions of SQL. An array has each shape: empty, with null, with two dimensions, and with other bounds."""
+    """Return SQL expressions for the sample values of a PostgreSQL type.
+
+    Arrays come in each shape: empty, with a null, two-dimensional, and with a non-default lower bound.
+    """
     element = kind.removesuffix("[]")
     texts = [*VALUES[element], *(("infinity", "-infinity") if element.startswith("interval") and version >= 17 else ())]
     values = [literal(element, text) for text in texts]
     if element == kind:
         return values
     shapes = [f"ARRAY[{', '.join(values)}, NULL]", f"ARRAY[[{values[0]}, NULL], [NULL, {values[-1]}]]"]
-    return [f"{one}::{kind}" for one in ("'{}'", *shapes, f"array_fill({values[-1]}, ARRAY[2], ARRAY[-1])")]
+    return [f"{array}::{kind}" for array in ("'{}'", *shapes, f"array_fill({values[-1]}, ARRAY[2], ARRAY[-1])")]
 
 
 def large_value(kind: str) -> str | None:
-    """One that the server stores outside of the row, if the column's storage is EXTERNAL."""
+    """Return SQL for a value that PostgreSQL stores out of line under EXTERNAL storage, or None if the type has none."""
     element = kind.removesuffix("[]")
     if element != kind:
         count = 3 if element == "numeric(1000,1000)" else 2500
@@ -129,5 +132,5 @@ def large_value(kind: str) -> str | None:
 KINDS = [*VALUES, *(f"{kind}[]" for kind in VALUES if kind not in NO_ARRAYS)]
 
 
-def draw_value(rng: random.Random, kind: str, version: int) -> str:
+def random_value(rng: random.Random, kind: str, version: int) -> str:
     return (large_value(kind) if rng.random() < 0.1 else None) or rng.choice(values_of(kind, version))

@@ -1,4 +1,4 @@
-"""Events in Avro: what a consumer decodes, also with the schema of a later table."""
+"""Tests that Avro change events decode correctly, also with a later schema of their table."""
 
 import json
 from decimal import Decimal
@@ -34,7 +34,7 @@ ORIGIN = EventOrigin(1_000_000, {"txId": 7})
 
 
 class Schemas:
-    """Stands for the registry. The id of a schema is its place."""
+    """An in-memory fake of the schema registry, in which a schema's id is its list index."""
 
     def __init__(self) -> None:
         self.found: list[tuple[str, Any]] = []

@@ -1,4 +1,7 @@
-"""What only MySQL writes, without a server. mysql_binlog.json has what MySQL 9.6 sent for an INSERT of JSON and a TRUNCATE."""
+"""Tests of decoding MySQL's binary log and GTIDs without a server.
+
+mysql_binlog.json has the events that MySQL 9.6 sent for an INSERT of JSON and a TRUNCATE.
+"""
 
 import json
 from pathlib import Path
@@ -34,7 +37,7 @@ def replay(events: list[str]) -> tuple[list[ChangeEvent], CapturePosition]:
     return sent, streaming.position
 
 
-def test_the_log_leads_to_what_the_server_shows() -> None:
+def test_recorded_binlog_events_decode_to_the_rows_that_select_returned() -> None:
     sent, position = replay(RECORDED["events"])
     assert sent == [ChangeEvent("c", ("1",), None, ["1", RECORDED["selected"]]), ChangeEvent("t", ())]
     assert position.token == RECORDED["gtids_after"]

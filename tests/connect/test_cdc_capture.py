@@ -1,4 +1,4 @@
-"""The decisions of a change capture: each change once and in order on drawn schedules, and the formats that it reads."""
+"""Tests of the CDC core: exactly-once publishing under random crashes, pgoutput parsing, positions and settings."""
 
 from dataclasses import replace
 
@@ -9,16 +9,16 @@ from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.events import CapturedTable
 from quorumlog.connect.cdc.position import CapturePosition, CopiedRange, Key, PositionError
 from quorumlog.connect.wal.pgoutput import UNCHANGED, ChangeMessage, PgoutputError, parse
-from tests.connect.cdc_world import NAME, Attempt, World
+from tests.connect.cdc_world import NAME, Attempt, CdcSimulation
 
 SEEDS = 100
 
 
 def test_each_change_is_published_once_and_in_order() -> None:
-    """Crashes at each step, also while the table is copied, and in transactions that are published in parts."""
+    """A simulated capture publishes each change once and in order, despite crashes during copies and transactions."""
     copied = changes = 0
     for seed in range(SEEDS):
-        world = World(seed)
+        world = CdcSimulation(seed)
         world.run()
         assert (seed, world.anomalies()) == (seed, set())
         copied += sum(event.op == "r" for event in world.log)
@@ -26,30 +26,30 @@ def test_each_change_is_published_once_and_in_order() -> None:
     assert copied > SEEDS and changes > 30 * SEEDS
 
 
-class ForgetsThePartsOfACopy(World):
-    """As if the whole table was copied when the copy ended."""
+class ForgetsThePartsOfACopy(CdcSimulation):
+    """A CDC simulation with a planted bug: the entire table counts as copied at the position of the last part."""
 
     def commit(self, attempt: Attempt, position: CapturePosition) -> None:
         parts = position.tables.get(NAME, ())
         super().commit(attempt, replace(position, tables={NAME: parts[-1:]} if parts else position.tables))
 
 
-class SortsKeysItself(World):
-    """In another order than the database."""
+class SortsKeysItself(CdcSimulation):
+    """A CDC simulation with a planted bug: keys are compared in Python's order instead of the database's."""
 
     def is_key_at_most(self, _table: CapturedTable, key: Key, last: Key) -> bool:
         return key <= last
 
 
-class StreamsWhatIsCopied(World):
-    """The copy does not say which changes it contains."""
+class StreamsWhatIsCopied(CdcSimulation):
+    """A CDC simulation with a planted bug: a finished copy forgets its log position, so changes are repeated."""
 
     def commit(self, attempt: Attempt, position: CapturePosition) -> None:
         is_copied = position.is_copied(NAME)
         super().commit(attempt, replace(position, tables={NAME: (CopiedRange(0, None),)}) if is_copied else position)
 
 
-class ForgetsPartialTransactions(World):
+class ForgetsPartialTransactions(CdcSimulation):
     def commit(self, attempt: Attempt, position: CapturePosition) -> None:
         super().commit(attempt, replace(position, partial=None))
 
@@ -63,7 +63,7 @@ class ForgetsPartialTransactions(World):
         (ForgetsPartialTransactions, "twice"),
     ],
 )
-def test_planted_bugs_are_found(planted: type[World], anomaly: str) -> None:
+def test_planted_bugs_are_found(planted: type[CdcSimulation], anomaly: str) -> None:
     for seed in range(SEEDS):
         world = planted(seed)
         world.run()
@@ -72,7 +72,7 @@ def test_planted_bugs_are_found(planted: type[World], anomaly: str) -> None:
     pytest.fail(f"{SEEDS} seeds do not find it")
 
 
-def test_rows_without_some_values() -> None:
+def test_pgoutput_parses_null_and_unchanged_values_and_rejects_unknown_formats() -> None:
     row = b"\0\x03nut\0\0\0\x01x"
     assert parse(b"U\0\0\0\x07N" + row) == ChangeMessage(7, "u", None, [None, UNCHANGED, "x"])
     assert parse(b"D\0\0\0\x07O" + row) == ChangeMessage(7, "d", [None, UNCHANGED, "x"], None)

@@ -1,4 +1,4 @@
-"""Change capture of MongoDB. Debian has no server, so the tests replay what MongoDB 8.3.7 responded: mongo_tapes/.
+"""Tests of change capture for MongoDB. Debian has no server, so they replay MongoDB 8.3.7's replies from mongo_tapes/.
 
 With QUORUMLOG_TEST_MONGODB=real they run on the `mongod` in the PATH. With `record`, they also write the tapes again.
 """
@@ -27,7 +27,7 @@ from quorumlog.connect.cdc.mongodb import lease
 from quorumlog.connect.cdc.mongodb.source import MongoSource, check_server
 from quorumlog.connect.cdc.streaming import StreamRun
 from quorumlog.connect.errors import TransientClusterError, TransientDatabaseError
-from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium, capture, values_of
+from tests.connect.cdc_events import FOLDER, MemoryPublisher, assert_same_as_debezium, capture, values_of
 from tests.connect.mongo_tape import SEND, Tape, checked
 from tests.support.databases import MongoServer, mongo_server
 
@@ -37,14 +37,14 @@ IMAGES = {"changeStreamPreAndPostImages": {"enabled": True}}
 
 
 class Shop:
-    """An empty database, and its capture."""
+    """An initially empty MongoDB database, real or replayed, with a capture that publishes to memory."""
 
     def __init__(self, server: MongoServer | None) -> None:
-        self._server, self.memory = server, Memory()
+        self._server, self.memory = server, MemoryPublisher()
         self.url = server.url if server else "mongodb://127.0.0.1:1"
 
     def run(self, database: str = "captured", /, **command: Any) -> None:
-        """A tape has the effects already."""
+        """Run a command on the real MongoDB server. Do nothing in a replay, whose recording includes the effects."""
         if self._server:
             with self._server.connect() as client:
                 assert "writeErrors" not in SEND(client[database], {**command, "writeConcern": {"w": "majority"}})
@@ -94,7 +94,7 @@ def test_events_are_those_of_debezium(shop: Shop) -> None:
 
 
 def test_an_interrupted_copy_continues(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In the order of the collection, which has a collation, and ids of several types."""
+    """An interrupted copy resumes in the collection's own order, with a collation and ids of mixed types."""
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
     first, second = [*range(98), "a", "B"], ["c", "D", {"x": 1}]
     shop.run(create="a", collation={"locale": "en"}, **IMAGES)
@@ -135,7 +135,7 @@ def test_without_images_an_update_has_the_latest_document(shop: Shop) -> None:
     assert values_of(shop.memory)[1]["updateDescription"]["updatedFields"] == '{"version": 1}'
 
 
-def test_collections_come_and_go(shop: Shop) -> None:
+def test_dropped_renamed_and_new_collections_are_captured(shop: Shop) -> None:
     shop.run(insert="a", documents=[{"_id": 1}])
     shop.capture()
     shop.run(drop="a")
@@ -149,7 +149,7 @@ def test_collections_come_and_go(shop: Shop) -> None:
 
 
 def test_rare_ids_and_fields(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Equal ids have one key, an object with `$ref` keeps its fields, and a stream continues after a large double."""
+    """The ids 1 and 1.0 get the same key, a `$ref` object keeps its fields, and a stream resumes after a huge float id."""
     monkeypatch.setattr(capture_module, "CHANGES_MAX", 1)
     shop.run(insert="a", documents=[{"_id": 1.0, "link": {"label": "x", "$id": 2, "$ref": "b", "$db": None}}])
     shop.capture()
@@ -211,7 +211,7 @@ def test_a_missing_permission_names_the_roles(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_lost_position_is_refused(shop: Shop) -> None:
-    """The token is that of an event with another id, as if the server had been restored from a backup."""
+    """A capture fails with LostChangesError if the oplog lacks its resume token, as after a restore from a backup."""
     shop.run(create="a")
     shop.capture()
     shop.run(insert="a", documents=[{"_id": "x"}, {"_id": "z"}])
@@ -221,7 +221,7 @@ def test_a_lost_position_is_refused(shop: Shop) -> None:
         shop.capture()
     assert shop.memory.position
     before, _, after = shop.memory.position.token.rpartition(b"x".hex())
-    shop.memory = Memory(replace(shop.memory.position, token=before + b"w".hex() + after))
+    shop.memory = MemoryPublisher(replace(shop.memory.position, token=before + b"w".hex() + after))
     with pytest.raises(LostChangesError, match="the oplog does not have the position"):
         shop.capture()
     shop.run("quorumlog", dropDatabase=1)
@@ -229,7 +229,7 @@ def test_a_lost_position_is_refused(shop: Shop) -> None:
         shop.capture()
 
 
-def test_one_process_has_the_turn(shop: Shop) -> None:
+def test_only_one_process_holds_the_capture_lock(shop: Shop) -> None:
     shop.run(create="a")
     shop.capture()
     position = shop.memory.position

@@ -1,4 +1,4 @@
-"""Change capture of a real MariaDB. With QUORUMLOG_TEST_MYSQL=1, the same tests run on the `mysqld` in the PATH."""
+"""Tests of change capture on a real MariaDB, or with QUORUMLOG_TEST_MYSQL=1 on the `mysqld` in the PATH."""
 
 import os
 import random
@@ -23,7 +23,7 @@ from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.source import CaptureSource
 from quorumlog.connect.cdc.streaming import StreamRun
 from quorumlog.connect.errors import TransientClusterError, TransientDatabaseError
-from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium, capture, values_of, wait_for_turn
+from tests.connect.cdc_events import FOLDER, MemoryPublisher, assert_same_as_debezium, capture, values_of, wait_for_turn
 from tests.connect.mysql_oracle import run_seed
 from tests.support.databases import MariaServer, mysql_server
 
@@ -32,10 +32,10 @@ TABLE = "CREATE TABLE a (id int PRIMARY KEY, version int)"
 
 
 class Shop:
-    """An empty database, and its capture."""
+    """An initially empty MariaDB or MySQL database, with a capture that publishes to memory."""
 
     def __init__(self, url: str, cursor: Any) -> None:
-        self.url, self._cursor, self.memory = url, cursor, Memory()
+        self.url, self._cursor, self.memory = url, cursor, MemoryPublisher()
 
     def run(self, *statements: str | bytes) -> list[Any]:
         for statement in statements:
@@ -43,7 +43,7 @@ class Shop:
         return list(self._cursor)
 
     def capture(self, tables: str = "captured.*", **settings: object) -> list[Any]:
-        """The new events."""
+        """Run the capture once, and return the events that this run has published."""
         known = len(values_of(self.memory))
         capture(self.url, self.memory, [tables], **settings)
         return values_of(self.memory)[known:]
@@ -77,7 +77,7 @@ def shop(server: MariaServer) -> Iterator[Shop]:
 
 
 def test_events_are_those_of_debezium(shop: Shop) -> None:
-    """For a user with the permissions that the documentation names."""
+    """A capture whose database user has only the documented permissions publishes the same events as Debezium."""
     grants = "SELECT, REPLICATION SLAVE, REPLICATION CLIENT" + (", LOCK TABLES" if IS_MYSQL else "")
     shop.run("CREATE USER capture@localhost IDENTIFIED BY 'p@ss'", f"GRANT {grants} ON *.* TO capture@localhost")
     shop.url = shop.url.replace("root@", "capture:p%40ss@")
@@ -90,7 +90,7 @@ def test_events_are_those_of_debezium(shop: Shop) -> None:
 
 
 def odd_values(rng: random.Random) -> dict[str, list[str]]:
-    """Expressions for each type."""
+    """Return SQL expressions for edge-case values, by column type."""
     values = {
         "year": ["0", "2155"],
         "bigint unsigned": [str(2**64 - 1)],
@@ -132,7 +132,7 @@ def odd_values(rng: random.Random) -> dict[str, list[str]]:
 
 
 def test_the_log_has_the_values_that_a_query_has(shop: Shop) -> None:
-    """The server is the judge of how the binary log is decoded."""
+    """Values decoded from the binary log equal those that a query returns, for edge cases of many column types."""
     values = odd_values(random.Random(1))
     shop.run(f"CREATE TABLE a (id int PRIMARY KEY, {', '.join(f'c{place} {name}' for place, name in enumerate(values))})")
     for number in range(5):
@@ -158,7 +158,7 @@ def test_the_log_has_the_values_that_a_query_has(shop: Shop) -> None:
     ],
 )
 def test_an_interrupted_copy_continues(shop: Shop, monkeypatch: pytest.MonkeyPatch, key_type: str, value: str) -> None:
-    """In the order of the database. Each row has each version from that of its copy on."""
+    """An interrupted copy resumes in the database's key order, and publishes every later update of each copied row."""
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
     shop.run(f"CREATE TABLE a (first {key_type}, id int, version int, PRIMARY KEY (first, id))")
     shop.run(f"INSERT INTO a VALUES {', '.join(f'({value.format(number)}, {number}, 0)' for number in range(250))}")
@@ -173,7 +173,7 @@ def test_an_interrupted_copy_continues(shop: Shop, monkeypatch: pytest.MonkeyPat
 
 
 def test_long_keys_are_copied_in_order(shop: Shop) -> None:
-    """Otherwise an interrupted copy would skip some rows, and repeat others."""
+    """Keys with a long common prefix are copied in order, so that a resumed copy skips and repeats no rows."""
     shop.run("CREATE TABLE a (name text COLLATE utf8mb4_unicode_ci, id int, PRIMARY KEY (name(650), id))")
     shop.run("INSERT INTO a VALUES (CONCAT(REPEAT('x', 600), 'a'), 2), (CONCAT(REPEAT('x', 600), 'b'), 1)")
     assert [event["after"]["name"][-1] for event in shop.capture()] == ["a", "b"]
@@ -189,7 +189,7 @@ def test_a_copy_does_not_continue_at_an_unknown_label(shop: Shop, monkeypatch: p
 
 
 def test_a_table_is_not_replaced_while_it_waits_for_its_copy(shop: Shop) -> None:
-    """The snapshot would not see the rows that a migration tool has put into the new table."""
+    """A snapshot blocks RENAME of a table that it has yet to copy, since it would miss the replacement's rows."""
     shop.run(TABLE, "CREATE TABLE new LIKE a", "CREATE TABLE done LIKE a", "SET lock_wait_timeout = 0")
     shop.capture("captured.done")
     with shop.source() as source:
@@ -231,7 +231,7 @@ def test_a_large_transaction_continues_with_another_table(shop: Shop, monkeypatc
     assert [event["after"]["id"] for event in values_of(shop.memory)] == [0, 1, 9, 2, 3, 4]
 
 
-def test_statements_between_changes(shop: Shop) -> None:
+def test_unrelated_statements_between_changes_produce_no_events(shop: Shop) -> None:
     shop.run(TABLE)
     shop.capture("captured.a")
     shop.run("CREATE TABLE b ENGINE MyISAM AS SELECT 1 AS id" if not IS_MYSQL else "CREATE TABLE b (id int) ENGINE MyISAM")
@@ -284,7 +284,7 @@ UPDATE = "UPDATE a SET version = 1"
         *([(["SET binlog_transaction_compression = ON", UPDATE], "a compressed transaction")] if IS_MYSQL else []),
     ],
 )
-def test_what_would_give_wrong_events_is_refused(shop: Shop, statements: list[str], message: str) -> None:
+def test_unsupported_binlog_settings_xa_and_myisam_stop_the_capture(shop: Shop, statements: list[str], message: str) -> None:
     shop.run(TABLE, "INSERT INTO a VALUES (1, 0)")
     shop.capture()
     shop.run(*statements)
@@ -303,7 +303,10 @@ def test_wrong_settings_are_named(shop: Shop) -> None:
 
 
 def purge(shop: Shop) -> None:
-    """The server keeps a file until its last reader has left it, and InnoDB has synced its transactions."""
+    """Start a new binary log file, and purge all older ones.
+
+    This needs retries: the server keeps a file until its last reader has left, and InnoDB has synced its transactions.
+    """
     shop.run("FLUSH BINARY LOGS")
     deadline = time.monotonic() + 60
     while len(files := shop.run("SHOW BINARY LOGS")) > 1:
@@ -313,7 +316,10 @@ def purge(shop: Shop) -> None:
 
 
 def test_only_what_is_published_may_be_purged(shop: Shop) -> None:
-    """The position follows the log, also if only other tables change."""
+    """Purging binary logs is harmless up to the capture's position, and beyond it raises LostChangesError.
+
+    The position advances even if only other tables change.
+    """
     shop.run(TABLE)
     shop.capture()
     shop.run("CREATE TABLE b AS SELECT 1 AS id")
@@ -336,7 +342,7 @@ def test_the_position_of_another_server_is_refused(shop: Shop) -> None:
             shop.capture()
 
 
-def test_one_process_has_the_turn(shop: Shop) -> None:
+def test_only_one_process_holds_the_capture_lock(shop: Shop) -> None:
     shop.run(TABLE)
     shop.capture()
     with shop.source() as first, shop.source() as second:
@@ -346,8 +352,8 @@ def test_one_process_has_the_turn(shop: Shop) -> None:
             second.drop()
 
 
-def test_large_values_are_whole(shop: Shop) -> None:
-    """Functions such as HEX return null instead of more than max_allowed_packet."""
+def test_large_values_are_captured_completely(shop: Shop) -> None:
+    """Values of 9 MB are captured completely, although functions such as HEX return null above max_allowed_packet."""
     shop.run("CREATE TABLE a (id int PRIMARY KEY, scan longblob, text longtext CHARSET sjis)")
     shop.run("INSERT INTO a VALUES (1, REPEAT('a', 9000000), '')")
     [copied] = shop.capture()
@@ -404,7 +410,7 @@ def test_random_tables_and_statements(server: MariaServer) -> None:
 
 
 def test_a_running_capture_finds_new_tables(shop: Shop) -> None:
-    """It continues without a table that the next start would refuse."""
+    """A running capture picks up a new InnoDB table, and only reports a new MyISAM table that a restart would refuse."""
     shop.run(TABLE)
     shop.capture()
     notices = []
@@ -461,7 +467,9 @@ def test_the_check_warns_if_a_pattern_may_have_hidden_tables(shop: Shop) -> None
         (["ALTER TABLE a MODIFY c enum('new', 'paid')"], []),
     ],
 )
-def test_a_column_gets_other_values_without_a_default(shop: Shop, statements: list[str], rows: list[Any]) -> None:
+def test_rows_are_copied_again_if_ddl_changes_a_column_without_a_default(
+    shop: Shop, statements: list[str], rows: list[Any]
+) -> None:
     shop.run("SET sql_mode = DEFAULT", "CREATE TABLE a (id int PRIMARY KEY, c enum('new'))", "INSERT INTO a VALUES (1, 'new')")
     shop.capture()
     for statement in statements:
@@ -471,7 +479,10 @@ def test_a_column_gets_other_values_without_a_default(shop: Shop, statements: li
 
 
 def test_a_comparison_gives_way_to_ddl(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The result is larger than the buffers of the connection, so the query keeps its lock."""
+    """A table scan for verification aborts when an ALTER TABLE waits for its lock.
+
+    The result is larger than the connection's buffers, so the query still holds the lock.
+    """
     monkeypatch.setattr(snapshot_module, "PROBE_S", 0)
     shop.run("CREATE TABLE a (v longtext)", *["INSERT INTO a VALUES (REPEAT('x', 2000000))"] * 8)
     with shop.source() as source, ThreadPoolExecutor(1) as pool, closing(MySqlConnection(shop.url)) as other:
@@ -494,7 +505,7 @@ def test_a_copy_does_not_wait_for_users_of_other_tables(shop: Shop) -> None:
 
 
 def test_a_copy_causes_no_deadlock(shop: Shop) -> None:
-    """A transaction writes to the tables in another order than that of the copy."""
+    """A copy does not deadlock with a transaction that writes to the same tables in the opposite order."""
     shop.run(TABLE, "CREATE TABLE b LIKE a", "BEGIN", "INSERT INTO b VALUES (1, 0)")
     with ThreadPoolExecutor(1) as pool, closing(MySqlConnection(shop.url)) as other:
         copied = pool.submit(shop.capture)

@@ -1,4 +1,4 @@
-"""Change capture of a real PostgreSQL: the same events as Debezium's, and nothing lost or repeated over restarts."""
+"""Tests of change capture on a real PostgreSQL: events match Debezium's, and restarts lose or repeat nothing."""
 
 import json
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.postgres.database import CaptureDatabase
 from quorumlog.connect.errors import TransientClusterError
 from tests.connect import cdc_events
-from tests.connect.cdc_events import FOLDER, Memory, assert_same_as_debezium
+from tests.connect.cdc_events import FOLDER, MemoryPublisher, assert_same_as_debezium
 from tests.connect.postgres_oracle import empty_database
 from tests.support.databases import PostgresServer
 from tests.support.waiting import wait_until
@@ -20,13 +20,13 @@ from tests.support.waiting import wait_until
 
 @pytest.fixture
 def url(postgres: PostgresServer) -> Iterator[str]:
-    """An empty database."""
+    """The URL of a new, empty PostgreSQL database."""
     with empty_database(postgres) as found:
         yield found
 
 
-def capture(url: str, memory: Memory, tables: list[str], **settings: object) -> None:
-    """Also waits until the server has noticed the end. Before that, its slots can be neither used nor dropped."""
+def capture(url: str, memory: MemoryPublisher, tables: list[str], **settings: object) -> None:
+    """Run a capture, and wait until its replication slots are inactive, so that they can be reused or dropped."""
     try:
         cdc_events.capture(url, memory, tables, **settings)
     finally:
@@ -36,8 +36,8 @@ def capture(url: str, memory: Memory, tables: list[str], **settings: object) -> 
 
 
 def test_events_are_those_of_debezium(url: str) -> None:
-    """For all types, and for each way in which rows and tables change."""
-    memory = Memory()
+    """A PostgreSQL capture publishes the same events as Debezium, for all types and kinds of change."""
+    memory = MemoryPublisher()
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute((FOLDER / "postgres/tables.sql").read_text())
         capture(url, memory, ["public.*"], format="json-with-schema")
@@ -54,9 +54,9 @@ UPDATE words SET word = upper(word) WHERE right(word, 1) < '8'"""
 
 
 def test_an_interrupted_copy_continues(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where it was, in the order of the database. Changes between its parts are published unless a part contains them."""
+    """An interrupted copy resumes in the database's key order, and changes made meanwhile are published exactly once."""
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
-    memory = Memory()
+    memory = MemoryPublisher()
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute(WORDS)
         for version in range(1, 3):
@@ -85,29 +85,29 @@ def test_an_interrupted_copy_continues(url: str, monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_table_that_is_emptied_between_the_parts_of_its_copy(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is copied again before the next transaction is published."""
+    """A table that is truncated during an interrupted copy is copied again before later transactions are published."""
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
-    memory = Memory(commits_left=2)
+    memory = MemoryPublisher(commits_left=2)
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a SELECT generate_series(1, 200)")
         with pytest.raises(TransientClusterError):
             capture(url, memory, ["public.a"])
         connection.execute("TRUNCATE a; INSERT INTO a VALUES (1)")
         connection.execute("INSERT INTO a VALUES (2)")
-    memory = Memory(memory.position)
+    memory = MemoryPublisher(memory.position)
     capture(url, memory, ["public.a"])  # ends at the TRUNCATE
     capture(url, memory, ["public.a"])
     assert [json.loads(record.value or b"")["op"] for record in memory.records] == ["t", "r", "r"]
 
 
-def ids(memory: Memory, table: str) -> list[int | str]:
+def ids(memory: MemoryPublisher, table: str) -> list[int | str]:
     events = [json.loads(record.value or b"null") for record in memory.records if record.topic == f"shop.public.{table}"]
     return [event["after"]["id"] if event["after"] else event["op"] for event in events]
 
 
-def test_tables_come_and_go(url: str) -> None:
-    """New ones are copied, also those that have the name of an old one."""
-    memory = Memory()
+def test_new_and_recreated_tables_are_copied(url: str) -> None:
+    """A capture copies new and recreated tables, and reports a keyless table, a missing table and a missing slot."""
+    memory = MemoryPublisher()
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1)")
         capture(url, memory, ["public.*"])
@@ -130,8 +130,8 @@ def test_tables_come_and_go(url: str) -> None:
 
 
 def test_idle_tables_do_not_pin_the_log(url: str) -> None:
-    """Other tables and other databases write to the same log. It is confirmed after the position is stored."""
-    memory = Memory()
+    """The replication slot advances while only uncaptured tables change, but never beyond the stored position."""
+    memory = MemoryPublisher()
     with psycopg.connect(url, autocommit=True) as connection, closing(CaptureDatabase(url, "shop")) as database:
         connection.execute("CREATE TABLE idle (id int PRIMARY KEY); CREATE TABLE busy (id int)")
         capture(url, memory, ["public.idle"])

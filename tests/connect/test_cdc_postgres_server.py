@@ -1,4 +1,4 @@
-"""Change capture of a real PostgreSQL: refusals, permissions, waits, the states of the slot, and a failover."""
+"""Tests of PostgreSQL change capture: refused tables, permissions, lock waits, slot states and failover."""
 
 import json
 import threading
@@ -42,7 +42,7 @@ def quick(monkeypatch):
 
 @contextmanager
 def running(trial):
-    """A capture in a thread, which must obey a stop."""
+    """Run the capture in a thread during the `with` block, yield its future, and require it to stop afterwards."""
     stop = threading.Event()
 
     def run():
@@ -117,7 +117,7 @@ def test_check_prints_verdicts_and_changes_nothing(url, sql, tmp_path):
 
 
 def test_a_user_without_permissions_gets_the_sql_for_them(url, sql):
-    """The table keeps its owner."""
+    """`cdc check` suggests SQL that gives a user all permissions for a capture, without changing the table's owner."""
     sql(f"{PLAIN}; ALTER TABLE a ENABLE ROW LEVEL SECURITY; CREATE ROLE reader LOGIN")
     trial = Trial(url.replace("//postgres@", "//reader@"), ["public.a"])
     with pytest.raises(CaptureError, match="row security can hide rows"):
@@ -222,7 +222,10 @@ def test_lost_changes_end_the_capture(url, sql, statement, reason):
 
 
 def test_changes_while_the_publication_was_missing_are_not_skipped(url, sql):
-    """Servers before 18 cannot decode them. Later ones leave them out."""
+    """A change made while the publication was dropped either stops the capture or still reaches the topic.
+
+    PostgreSQL before 18 cannot decode such changes. Later versions omit them from the stream.
+    """
     sql(PLAIN)
     trial = Trial(url, ["public.a"])
     trial.catch_up()
@@ -267,8 +270,11 @@ class Standby(PostgresServer):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_behind", [False, True])
-def test_a_fail_over_continues_if_the_standby_has_the_slot_and_all_that_is_published(is_behind):
-    """Servers before 17 do not synchronize slots."""
+def test_a_capture_survives_failover_if_the_standby_has_its_slot_and_changes(is_behind):
+    """A capture continues on a promoted standby only if that has the slot and every published change.
+
+    PostgreSQL before 17 does not synchronize slots.
+    """
     with postgres_server() as primary, own_directory() as directory, closing(Standby(primary, directory)) as standby:
         old, new = (psycopg.connect(server.url, autocommit=True) for server in (primary, standby))
         has_slot = old.info.server_version >= 170_000

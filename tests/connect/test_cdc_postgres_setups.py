@@ -1,4 +1,4 @@
-"""Change capture of a real PostgreSQL that is set up in unusual ways, and captures that began without today's checks."""
+"""Tests of change capture with unusual PostgreSQL setups, and with positions that earlier versions stored."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -71,7 +71,7 @@ def test_a_first_start_that_cannot_succeed_creates_nothing(url, sql, statement, 
 
 
 def test_a_filter_of_the_publication_can_be_allowed(url, sql):
-    """It also applies to copies."""
+    """A publication with row and column filters needs `incomplete_tables`, and then filters copies and changes alike."""
     sql(f"{PLAIN}, (7); CREATE PUBLICATION quorumlog_shop; {FILTER}")
     with pytest.raises(CaptureError, match="`incomplete_tables` allows this"):
         Trial(url, ["public.a"]).attempt()

@@ -1,4 +1,4 @@
-"""Change capture of a real PostgreSQL: what migrations cause, and the value of each type."""
+"""Tests of the events that PostgreSQL migrations cause, and of the captured values of each type."""
 
 import json
 from base64 import b64encode
@@ -39,7 +39,7 @@ def sql(url):
 
 
 def ops_after(url, sql, setup, statements, **settings):
-    """Of the events that the statements cause. Each statement is a transaction."""
+    """Run `setup` and then each statement in its own transaction, and return the trial and the statements' event ops."""
     sql(setup)
     trial = Trial(url, ["public.a"], **settings)
     trial.catch_up()
@@ -94,7 +94,7 @@ def test_a_setting_that_lets_the_topic_differ_is_named(url, sql, setting, ops):
     assert f"because {setting} is false" in trial.notices[-1]
 
 
-def test_changes_have_the_table_of_their_time(url, sql):
+def test_each_change_uses_the_table_definition_at_the_time_of_the_change(url, sql):
     setup = "CREATE DOMAIN day AS date; CREATE TABLE a (id int PRIMARY KEY, v int NOT NULL, d day)"
     setup += "; ALTER TABLE a REPLICA IDENTITY FULL"
     statements = (
@@ -127,7 +127,10 @@ def test_an_optional_field_of_avro_stays_optional(url, sql):
 
 
 def test_a_position_without_shapes_is_continued(url, sql, monkeypatch):
-    """As earlier versions stored it: one table is copied, one is half copied, and one is replaced meanwhile."""
+    """A capture resumes from a position in the earlier format, which lacks the table definitions.
+
+    One table is fully copied, one is partly copied, and one is replaced in the meantime.
+    """
     monkeypatch.setattr(change_capture, "COPIED_MAX", 100)
     sql("; ".join(f"CREATE TABLE {name} (id int PRIMARY KEY); INSERT INTO {name} VALUES (0)" for name in "abc"))
     sql("INSERT INTO c SELECT generate_series(1, 150)")
@@ -181,7 +184,10 @@ SELECT typname FROM pg_type t WHERE typnamespace = 'pg_catalog'::regnamespace AN
 @pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["json", "avro"])
 def test_each_value_is_the_same_in_copy_and_stream(url, sql, encoding):
-    """Also in columns that are NOT NULL. A large value that an update leaves unchanged is never null or empty."""
+    """Values of every built-in type, in NOT NULL columns, are identical in copied rows and in streamed changes.
+
+    A large value that an update leaves unchanged never becomes null or empty.
+    """
     version = sql(OWN_TYPES).connection.info.server_version // 10_000
     groups = {f"t{start}": KINDS[start : start + 12] for start in range(0, len(KINDS), 12)}
     for name, kinds in groups.items():
@@ -215,7 +221,7 @@ def test_a_large_key_that_an_update_leaves_unchanged(url, sql):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
-def test_topics_equal_tables_after_drawn_migrations(postgres, seed):
+def test_topics_equal_tables_after_random_migrations(postgres, seed):
     done = run_seed(postgres, seed)
     assert min(done["r"], done["u"], done["update"]) > 0
 

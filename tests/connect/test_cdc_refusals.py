@@ -1,4 +1,4 @@
-"""What a cluster or a registry refuses: a capture ends if it can never succeed, and says that a problem is over when it is."""
+"""Tests of a capture's error handling: permanent rejections end it, and transient problems clear on recovery."""
 
 import random
 import threading
@@ -20,7 +20,7 @@ from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.publisher import BatchTooLarge, EventPublisher
 from quorumlog.connect.errors import TransientDatabaseError
 from quorumlog.testing import Cluster
-from tests.connect.cdc_events import Memory
+from tests.connect.cdc_events import MemoryPublisher
 
 SMALL = {"max.message.bytes": "131072"}
 
@@ -77,7 +77,7 @@ def test_names_that_collide_are_refused():
 
 
 def test_a_problem_is_over_when_the_stream_gets_past_it(monkeypatch):
-    """The stream opens each time, and fails three times."""
+    """A capture whose stream opens but fails three times reports the problem until the stream makes progress."""
     attempts, seen = [], []
 
     def stream(streaming):
@@ -98,7 +98,7 @@ def test_a_problem_is_over_when_the_stream_gets_past_it(monkeypatch):
     monkeypatch.setattr(
         change_capture,
         "EventPublisher",
-        lambda *_, **__: SimpleNamespace(start=Memory().start, commit=id, close=list, is_outdated=id),
+        lambda *_, **__: SimpleNamespace(start=MemoryPublisher().start, commit=id, close=list, is_outdated=id),
     )
     pauses = []
     stop = SimpleNamespace(is_set=threading.Event().is_set, wait=pauses.append)

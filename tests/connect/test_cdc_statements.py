@@ -1,4 +1,4 @@
-"""Which tables a statement of MySQL's binary log changes, and how the rows of a transaction wait for its end."""
+"""Tests of finding the tables that a MySQL statement changes, and of buffering a transaction's rows."""
 
 from contextlib import closing
 from types import SimpleNamespace
@@ -59,7 +59,7 @@ TABLES = SimpleNamespace(
         ("OPTIMIZE TABLE a", ""),
     ],
 )
-def test_effects(text, effects):
+def test_the_effect_of_a_statement_on_each_table_is_recognized(text, effects):
     found = Statement("shop", words_of(text), TABLES, is_strict=True).effects()
     assert ", ".join(f"{'.'.join(name).removeprefix('shop.')} {effect.name.lower()}" for name, effect in found) == effects
 

@@ -1,4 +1,4 @@
-"""`quorumlog cdc verify`: the comparison by itself, and the command with real databases and a real node."""
+"""Tests of `quorumlog cdc verify`: the row comparison alone, and the command with a real database and node."""
 
 import json
 import threading
@@ -91,7 +91,7 @@ def running(target):
 @pytest.mark.slow
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("form", ["json", "json-with-schema", "avro"])
-def test_the_command(cluster, mariadb, tmp_path, form):
+def test_verify_reports_equal_different_and_uncopied_tables(cluster, mariadb, tmp_path, form):
     name, path = form.replace("-", "_"), tmp_path / "shop.toml"
     registry = f'schema_registry = "{cluster.schema_registry_url}"' if form == "avro" else ""
     path.write_text(

@@ -1,4 +1,7 @@
-"""The tables of `quorumlog.clients` in real databases. The tests are here because they share the servers."""
+"""Tests of the offset, event id and projection tables of `quorumlog.clients` in real databases.
+
+They are in this folder to share its database servers.
+"""
 
 import contextlib
 import threading
@@ -40,12 +43,12 @@ def engine(database_url: str) -> Iterator[Engine]:
 
 @pytest.fixture
 def name() -> str:
-    """Of a consumer: the servers outlive a test."""
+    """A unique consumer name, since the database servers are shared between tests."""
     return f"billing-{uuid.uuid4()}"
 
 
 def connecting(engine: Engine) -> Callable[[], Any]:
-    """The DB-API connections that a service without SQLAlchemy opens."""
+    """Return a function that opens a plain DB-API connection to the engine's database."""
     match engine.dialect.name:
         case "postgresql":
             return lambda: psycopg.connect(f"user={engine.url.username} host={engine.url.query['host']} dbname=postgres")
@@ -59,12 +62,12 @@ def connecting(engine: Engine) -> Callable[[], Any]:
 
 
 def stores(engine: Engine) -> list[OffsetStore]:
-    """All ways to the same database."""
+    """Return three offset stores for one database: through an engine, a session factory and DB-API."""
     return [store_for(database, REMEMBER) for database in (engine, sessionmaker(engine), connecting(engine))]
 
 
 def test_only_the_last_owner_can_advance(engine: Engine, name: str) -> None:
-    """Whatever it connects with. A new owner continues where the last transaction ended."""
+    """A new claim of a partition fences the previous owner and resumes at the committed offset, with any kind of store."""
     offset = 40
     before = stores(engine)[0]
     before.prepare()
@@ -108,7 +111,7 @@ def test_a_history_lasts_until_a_move_or_an_earlier_version_takes_over(engine: E
 
 
 def test_a_new_owner_waits_for_the_last_transaction(engine: Engine, name: str) -> None:
-    """Otherwise it would process the same records."""
+    """A claim waits for the previous owner's open transaction, so that no record is processed twice."""
     store = stores(engine)[0]
     store.prepare()
     former = store.claim(name, PLACE, lambda: 0)
@@ -131,7 +134,7 @@ def test_two_first_owners_agree_on_the_offset(engine: Engine, name: str) -> None
 
 
 def test_event_ids_are_new_once(engine: Engine, name: str) -> None:
-    """For each consumer, and only if the transaction is committed. Ids can be any bytes."""
+    """An event id, which can be any bytes, counts as new until a transaction of that consumer commits it."""
     ids: list[str | bytes | None] = ["a", "A", "a ", "é", "e\u0301", "x" * 300, "x" * 301, b"\xff\x00", b"\xff\x01", "sha256:"]
     for store in stores(engine):
         store.prepare()
@@ -174,7 +177,7 @@ def test_engines_without_transactions_are_refused(engine: Engine, name: str) -> 
 
 
 def test_a_rollback_by_the_function_is_noticed(engine: Engine, name: str) -> None:
-    """Otherwise the consumer would continue behind records whose effects are gone."""
+    """A handler that rolls back its transaction raises OnceError, so that the consumer does not skip those records."""
     with contextlib.closing(store_for(connecting(engine), REMEMBER)) as store:
         store.prepare()
         current = store.claim(name, PLACE, lambda: 0)
@@ -184,7 +187,7 @@ def test_a_rollback_by_the_function_is_noticed(engine: Engine, name: str) -> Non
 
 @ONLY_POSTGRES
 def test_an_error_that_the_function_swallows_is_noticed(engine: Engine, name: str) -> None:
-    """After an error, PostgreSQL silently turns COMMIT into ROLLBACK."""
+    """A transaction fails if its handler swallows an SQL error, since PostgreSQL would turn COMMIT into ROLLBACK."""
     for store in stores(engine):
         store.prepare()
         transaction = store.advance(name, store.claim(name, PLACE, lambda: 0), 5)
@@ -195,7 +198,7 @@ def test_an_error_that_the_function_swallows_is_noticed(engine: Engine, name: st
 
 @ONLY_POSTGRES
 def test_consumers_can_start_together_on_an_empty_database(engine: Engine, name: str) -> None:
-    """CREATE TABLE IF NOT EXISTS fails if another transaction is creating the table."""
+    """Concurrent calls of `create_tables` succeed, although a plain CREATE TABLE IF NOT EXISTS would conflict."""
 
     def create() -> None:
         with engine.begin() as second:
@@ -215,7 +218,7 @@ def test_consumers_can_start_together_on_an_empty_database(engine: Engine, name:
 
 
 def test_readers_switch_between_versions(engine: Engine) -> None:
-    """All tables in one step, also to other columns, and back."""
+    """Finishing a projection version switches all its views together, even to new columns, and can be rolled back."""
     name = f"totals_{uuid.uuid4().hex[:8]}"
 
     def projection(version: int, *more: str) -> Projection:
@@ -256,7 +259,7 @@ def test_readers_switch_between_versions(engine: Engine) -> None:
 
 
 def test_a_table_with_the_name_of_a_view_is_refused(engine: Engine) -> None:
-    """Before it is filled for hours."""
+    """A projection is rejected at creation, before any filling, if a table already has the name of its view."""
     name = f"taken_{uuid.uuid4().hex[:8]}"
     table = Table(name, MetaData(), Column("total", Integer))
     table.create(engine)
@@ -265,14 +268,14 @@ def test_a_table_with_the_name_of_a_view_is_refused(engine: Engine) -> None:
 
 
 def publish(engine: Engine, name: str, version: int, *tables: str) -> None:
-    """An empty version, which readers then use."""
+    """Create an empty version of a projection, and switch readers to it."""
     made = [Table(table, MetaData(), Column("total", Integer)) for table in tables]
     Projection(name, version=version, topics=["orders"], tables=made, fill=lambda *_: None).create(engine)
     finish(engine, name, version)
 
 
 def test_two_projections_cannot_share_a_table(engine: Engine, name: str) -> None:
-    """A projection that is renamed would add all records to its table a second time."""
+    """A projection cannot use another projection's table, or a renamed projection would add all records again."""
     publish(engine, name, 1, name)
     with pytest.raises(ProjectionError, match=f"belongs to the projection {name}"):
         publish(engine, f"{name}-renamed", 1, name)
@@ -287,7 +290,7 @@ def test_a_version_with_a_table_that_later_ones_lack_can_be_dropped(engine: Engi
 
 @ONLY_POSTGRES
 def test_a_switch_does_not_wait_for_a_long_reader(engine: Engine, name: str) -> None:
-    """All later readers would wait behind it."""
+    """A version switch fails instead of waiting for an open reader, because waiting would block all later readers."""
     publish(engine, name, 1, name)
     with engine.begin() as report:
         report.exec_driver_sql(f'SELECT * FROM "{name}"')

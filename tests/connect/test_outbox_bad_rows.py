@@ -1,4 +1,4 @@
-"""Events that cannot be records: `outbox.add` refuses them, and a relay holds only their keys."""
+"""Tests of invalid outbox events: `outbox.add` rejects them, and a relay holds back only their keys."""
 
 import sqlite3
 import threading
@@ -33,13 +33,13 @@ FLAWS = {
         ({"event": {"total": [float("nan")]}}, "not JSON compliant"),
     ],
 )
-def test_add_refuses(arguments, message):
+def test_add_refuses_events_that_cannot_become_records(arguments, message):
     with closing(sqlite3.connect(":memory:")) as connection, pytest.raises(ValueError, match=message):
         outbox.add(connection, **{"topic": "orders", "key": "1", "event": {}, **arguments})
 
 
 @pytest.mark.timeout(60)
-def test_other_keys_are_published(database_url, monkeypatch):
+def test_an_invalid_row_blocks_only_its_own_key(database_url, monkeypatch):
     sent = []
 
     def publish(_self, rows):

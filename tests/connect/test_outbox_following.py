@@ -1,4 +1,4 @@
-"""A relay that follows PostgreSQL's log: its decisions on drawn schedules, and its stream from a real server."""
+"""Tests of an outbox relay that uses PostgreSQL's logical replication, in simulation and with a real server."""
 
 import math
 import threading
@@ -17,7 +17,7 @@ from quorumlog.connect.outbox.database import DatabaseError, OutboxDatabase
 from quorumlog.connect.outbox.following import ReplicatedRows
 from quorumlog.connect.outbox.relay import Heartbeat, Lease, Paused, Published, ReadRows, Relay, Row, Rows
 from quorumlog.connect.outbox.tail import OutboxTail
-from tests.connect.outbox_world import Process, World
+from tests.connect.outbox_world import OutboxSimulation, Process
 from tests.support.databases import PostgresServer
 
 SEEDS = 200
@@ -27,13 +27,13 @@ Connection = psycopg.Connection[Any]
 
 @pytest.fixture(autouse=True)
 def no_second_chances(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Later reads of the whole table would find the rows that were missed."""
+    """A patch that disables the relay's periodic full table reads, which would hide missed rows."""
     monkeypatch.setattr(floor, "WHOLE_READ_S", math.inf)
     monkeypatch.setattr(tail, "LIST_S", math.inf)
 
 
-class WorldWithLog(World):
-    """Commits are in the log before they can be seen. Streams are late, and break."""
+class ReplicatingOutboxSimulation(OutboxSimulation):
+    """An outbox simulation in which commits reach the WAL before they are visible, and streams lag or break."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, relays=1 + seed % 3)
@@ -81,17 +81,17 @@ class WorldWithLog(World):
         return frozenset(self.unseen)
 
 
-class ListsAtOnce(WorldWithLog):
+class ListsAtOnce(ReplicatingOutboxSimulation):
     def new_tail(self) -> OutboxTail:
         return OutboxTail(frozenset())
 
 
-class ForgetsWhatItCannotSee(WorldWithLog):
+class ForgetsWhatItCannotSee(ReplicatingOutboxSimulation):
     def running(self, known: OutboxTail) -> frozenset[int]:
         return frozenset() if known.is_complete else super().running(known)
 
 
-def anomalies_of(world: World) -> set[str]:
+def anomalies_of(world: OutboxSimulation) -> set[str]:
     world.run()
     return world.anomalies() | (set() if world.is_done() else {"not removed"})
 
@@ -99,17 +99,20 @@ def anomalies_of(world: World) -> set[str]:
 @pytest.mark.slow
 def test_each_committed_event_is_published_once_and_in_order() -> None:
     for seed in range(SEEDS):
-        assert (seed, anomalies_of(WorldWithLog(seed))) == (seed, set())
+        assert (seed, anomalies_of(ReplicatingOutboxSimulation(seed))) == (seed, set())
 
 
 @pytest.mark.parametrize("mistake", [ListsAtOnce, ForgetsWhatItCannotSee])
-def test_the_schedules_find_mistakes(mistake: type[WorldWithLog]) -> None:
+def test_the_simulation_finds_planted_bugs(mistake: type[ReplicatingOutboxSimulation]) -> None:
     assert any(anomalies_of(mistake(seed)) for seed in range(SEEDS))
 
 
 @pytest.mark.parametrize(("are_first", "after"), [(True, 7), (False, 0)])
 def test_only_polling_raises_the_floor(are_first: bool, after: int) -> None:
-    """A stream can be late, and then break. Polling must still find the rows that it has not named."""
+    """Only a polled read, not a streamed one, raises the row number at which the relay's later reads start.
+
+    A stream can lag and then break, and polling must still find the rows that it has not delivered.
+    """
     relay, turn = Relay(), Lease(True, Heartbeat("us", 1), writers=frozenset())
     for result in (turn, Rows((Row(7, "id", "orders", "k", b""),)), Published(()), turn, turn, Rows((), are_first)):
         relay.next(result, 0.0)
@@ -153,7 +156,7 @@ def next_of_log(source: ReplicatedRows) -> bytes | None:
 def test_rows_come_in_the_order_of_their_commits(
     source: ReplicatedRows, connection: Connection, postgres: PostgresServer
 ) -> None:
-    """After those from before the stream, and without those that were rolled back or deleted."""
+    """The relay reads existing rows first and new rows in commit order, skipping rolled-back and deleted ones."""
     add(connection, source, b"earlier")
     assert next_of_log(source) == b"earlier"
     with psycopg.connect(postgres.url) as slow:
@@ -187,7 +190,7 @@ def test_a_long_transaction_delays_only_the_slot(
 
 
 def test_a_backlog_ends_the_slot(source: ReplicatedRows, connection: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
-    """While the cluster is down, neither the memory of the relay nor the log of the database grows."""
+    """A relay with too many waiting rows drops its replication slot, so that neither its memory nor the WAL grows."""
     monkeypatch.setattr(tail, "WAITING_MAX", 3)
     read_until(source, lambda found: not found.are_first)
     add(connection, source, b"1", b"2", b"3", b"4")
@@ -203,7 +206,7 @@ def test_an_idle_outbox_keeps_no_log(source: ReplicatedRows, connection: Connect
     read_until(source, lambda _: connection.execute(f"SELECT 1 {SLOTS} AND confirmed_flush_lsn >= %s", end).fetchall())
 
 
-def test_what_cannot_be_followed_is_refused(source: ReplicatedRows, connection: Connection) -> None:
+def test_replication_needs_postgresql_and_a_publication_of_the_outbox(source: ReplicatedRows, connection: Connection) -> None:
     connection.execute(f"ALTER PUBLICATION {source.database.create_publication()} DROP TABLE {source.database.table}")
     with pytest.raises(DatabaseError, match="must have the inserts of"):
         ReplicatedRows(source.database)

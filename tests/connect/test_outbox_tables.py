@@ -1,4 +1,4 @@
-"""The outbox in real databases: what a service stores is what a relay reads, removes and reports."""
+"""Tests of the outbox tables in real databases: adding, reading and removing events, and the relay's lease."""
 
 import asyncio
 import contextlib
@@ -33,7 +33,7 @@ def database(database_url: str) -> Iterator[OutboxDatabase]:
 
 
 def test_events_come_back_in_order(database: OutboxDatabase) -> None:
-    """From SQLAlchemy sessions and connections; rolled back ones do not."""
+    """Events added through SQLAlchemy sessions and connections are read in order, without rolled-back ones."""
     engine = create_engine(database.url)
     with Session(engine) as session:
         first = outbox.add(session, "orders", 17, {"total": 12.5, "name": "Ä"}, event_type="placed", table=database.table)
@@ -56,7 +56,7 @@ def test_events_come_back_in_order(database: OutboxDatabase) -> None:
     engine.dispose()
 
 
-def test_plain_connections() -> None:
+def test_add_works_with_a_plain_sqlite_connection() -> None:
     with closing(sqlite3.connect(":memory:")) as connection:
         for statement in outbox.create_statements("sqlite"):
             connection.execute(statement)
@@ -73,7 +73,7 @@ def test_plain_connection_to_postgresql(postgres: PostgresServer) -> None:
 
 
 def test_asynchronous_connections(postgres: PostgresServer) -> None:
-    """Of three libraries. `add` would not wait for them, and refuses them."""
+    """`add_async` works with SQLAlchemy, psycopg and asyncpg, and `add` rejects an asynchronous session."""
 
     async def store() -> None:
         engine = create_async_engine(postgres.url.replace("postgresql:", "postgresql+psycopg:"))
@@ -119,7 +119,7 @@ def test_other_targets_and_tables_are_refused() -> None:
 
 
 def test_reads_leave_out_what_is_held(database: OutboxDatabase, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Or return only that. A read ends after so many rows, and after so many bytes."""
+    """An outbox read can exclude or select blocked keys and topics, and stops at its row and byte limits."""
     with create_engine(database.url).begin() as connection:
         for number in range(12):
             outbox.add(connection, f"t{number % 2}", f"k{number % 3}", str(number), table=database.table)
@@ -136,7 +136,7 @@ def test_reads_leave_out_what_is_held(database: OutboxDatabase, monkeypatch: pyt
 
 
 def test_rows_of_other_programs_are_checked(database: OutboxDatabase) -> None:
-    """A service in another language inserts them itself. What no relay could publish does not get into the table."""
+    """The outbox table accepts valid rows from plain SQL, and its constraints reject rows that cannot be published."""
     insert = f"INSERT INTO {database.table} (id, aggregatetype, aggregateid, payload, headers, created_ms) VALUES "
     engine = create_engine(database.url)
     with engine.begin() as connection:
@@ -160,8 +160,8 @@ def test_only_the_named_rows_are_removed(database: OutboxDatabase) -> None:
     assert database.status()["waiting"] == 3
 
 
-def test_one_relay_has_the_turn(database: OutboxDatabase) -> None:
-    """Until it gives it up, or another one takes it over its last beat."""
+def test_only_one_relay_holds_the_lease(database: OutboxDatabase) -> None:
+    """A relay holds the lease until it releases it, or until another relay takes over by citing its latest heartbeat."""
     second = OutboxDatabase(database.url.render_as_string(hide_password=False), database.table, "relay-2")
     with closing(second):
         first_answer = database.acquire_lease(AcquireLease(None, 0, ""))
@@ -178,7 +178,10 @@ def test_one_relay_has_the_turn(database: OutboxDatabase) -> None:
 
 
 def test_what_is_read_survives_a_crash(postgres: PostgresServer) -> None:
-    """Also if the service does not wait until its transactions are on disk: otherwise an event could be published for nothing."""
+    """A row that the relay has read survives a PostgreSQL crash, even with `synchronous_commit = off`.
+
+    Otherwise the relay could publish an event whose transaction is lost.
+    """
     with closing(OutboxDatabase(postgres.url, "hasty", "relay-1")) as database:
         database.create_tables()
         with psycopg.connect(postgres.url) as connection:
@@ -200,7 +203,7 @@ def test_missing_tables_are_explained(database_url: str) -> None:
         database.status()
 
 
-def test_urls() -> None:
+def test_database_urls_get_a_driver_and_unsupported_ones_are_refused() -> None:
     assert url_of("postgresql://h/d").drivername == "postgresql+psycopg"
     assert url_of("mysql://h/d").drivername == "mysql+pymysql"
     for url, text in [("nothing", "expected the URL"), ("oracle://h/d", "no outbox for oracle"), ("x://h", "^x: ")]:
@@ -208,8 +211,8 @@ def test_urls() -> None:
             url_of(url)
 
 
-def test_the_sql_of_migrations_is_what_create_tables_runs(tmp_path: Path) -> None:
-    """One statement a table, for each kind of database."""
+def test_create_statements_has_one_statement_per_table(tmp_path: Path) -> None:
+    """`create_statements` returns one statement for the outbox table and one for its relay table, in each dialect."""
     for kind in ("postgresql", "mysql", "sqlite"):
         first, second = outbox.create_statements(kind, "shop.events")
         assert "shop.events (" in first and "shop.events_relay (" in second

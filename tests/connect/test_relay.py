@@ -1,4 +1,4 @@
-"""The decisions of an outbox relay: exactly once and in order on drawn schedules, and what it does with refused events."""
+"""Tests of the outbox relay's core: ordered exactly-once delivery under random faults, and rejected events."""
 
 import math
 from collections.abc import Sequence
@@ -28,23 +28,23 @@ from quorumlog.connect.outbox.relay import (
     Row,
     Rows,
 )
-from tests.connect.outbox_world import Partition, Sending, World
+from tests.connect.outbox_world import OutboxSimulation, Partition, Sending
 
 SEEDS = 400
 
 
 @pytest.fixture
 def no_whole_reads(monkeypatch: pytest.MonkeyPatch) -> None:
-    """They would hide a floor that is too high."""
+    """A patch that disables the relay's periodic full table reads, which would hide rows that it skips wrongly."""
     monkeypatch.setattr(floor, "WHOLE_READ_S", math.inf)
 
 
 @pytest.mark.slow
 def test_each_committed_event_is_published_once_and_in_order(no_whole_reads: None) -> None:
-    """Crashes at each step, failures of the database, refused batches, lost acknowledgments, and several relays."""
+    """Competing relays publish each committed event once and in order, despite crashes, rejections and lost responses."""
     relayed = 0
     for seed in range(SEEDS):
-        world = World(seed, relays=1 + seed % 3)
+        world = OutboxSimulation(seed, relays=1 + seed % 3)
         world.run()
         assert (seed, world.anomalies()) == (seed, set())
         assert (seed, world.table) == (seed, {})
@@ -52,15 +52,15 @@ def test_each_committed_event_is_published_once_and_in_order(no_whole_reads: Non
     assert relayed > 10 * SEEDS
 
 
-class RemovesUpToTheLastNumber(World):
-    """As `DELETE ... WHERE seq <= last`."""
+class RemovesUpToTheLastNumber(OutboxSimulation):
+    """An outbox simulation with a planted bug: rows are removed as by `DELETE ... WHERE seq <= last`."""
 
     def remove(self, seqs: Sequence[int]) -> None:
         super().remove([seq for seq in self.table if seq <= max(seqs)])
 
 
-class ContinuesAfterTheLastNumber(World):
-    """As `SELECT ... WHERE seq > last`."""
+class ContinuesAfterTheLastNumber(OutboxSimulation):
+    """An outbox simulation with a planted bug: rows are read as by `SELECT ... WHERE seq > last`."""
 
     last = 0
 
@@ -70,14 +70,17 @@ class ContinuesAfterTheLastNumber(World):
         return rows
 
 
-class RemovesWithoutAcknowledgment(World):
+class RemovesWithoutAcknowledgment(OutboxSimulation):
     def answer(self, sending: Sending, fault: float) -> Published:
         rest = [row.seq for batches in sending.batches.values() for batch in batches for row in batch]
         return Published((*sending.acknowledged, *rest))
 
 
-class SendsOnAfterARefusal(World):
-    """As librdkafka does without `enable.gapless.guarantee`."""
+class SendsOnAfterARefusal(OutboxSimulation):
+    """An outbox simulation with a planted bug: later batches are still sent after one is rejected.
+
+    librdkafka does this without `enable.gapless.guarantee`.
+    """
 
     def on_refused(self, sending: Sending, partition: Partition) -> None:
         while sending.batches[partition]:
@@ -85,21 +88,21 @@ class SendsOnAfterARefusal(World):
         super().on_refused(sending, partition)
 
 
-class KnowsNoEventIds(World):
-    """As a topic without `quorumlog.dedup.window.ms`."""
+class KnowsNoEventIds(OutboxSimulation):
+    """An outbox simulation with a planted bug: the topic does not deduplicate, as without `quorumlog.dedup.window.ms`."""
 
     def store(self, partition: Partition, row: Row) -> None:
         self.logs.setdefault(partition, []).append(row)
 
 
-class KnowsNoWriters(World):
-    """The floor rises although transactions with lower numbers are not committed."""
+class KnowsNoWriters(OutboxSimulation):
+    """An outbox simulation with a planted bug: open transactions are hidden, so reads skip past their rows."""
 
     def writers(self) -> frozenset[str]:
         return frozenset()
 
 
-class SeesWhatIsNotCommitted(World):
+class SeesWhatIsNotCommitted(OutboxSimulation):
     def visible(self) -> list[Row]:
         seen = {*self.table, *(seq for transaction in self.open.values() for seq in transaction)}
         return [self.events[seq].row for seq in sorted(seen)]
@@ -117,7 +120,7 @@ class SeesWhatIsNotCommitted(World):
         (SeesWhatIsNotCommitted, "rolled back"),
     ],
 )
-def test_planted_bugs_are_found(planted: type[World], anomaly: str, no_whole_reads: None) -> None:
+def test_planted_bugs_are_found(planted: type[OutboxSimulation], anomaly: str, no_whole_reads: None) -> None:
     for seed in range(SEEDS):
         world = planted(seed, relays=2)
         world.run()
@@ -131,7 +134,7 @@ def row(seq: int, key: str = "a", topic: str = "orders") -> Row:
 
 
 def working_relay(rows_max: int = 8) -> Relay:
-    """It has the turn, and has just read an empty table."""
+    """Return a relay that has acquired the lease, and awaits the result of its first read."""
     relay = Relay(rows_max=rows_max)
     assert relay.start() == AcquireLease(None, 0, "")
     assert relay.next(Lease(True, Heartbeat("us", 1)), 0.0) == ReadRows(rows_max)
@@ -139,7 +142,7 @@ def working_relay(rows_max: int = 8) -> Relay:
 
 
 def test_rows_are_removed_after_their_acknowledgment() -> None:
-    """The rest stays in the table, and is read again after a pause that grows."""
+    """The relay removes only acknowledged rows, and retries failed steps with a growing backoff."""
     relay = working_relay()
     rows = row(1), row(2, "b")
     assert relay.next(Rows(rows), 0.1) == Publish(rows)
@@ -155,7 +158,7 @@ def test_rows_are_removed_after_their_acknowledgment() -> None:
 
 
 def test_the_events_of_a_refused_key_wait() -> None:
-    """Others are published. The first event of the key is tried again, each time after a longer pause."""
+    """The relay holds back a rejected key, publishes other keys, and retries that key with a growing backoff."""
     relay = working_relay()
     rows = tuple(row(number, "ab"[number % 2]) for number in range(8))
     relay.next(Rows(rows), 0.0)
@@ -178,7 +181,7 @@ def test_the_events_of_a_refused_key_wait() -> None:
 
 
 def test_a_refused_topic_waits_as_a_whole() -> None:
-    """Also if too many of its keys are refused."""
+    """The relay holds back an entire topic if the topic is rejected, or if too many of its keys are."""
     relay = working_relay()
     relay.next(Rows((row(1), row(2, topic="payments"))), 0.0)
     assert relay.next(Published((), "no such topic", refused_topic="orders"), 0.0) == ReadRows(
@@ -191,7 +194,7 @@ def test_a_refused_topic_waits_as_a_whole() -> None:
 
 
 def test_the_number_of_refused_topics_has_a_limit() -> None:
-    """Then the relay waits, and publishes nothing."""
+    """The relay pauses all publishing when the number of rejected topics exceeds its limit."""
     relay = working_relay()
     for number in range(HELD_TOPICS_MAX + 1):
         assert len(relay.held) == number
@@ -202,7 +205,7 @@ def test_the_number_of_refused_topics_has_a_limit() -> None:
 
 
 def test_another_relay_takes_over() -> None:
-    """When the beat does not change for some time, by its own clock, or at once if the first relay gives up the turn."""
+    """A standby relay takes the lease when the owner's heartbeat stalls for `LEASE_S`, or at once after a release."""
     relay = Relay()
     relay.start()
     beat = Heartbeat("other", 7)
@@ -216,7 +219,10 @@ def test_another_relay_takes_over() -> None:
 
 
 def test_reads_begin_after_numbers_that_cannot_appear_any_more() -> None:
-    """They do when each transaction has ended that could have one of them. Numbers that were restarted are found, too."""
+    """Reads skip a gap in the row numbers only after every transaction that could fill it has ended.
+
+    A periodic full read also finds rows after the sequence was restarted.
+    """
     reads = floor.Floor()
     reads.on_rows([1, 2, 5], are_all=True)
     reads.on_writers(frozenset({"old"}))  # it may have 3 or 4

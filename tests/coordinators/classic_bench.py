@@ -1,6 +1,6 @@
-"""A bench for classic groups: clients that send requests as the wire has them, a log, and a clock that only the test moves.
+"""A harness for classic consumer groups, with wire-format requests, a log and a manual clock.
 
-Answers go through the wire's codec, so that every body fits the schema of its version.
+Responses pass through the codec, so every body must fit the schema of its version.
 """
 
 from collections.abc import Iterable
@@ -28,7 +28,7 @@ WALL_AHEAD_MS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """To the request with this waiter, as a client reads it."""
+    """A decoded response of the group coordinator, with the waiter id of its request."""
 
     waiter: int
     api_key: int
@@ -36,8 +36,8 @@ class Answer:
 
 
 @dataclass(slots=True)
-class Bench:
-    """One shard's classic groups. `answers` and `log` grow with every step."""
+class ClassicGroupHarness:
+    """A harness that drives the classic groups of one coordinator shard, and collects responses and log records."""
 
     config: GroupConfig = field(default_factory=GroupConfig)
     now: float = 0.0
@@ -72,7 +72,10 @@ class Bench:
         return group
 
     def reload(self) -> None:
-        """The shard moves: what was logged is all that is left. Whoever waits is answered by the shell."""
+        """Simulate a coordinator failover: discard all state and pending requests, and replay the log.
+
+        In a real node, the shell responds to the pending requests.
+        """
         self.open.clear()
         self._begin()
         for record in self.log:
@@ -89,7 +92,7 @@ class Bench:
         self.config = replace(self.config, **settings)
 
     def ask(self, api_key: int, version: int, client_id: str = "", **fields: Any) -> int:
-        """One request; returns its waiter. The answer may come with it, or later."""
+        """Send a request to the coordinator, and return the waiter id under which its response appears, now or later."""
         fields.setdefault("group_id", "g")
         waiter: int = next(self._waiters)  # type: ignore[call-overload]
         message = decode_request(api_key, version, encode_request(api_key, version, fields))
@@ -111,7 +114,7 @@ class Bench:
         return next((answer.message for answer in self.answers if answer.waiter == waiter), None)
 
     def passes(self, seconds: float) -> None:
-        """Time passes; what is due happens on the way."""
+        """Advance the clock by `seconds`, and fire each timer at its deadline."""
         until = self.now + seconds
         while (deadline := self.context.timers.next_deadline()) <= until:
             self.now = max(self.now, deadline)

@@ -1,4 +1,4 @@
-"""Conversations with a classic group as text: commands above the line, the full trace below.
+"""Runs golden scripts for classic groups: a file has commands above a separator line, and their trace below.
 
     join NAME [v=9] [session=S] [rebalance=S] [protocols=p,q] [reads=topic] [instance=I] [type=T] [id=ID] [group=G]
     sync NAME [v=5] [assign=NAME:part+part,...] [generation=N] [protocol=P] [type=T] [id=ID] [instance=I]
@@ -19,7 +19,7 @@ from quorumlog.coordinators.results import LogRecord
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.message import Struct
 
-from .classic_bench import HEARTBEAT, JOIN, LEAVE, SYNC, Answer, Bench
+from .classic_bench import HEARTBEAT, JOIN, LEAVE, SYNC, Answer, ClassicGroupHarness
 
 NAMES = {JOIN: "join", SYNC: "sync", HEARTBEAT: "heartbeat", LEAVE: "leave"}
 LINE = "----"
@@ -27,16 +27,16 @@ UUID = re.compile(r"00000000-0000-0000-0000-0*(\d+)")
 
 
 def subscription(topics: list[str]) -> bytes:
-    """As a consumer of version 0 says what it reads."""
+    """Encode a version 0 consumer subscription to these topics."""
     names = b"".join(struct.pack(">h", len(topic)) + topic.encode() for topic in topics)
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)
 
 
 class Script:
-    """One conversation, from its first command to its last."""
+    """An interpreter that runs the commands of one golden script against a classic group, and builds the trace."""
 
     def __init__(self) -> None:
-        self.bench = Bench()
+        self.bench = ClassicGroupHarness()
         self.trace: list[str] = []
         self._ids: dict[str, str] = {}
         self._generations: dict[str, int] = {}
@@ -49,7 +49,7 @@ class Script:
             verb, *words = command.split()
             named = dict(word.split("=", 1) for word in words if "=" in word)
             getattr(self, f"_{verb}")([word for word in words if "=" not in word], named)
-            self.trace += [f"  log {_logged(record)}" for record in self.bench.log[logged:]]
+            self.trace += [f"  log {_format_record(record)}" for record in self.bench.log[logged:]]
             for answer in self.bench.answers[answered:]:
                 self._hear(answer)
         return [UUID.sub(r"\1", line) for line in self.trace]
@@ -58,7 +58,7 @@ class Script:
         client, message = self._clients[answer.waiter], answer.message
         if answer.api_key == JOIN and message.error_code in (ErrorCode.none, ErrorCode.member_id_required):
             self._ids[client], self._generations[client] = message.member_id, message.generation_id
-        self.trace.append(f"  {client}: {NAMES[answer.api_key]} {_answered(answer.api_key, message)}")
+        self.trace.append(f"  {client}: {NAMES[answer.api_key]} {_format_response(answer.api_key, message)}")
 
     def _ask(self, client: str, api_key: int, version: int, **fields: object) -> None:
         before = len(self.bench.answers)
@@ -135,7 +135,7 @@ class Script:
             self.trace.append(f"    {member['member_id']}{instance} metadata={metadata} bytes assignment={assignment}")
 
 
-def _logged(record: LogRecord) -> str:
+def _format_record(record: LogRecord) -> str:
     group = decode_record(record.key, record.value)
     assert isinstance(group, GroupMetadata)
     if group.state is None:
@@ -146,34 +146,34 @@ def _logged(record: LogRecord) -> str:
     return f"{group.group_id} generation={state.generation} type={state.protocol_type} {named} members: {members}".rstrip(" :")
 
 
-def _answered(api_key: int, message: Struct) -> str:
+def _format_response(api_key: int, message: Struct) -> str:
     error = "" if message.error_code == 0 else ErrorCode(message.error_code).name.upper()
     if api_key == JOIN:
-        return _joined(message, error)
+        return _format_join(message, error)
     if api_key == SYNC:
         return error or f"{message.protocol_type}/{message.protocol_name} {message.assignment.decode() or 'nothing'}"
     if api_key == LEAVE:
-        return " ".join([error, *(_left(member) for member in message.members)]).strip() or "ok"
+        return " ".join([error, *(_format_leave(member) for member in message.members)]).strip() or "ok"
     return error or "ok"
 
 
-def _joined(message: Struct, error: str) -> str:
+def _format_join(message: Struct, error: str) -> str:
     if error:
         return f"{error} id={message.member_id}"
     followers = " ".join(member.member_id for member in message.members)
     skip = " skip_assignment" if message.skip_assignment else ""
-    told = f" members: {followers}" if followers else ""
+    member_list = f" members: {followers}" if followers else ""
     generation = f"generation={message.generation_id} protocol={message.protocol_name}"
-    return f"{generation} id={message.member_id} leader={message.leader}{skip}{told}"
+    return f"{generation} id={message.member_id} leader={message.leader}{skip}{member_list}"
 
 
-def _left(member: Struct) -> str:
+def _format_leave(member: Struct) -> str:
     code = ErrorCode(member.error_code).name.upper()
     return f"{member.member_id or member.group_instance_id}:{'ok' if code == 'NONE' else code}"
 
 
 def expected_and_traced(path: Path) -> tuple[str, str]:
-    """The file as it stands, and as it would be written from its commands."""
+    """Return a golden script's current text, and the text that running its commands produces."""
     text = path.read_text()
     head, _, _ = text.partition(f"\n{LINE}\n")
     commands = [line for line in head.splitlines() if line and not line.startswith("#")]

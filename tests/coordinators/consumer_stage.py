@@ -1,12 +1,11 @@
-"""A shard of the coordinator with consumers that speak KIP-848, without a network: requests go in, and what was logged and
-answered comes out in a few words.
+"""A harness for KIP-848 consumer groups in one coordinator shard, with a short text trace of records and responses.
 
-    member b                                   b told something of itself
-    group 2                                    the epoch of the group
-    target b t[1 2]                            what b shall have; "targets 2": all of these are of epoch 2
-    b@2 stable t[1 2]                          where b stands; "b@1 unrevoked t[0] -t[1 2]": and what it must give up
-    => b@2 t[1 2]                              the answer: its epoch, and its assignment if it was told
-    => UNKNOWN_MEMBER_ID                       or the code of the refusal; "3 => ok": to the third request
+member b                                   b told something of itself
+group 2                                    the epoch of the group
+target b t[1 2]                            what b shall have; "targets 2": all of these are of epoch 2
+b@2 stable t[1 2]                          where b stands; "b@1 unrevoked t[0] -t[1 2]": and what it must give up
+=> b@2 t[1 2]                              the answer: its epoch, and its assignment if it was told
+=> UNKNOWN_MEMBER_ID                       or the code of the refusal; "3 => ok": to the third request
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -49,7 +48,7 @@ def topic_id(name: str) -> UUID:
 
 
 def image_of(topics: Mapping[str, int], index: int = 1) -> Image:
-    """Topics by name, with their counts of partitions."""
+    """Build a metadata image from topic names and their partition counts."""
     made = {name: Topic(name, topic_id(name), _partitions(name, count)) for name, count in topics.items()}
     names = {topic.topic_id: name for name, topic in made.items()}
     return Image("cluster", index=index, topics=PersistentMap(made), topic_names=PersistentMap(names))
@@ -60,7 +59,10 @@ def _partitions(name: str, count: int) -> PersistentMap[int, PartitionState]:
 
 
 class ConsumerGroupHarness:
-    """`log` is all that was logged, `trace` what was logged and answered since it was last read."""
+    """A harness that sends consumer group requests to one coordinator shard, without a network.
+
+    `log` has all written records. `trace` describes the records and responses since it was last read.
+    """
 
     def __init__(self, topics: Mapping[str, int] | None = None, config: GroupConfig | None = None) -> None:
         self.config = config or GroupConfig()
@@ -81,10 +83,10 @@ class ConsumerGroupHarness:
         self.uuids += 1
         return UUID(int=self.uuids)
 
-    # --- what may happen
+    # --- actions
 
     def beat(self, member: str, epoch: int, version: int = 1, group: str = "g", **fields: Any) -> Body:
-        """A heartbeat; the body of its answer, with `error_code` if it was refused."""
+        """Send a ConsumerGroupHeartbeat, and return the response body, whose `error_code` shows any rejection."""
         owned = fields.pop("owned", None)
         if owned is not None:
             fields["topic_partitions"] = [
@@ -105,7 +107,7 @@ class ConsumerGroupHarness:
     # --- what members of the classic protocol do
 
     def classic_join(self, member: str, *names: str, owned: Mapping[str, Iterable[int]] | None = None, **fields: Any) -> Any:
-        """The answer to JoinGroup; None if it comes later."""
+        """Send a classic JoinGroup, and return the response, or None if the response is deferred."""
         metadata = subscription_bytes(names, owned or {})
         body = {
             "group_id": "g",
@@ -149,7 +151,7 @@ class ConsumerGroupHarness:
         return self._note(result).get(self.waiters)
 
     def wait(self, seconds: float) -> None:
-        """Time passes, and what it alone decides happens when it is due."""
+        """Advance the clock by `seconds`, and fire each of the shard's timers at its deadline."""
         end = self.now + seconds
         while (deadline := self.shard.next_deadline()) <= end:
             self.now = max(self.now, deadline)
@@ -161,7 +163,7 @@ class ConsumerGroupHarness:
         self.shard._context.image = self.image
 
     def fail_over(self) -> None:
-        """The shard moves: another node replays the log."""
+        """Simulate a coordinator failover by replaying the log into a new shard."""
         self.shard = self.replayed(self.log)
         self.shard.on_loaded(self.image, self.now, self.wall_ms)
 
@@ -172,7 +174,7 @@ class ConsumerGroupHarness:
         assert isinstance(described, dict)
         return described
 
-    # --- what can be seen
+    # --- observations
 
     def group(self, group_id: str = "g") -> ConsumerGroup:
         group = self.shard._context.groups[group_id]
@@ -190,34 +192,34 @@ class ConsumerGroupHarness:
         return shard
 
     def check_log(self) -> None:
-        """The live state is that of the log, and that of the log once it is compacted."""
+        """Assert that replaying the log, both complete and compacted, reproduces the live group state."""
         compacted = {record.key: record for record in self.log}
         last = [record for record in self.log if compacted[record.key] is record]
-        live = shown(self.shard)
-        assert shown(self.replayed(self.log)) == live
-        assert shown(self.replayed(last)) == live
+        live = persistent_state(self.shard)
+        assert persistent_state(self.replayed(self.log)) == live
+        assert persistent_state(self.replayed(last)) == live
 
     # --- within
 
     def _note(self, result: ShardResult) -> dict[int, Body]:
-        """The answers, by whom they are for."""
+        """Add a result's records and responses to the log and the trace, and return the responses by waiter id."""
         self.log += result.records
         for logged in result.records:
             record = decode_record(logged.key, logged.value)
             assert record is not None
-            self.trace.append(_told(record))
+            self.trace.append(_format_record(record))
         answers: dict[int, Body] = {}
         for reply in result.replies:
             api_key, version = self.asked.pop(reply.waiter)
             encoded = encode_response(api_key, version, reply.body)
             answers[reply.waiter] = decode_response(api_key, version, encoded).as_dict()
             earlier = "" if reply.waiter == self.waiters else f"{reply.waiter} "
-            self.trace.append(f"{earlier}=> {_answer(api_key, answers[reply.waiter])}")
+            self.trace.append(f"{earlier}=> {_format_response(api_key, answers[reply.waiter])}")
         return answers
 
 
-def shown(shard: GroupShard) -> dict[str, Any]:
-    """All that is known of consumer groups, to be compared."""
+def persistent_state(shard: GroupShard) -> dict[str, Any]:
+    """Return the persistent state of the shard's consumer groups, in a form that can be compared."""
     return {
         group_id: {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}
         if isinstance(group, ConsumerGroup)
@@ -226,10 +228,10 @@ def shown(shard: GroupShard) -> dict[str, Any]:
     }
 
 
-# --- in a few words
+# --- trace formatting
 
 
-def _told(record: Record) -> str:
+def _format_record(record: Record) -> str:
     match record:
         case ConsumerGroupMetadata():
             return "no group" if record.epoch is None else f"group {record.epoch}"
@@ -254,16 +256,18 @@ def _told(record: Record) -> str:
                 f"no regex {record.regex}" if record.resolved is None else f"regex {record.regex} {list(record.resolved.topics)}"
             )
         case GroupMetadata():
-            return _told_classic(record)
+            return _format_classic_record(record)
         case _:
             return type(record).__name__
 
 
-def _told_classic(record: GroupMetadata) -> str:
+def _format_classic_record(record: GroupMetadata) -> str:
     state = record.state
     if state is None:
         return "no classic group"
-    members = [f"{one.member_id} {_by_name(read_assignment(one.assignment).partitions)}".rstrip() for one in state.members]
+    members = [
+        f"{member.member_id} {_by_name(read_assignment(member.assignment).partitions)}".rstrip() for member in state.members
+    ]
     return ", ".join((f"classic group {state.generation}", *members))
 
 
@@ -279,7 +283,7 @@ def _name(topic: UUID) -> str:
     return topic.bytes.rstrip(b"\0").decode()
 
 
-def _answer(api_key: int, answer: Body) -> str:
+def _format_response(api_key: int, answer: Body) -> str:
     if answer["error_code"] != ErrorCode.none:
         return " ".join((ErrorCode(answer["error_code"]).name.upper(), answer.get("member_id") or "")).rstrip()
     if api_key == JOIN_GROUP:
@@ -290,8 +294,12 @@ def _answer(api_key: int, answer: Body) -> str:
         return " ".join(ErrorCode(member["error_code"]).name for member in answer["members"])
     if api_key == HEARTBEAT:
         return "ok"
-    told = f"{answer['member_id']}@{answer['member_epoch']}"
-    return told if answer["assignment"] is None else " ".join((told, *(_topics(assigned(answer)) or ["(nothing)"])))
+    member_and_epoch = f"{answer['member_id']}@{answer['member_epoch']}"
+    return (
+        member_and_epoch
+        if answer["assignment"] is None
+        else " ".join((member_and_epoch, *(_topics(assigned(answer)) or ["(nothing)"])))
+    )
 
 
 def synced(answer: Body) -> dict[str, tuple[int, ...]]:
@@ -299,7 +307,7 @@ def synced(answer: Body) -> dict[str, tuple[int, ...]]:
 
 
 def subscription_bytes(names: Iterable[str], owned: Mapping[str, Iterable[int]]) -> bytes:
-    """What a consumer of the classic protocol says of itself, version 3."""
+    """Encode a classic consumer's subscription (version 3), with its topics and owned partitions."""
 
     def text(value: str) -> bytes:
         return len(value).to_bytes(2, "big") + value.encode()

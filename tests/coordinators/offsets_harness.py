@@ -17,8 +17,8 @@ WALL_MS = 1_700_000_000_000
 NOBODY: Body = {"generation_id_or_member_epoch": -1, "member_id": ""}
 
 
-class Desk:
-    """A shard, asked in bytes of the protocol. `log` is what it logged, decoded."""
+class OffsetsHarness:
+    """A harness that sends encoded offset requests to a group coordinator shard. `log` has the decoded records."""
 
     def __init__(self, **config: Any) -> None:
         self.config = GroupConfig(group_initial_rebalance_delay_ms=0, **config)
@@ -37,24 +37,27 @@ class Desk:
         return WALL_MS + int(self.now * 1000)
 
     def reload(self) -> None:
-        """Another shard, from the log alone."""
+        """Replace the shard with a new one that is rebuilt from the log."""
         self.shard = self._new_shard()
         for key, value in self._bytes:
             self.shard.replay(key, value)
         self._take(self.shard.on_loaded(self.image, self.now, self.wall_ms))
 
     def commit(self, topics: Body, version: int = 8, group: str = "g", **fields: Any) -> list[tuple[str, int, str]]:
-        """Each partition's answer. `topics` is {topic: {partition: offset or (offset, metadata)}}."""
+        """Send an OffsetCommit, and return (topic, partition, error name) for each partition.
+
+        `topics` is {topic: {partition: offset or (offset, metadata)}}.
+        """
         body = {"group_id": group, **NOBODY, "topics": [_topic(name, parts, version) for name, parts in topics.items()], **fields}
         answer = self._ask(OFFSET_COMMIT, version, body, lambda request: self.shard.commit(request, self.now, self.wall_ms))
         return [
-            (topic.name or str(topic.topic_id), one.partition_index, ErrorCode(one.error_code).name)
+            (topic.name or str(topic.topic_id), partition.partition_index, ErrorCode(partition.error_code).name)
             for topic in answer.topics
-            for one in topic.partitions
+            for partition in topic.partitions
         ]
 
     def fetch(self, topics: dict[str, list[int]] | None, group: str = "g", version: int = 9) -> dict[tuple[str, int], Any]:
-        """(offset, epoch, metadata) by topic and partition."""
+        """Send an OffsetFetch, and return (offset, leader epoch, metadata) or an error name by topic and partition."""
         body: dict[str, Any] = {"group_id": group, "topics": None, "member_id": None, "member_epoch": -1}
         if topics is not None:
             body["topics"] = [
@@ -65,19 +68,23 @@ class Desk:
         frame = encode_response(9, version, {"groups": [result.replies[0].body]})
         (answer,) = decode_response(9, version, frame).groups
         return {
-            (topic.name or str(topic.topic_id), one.partition_index): _seen(one)
+            (topic.name or str(topic.topic_id), partition.partition_index): _seen(partition)
             for topic in answer.topics
-            for one in topic.partitions
+            for partition in topic.partitions
         }
 
     def delete(self, topics: dict[str, list[int]]) -> list[tuple[str, int, str]]:
         named = [{"name": name, "partitions": [{"partition_index": index} for index in parts]} for name, parts in topics.items()]
         body = {"group_id": "g", "topics": named}
         answer = self._ask(OFFSET_DELETE, 0, body, lambda request: self.shard.delete_offsets(request, self.now))
-        return [(t.name, one.partition_index, ErrorCode(one.error_code).name) for t in answer.topics for one in t.partitions]
+        return [
+            (t.name, partition.partition_index, ErrorCode(partition.error_code).name)
+            for t in answer.topics
+            for partition in t.partitions
+        ]
 
     def join(self, *topics: str, protocol_type: str = "consumer", session_timeout_ms: int = 10_000) -> str:
-        """One member, alone in the group and stable in it; its id."""
+        """Join and sync one classic member, so that the group is stable, and return the member id."""
         metadata = b"\0\0" + len(topics).to_bytes(4, "big") + b"".join(len(t).to_bytes(2, "big") + t.encode() for t in topics)
         body = {
             "group_id": "g",
@@ -93,7 +100,7 @@ class Desk:
         return str(joined.member_id)
 
     def pass_time(self, seconds: float) -> None:
-        """All deadlines up to then, one after the other."""
+        """Advance the clock by `seconds`, and fire each of the shard's timers at its deadline."""
         end = self.now + seconds
         while (at := self.shard.next_deadline()) <= end:
             self.now = max(self.now, at)
@@ -129,6 +136,6 @@ def _topic(name: str, partitions: Body, version: int) -> Body:
     items = []
     for index, given in partitions.items():
         offset, metadata = given if isinstance(given, tuple) else (given, None)
-        one = {"partition_index": index, "committed_offset": offset, "committed_metadata": metadata}
-        items.append(one | ({"committed_leader_epoch": 4} if version >= 6 else {}))
+        entry = {"partition_index": index, "committed_offset": offset, "committed_metadata": metadata}
+        items.append(entry | ({"committed_leader_epoch": 4} if version >= 6 else {}))
     return {"name": name, "topic_id": topic_id(name), "partitions": items}

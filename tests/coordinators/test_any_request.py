@@ -1,6 +1,6 @@
-"""Requests of every kind in any order, sensible and not: a shard refuses them or serves them, and stays equal to its log.
+"""A fuzz test of the group coordinator: random requests are served or rejected, and its state matches its log.
 
-An exception that is no ClusterError costs all groups of the partition a reload, as often as a client sends the request.
+Any exception other than ClusterError would reload all groups of the partition, each time a client sends that request.
 """
 
 from collections.abc import Callable
@@ -36,8 +36,11 @@ OFFSET_COMMIT, OFFSET_FETCH, JOIN, HEARTBEAT, LEAVE, SYNC, TXN_COMMIT, OFFSET_DE
 POLICIES = ("bidirectional", "bidirectional", "upgrade", "downgrade", "disabled")
 
 
-class Storm:
-    """All chance is drawn from the seed. `log` has the producer of each record, or whether its transaction committed."""
+class GroupShardFuzzer:
+    """A seeded fuzzer that sends random valid and invalid requests to a group coordinator shard.
+
+    Each entry of `log` pairs a producer id with a record, or with whether that producer's transaction committed.
+    """
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -66,7 +69,7 @@ class Storm:
     def wall_ms(self) -> int:
         return int(self.now * 1000)
 
-    # --- what may happen
+    # --- actions
 
     def step(self) -> None:
         requests = (self._join, self._join, self._sync, self._sync, self._heartbeat, self._heartbeat, self._leave)
@@ -76,8 +79,8 @@ class Storm:
     def _one(self, *values: Any) -> Any:
         return self.rng.choice(values)
 
-    def _who(self, epoch: str = "", instance: str = "group_instance_id", **fields: Any) -> dict[str, Any]:
-        """A member as it was told that it is, or nearly so; and a request of it."""
+    def _member_fields(self, epoch: str = "", instance: str = "group_instance_id", **fields: Any) -> dict[str, Any]:
+        """Return request fields that identify a recent member, sometimes with a wrong epoch or instance id."""
         group_id, member_id, number, instance_id = self.rng.choice(self.told[-1:] * 6 + self.told[-4:] * 2 + self.told[:3])
         if self.rng.random() < 0.1:
             number = self._one(-2, -1, 0, number - 1, number + 1)
@@ -92,7 +95,7 @@ class Storm:
 
     def _join(self) -> None:
         names = self._one(["range"], ["range", "sticky"], ["sticky", "range"], ["sticky", "range"], ["other"], [])
-        body = self._who(
+        body = self._member_fields(
             session_timeout_ms=self._one(*[6_000, 30_000] * 5, 1),
             rebalance_timeout_ms=self._one(-1, 0, 5_000),
             protocol_type=self._one(*["consumer"] * 9, "connect", ""),
@@ -103,11 +106,11 @@ class Storm:
         self._ask(JOIN, self._one(5, 9), body, self._timed(self.shard.join))
 
     def _sync(self) -> None:
-        body = self._who(
+        body = self._member_fields(
             "generation_id",
             protocol_type=self._one(*["consumer"] * 9, "connect"),
             protocol_name=self._one("range", "sticky"),
-            assignments=[{"member_id": one[1], "assignment": self._assignment()} for one in self.told[-3:]],
+            assignments=[{"member_id": identity[1], "assignment": self._assignment()} for identity in self.told[-3:]],
         )
         self._ask(SYNC, self._one(3, 3, 3, 5), body, self._timed(self.shard.sync))
 
@@ -117,11 +120,11 @@ class Storm:
         return self._one(b"", b"\0", held + none, held + none, held + data)  # type: ignore[no-any-return]
 
     def _heartbeat(self) -> None:
-        self._ask(HEARTBEAT, 4, self._who("generation_id"), self.shard.heartbeat)
+        self._ask(HEARTBEAT, 4, self._member_fields("generation_id"), self.shard.heartbeat)
 
     def _leave(self) -> None:
-        leaving = [self._who() for _ in range(self._one(0, 1, 2))]
-        members = [{name: one[name] for name in ("member_id", "group_instance_id")} for one in leaving]
+        leaving = [self._member_fields() for _ in range(self._one(0, 1, 2))]
+        members = [{name: member[name] for name in ("member_id", "group_instance_id")} for member in leaving]
         self._ask(LEAVE, 5, {"group_id": "g", "members": members}, self._timed(self.shard.leave))
 
     def _beat(self) -> None:
@@ -134,7 +137,7 @@ class Storm:
             "server_assignor": self._one(None, None, None, "uniform", "range", "other"),
             "topic_partitions": owned,
         }
-        body = self._who("member_epoch", "instance_id", **fields)
+        body = self._member_fields("member_epoch", "instance_id", **fields)
         if self.rng.random() < 0.3:
             joins = {
                 "member_epoch": 0,
@@ -150,14 +153,14 @@ class Storm:
         return [{"name": self._one("a", "b", "none"), "partitions": [place | {"committed_metadata": self._one("", "x", None)}]}]
 
     def _commit(self) -> None:
-        body = self._who("generation_id_or_member_epoch", topics=self._offsets())
+        body = self._member_fields("generation_id_or_member_epoch", topics=self._offsets())
         self._ask(OFFSET_COMMIT, 9, body, self._timed(self.shard.commit))
 
     def _fetch(self) -> None:
-        who = self._who("member_epoch")
-        del who["group_instance_id"]
+        member = self._member_fields("member_epoch")
+        del member["group_instance_id"]
         topics = self._one(None, [{"name": "a", "partition_indexes": [0, 9]}])
-        body = {"groups": [who | {"topics": topics}], "require_stable": False}
+        body = {"groups": [member | {"topics": topics}], "require_stable": False}
         stable = self._one(True, False)
 
         def fetch(request: GroupRequest, now: float) -> ShardResult:
@@ -168,7 +171,7 @@ class Storm:
         self._ask(OFFSET_FETCH, 9, body, fetch)
 
     def _delete(self) -> None:
-        group_id = self._who()["group_id"]
+        group_id = self._member_fields()["group_id"]
         if self.rng.random() < 0.5:
             self._ask(
                 OFFSET_DELETE,
@@ -181,10 +184,10 @@ class Storm:
             self._ask(OFFSET_DELETE, 0, {"group_id": group_id, "topics": topics}, self.shard.delete_offsets)
 
     def _write(self) -> None:
-        """A transaction commits offsets."""
+        """Send a random TxnOffsetCommit request for one of two producers."""
         producer = self._one(1, 2)
         of_producer = {"transactional_id": "t", "producer_id": producer, "producer_epoch": 0}
-        body = self._who("generation_id", topics=self._offsets(), **of_producer)
+        body = self._member_fields("generation_id", topics=self._offsets(), **of_producer)
         writer = TransactionalWriter(producer, 0, None)
         self._ask(TXN_COMMIT, 3, body, lambda one, _: self.shard.commit_in_transaction(one, writer, self.wall_ms))
 
@@ -267,28 +270,28 @@ class Storm:
 
 
 def is_rebalancing(group: object) -> bool:
-    """Of a classic group only what is Empty or Stable was ever logged."""
+    """Return whether this is a classic group in a rebalance, a state that is never written to the log."""
     return isinstance(group, ClassicGroup) and group.state not in (ClassicState.EMPTY, ClassicState.STABLE)
 
 
 def logged(shard: GroupShard) -> dict[tuple[str, str], object]:
-    """All that follows from the log."""
-    found: dict[tuple[str, str], object] = {}
+    """Return the offsets and group state of the shard that a replay of its log must reproduce."""
+    state: dict[tuple[str, str], object] = {}
     for group_id, topics in shard._offsets._committed.items():
-        found["offsets", group_id] = {
+        state["offsets", group_id] = {
             topic: {number: _committed(stored) for number, stored in partitions.items()} for topic, partitions in topics.items()
         }
     for group_id, group in shard._context.groups.items():
         if isinstance(group, ConsumerGroup):
-            found["group", group_id] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}
+            state["group", group_id] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}
         elif isinstance(group, ClassicGroup):
-            members = {key: (one.instance_id, bytes(one.assignment)) for key, one in group.members.items()}
-            found["group", group_id] = (group.state, group.generation, group.protocol_type, group.protocol, group.leader, members)
-    return found
+            members = {key: (member.instance_id, bytes(member.assignment)) for key, member in group.members.items()}
+            state["group", group_id] = (group.state, group.generation, group.protocol_type, group.protocol, group.leader, members)
+    return state
 
 
 def run(seed: int, steps: int = STEPS) -> None:
-    storm = Storm(seed)
+    storm = GroupShardFuzzer(seed)
     for number in range(steps):
         storm.step()
         if number % CHECK_EVERY == 0:

@@ -1,4 +1,4 @@
-"""Assignments are complete, as even as the subscriptions allow, and move what must move and no more."""
+"""Tests that the consumer group assignors assign every partition, balance the load, and move as little as possible."""
 
 from collections.abc import Iterable, Mapping
 from functools import cache
@@ -24,7 +24,7 @@ def member(
 
 
 def next_of(targets: Targets, topics: Mapping[str, Iterable[UUID]]) -> list[AssignorMember]:
-    """The members with their subscriptions, after `targets`."""
+    """Return the assignor's input for members that subscribe to `topics` and currently own `targets`."""
     return [member(name, read, targets.get(name)) for name, read in topics.items()]
 
 
@@ -33,7 +33,7 @@ def flat(partitions: Partitions) -> set[tuple[UUID, int]]:
 
 
 def moved(before: Targets, after: Targets) -> int:
-    """Partitions that have another owner than before; those that nobody had do not count."""
+    """Count the partitions that changed their owner, ignoring those that had no owner before."""
     had = set().union(*map(flat, before.values()))
     return sum(len((flat(partitions) - flat(before.get(name, {}))) & had) for name, partitions in after.items())
 
@@ -43,20 +43,20 @@ def loads(targets: Targets) -> list[int]:
 
 
 def check_complete(targets: Targets, candidates: list[AssignorMember], counts: dict[UUID, int]) -> None:
-    """Each partition that anybody reads has one owner, who reads it."""
-    readable = set().union(*(one.topics for one in candidates))
+    """Assert that every subscribed partition has exactly one owner, and that the owner subscribes to its topic."""
+    readable = set().union(*(candidate.topics for candidate in candidates))
     every = [item for partitions in targets.values() for item in flat(partitions)]
     assert sorted(every) == sorted((topic, index) for topic in readable for index in range(counts[topic]))
-    for one in candidates:
-        assert targets[one.member_id].keys() <= one.topics
+    for candidate in candidates:
+        assert targets[candidate.member_id].keys() <= candidate.topics
 
 
 # --- all members read the same
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_equal_members_have_equal_loads_and_nothing_moves_that_need_not(seed: int) -> None:
-    """Against arithmetic: who has more than his share gives up the surplus, and that is all."""
+def test_equal_subscriptions_give_even_loads_with_the_fewest_moves(seed: int) -> None:
+    """With equal subscriptions, loads differ by at most one, and only members above their share lose partitions."""
     chance = Random(seed)
     counts = {topic: chance.randint(1, 9) for topic in T[:4]}
     names: list[str] = []
@@ -99,14 +99,14 @@ def test_one_of_three_leaves_and_the_others_keep_what_they_have() -> None:
 
 @cache
 def best_loads(subscriptions: tuple[frozenset[UUID], ...], counts: tuple[tuple[UUID, int], ...]) -> list[int]:
-    """By trying everything."""
+    """Return the most even partition counts per member that the subscriptions allow, found by brute force."""
     partitions = [topic for topic, count in counts for _ in range(count)]
     choices = [[index for index, read in enumerate(subscriptions) if topic in read] for topic in partitions]
     best: list[int] = []
     for owners in product(*(choice for choice in choices if choice)):
-        found = sorted(owners.count(index) for index in range(len(subscriptions)))
-        if not best or sum(load * load for load in found) < sum(load * load for load in best):
-            best = found
+        candidate = sorted(owners.count(index) for index in range(len(subscriptions)))
+        if not best or sum(load * load for load in candidate) < sum(load * load for load in best):
+            best = candidate
     return best
 
 
@@ -115,10 +115,10 @@ COUNTS = st.fixed_dictionaries({topic: st.integers(1, 2) for topic in T[:3]})
 
 
 @given(SUBSCRIPTIONS, SUBSCRIPTIONS, COUNTS)
-def test_different_members_have_the_best_loads_there_are(
+def test_different_subscriptions_get_the_most_even_loads_possible(
     first: list[frozenset[UUID]], second: list[frozenset[UUID]], counts: dict[UUID, int]
 ) -> None:
-    """From nothing, and again after everybody changed his mind; and what is best already stays as it is."""
+    """The uniform assignor is optimally balanced before and after subscriptions change, and keeps an optimal assignment."""
     targets: Targets = {}
     for subscriptions in (first, second):
         candidates = next_of(targets, {f"m{index}": read for index, read in enumerate(subscriptions)})
@@ -129,8 +129,8 @@ def test_different_members_have_the_best_loads_there_are(
         assert assign_uniform(again, counts) == targets
 
 
-def test_a_member_that_comes_is_given_by_its_neighbours() -> None:
-    """Fifty topics in a ring, each member reads two of them: those who share no topic with the new one are left in peace."""
+def test_a_new_member_takes_partitions_only_from_members_that_share_its_topics() -> None:
+    """When 500 members read overlapping pairs of topics, a new member affects only those that share a topic with it."""
     ring = {f"m{index:03}": (T[index % 50], T[(index + 1) % 50]) for index in range(500)}
     counts = dict.fromkeys(T[:50], 100)
     before = assign_uniform(next_of({}, ring), counts)
@@ -140,7 +140,7 @@ def test_a_member_that_comes_is_given_by_its_neighbours() -> None:
     assert {name for name in before if before[name] != after[name]} <= {name for name in ring if {T[0], T[1]} & {*ring[name]}}
 
 
-def test_it_is_handed_on_by_way_of_others_where_no_neighbour_has_too_much() -> None:
+def test_load_is_balanced_through_a_chain_of_members_with_overlapping_topics() -> None:
     counts = {T[0]: 6, T[1]: 6}
     current: Targets = {"a": {T[0]: (0, 1, 2, 3, 4)}, "b": {T[0]: (5,), T[1]: (0, 1, 2)}, "c": {T[1]: (3, 4, 5)}}
     after = assign_uniform(next_of(current, {"a": T[:1], "b": T[:2], "c": T[1:2]}), counts)
@@ -157,7 +157,7 @@ def test_an_assignment_does_not_depend_on_the_order_in_which_members_are_given()
         assert assign(candidates[::-1], counts) == expected, name
 
 
-def test_a_thousand_members_that_share_five_thousand_partitions_unevenly_are_levelled_within_the_bound() -> None:
+def test_a_thousand_members_with_random_subscriptions_get_even_loads() -> None:
     chance = Random(5)
     subscriptions = {f"m{index:04}": chance.sample(T[:50], chance.randint(1, 50)) for index in range(1_000)}
     counts = dict.fromkeys(T[:50], 100)
@@ -172,7 +172,7 @@ def test_a_thousand_members_that_share_five_thousand_partitions_unevenly_are_lev
 # --- ranges
 
 
-def test_range_gives_neighbours_and_the_first_members_one_more() -> None:
+def test_range_assigns_consecutive_partitions_and_extras_to_the_first_members() -> None:
     targets = assign_range([member("b", T[:2]), member("a", T[:2]), member("c", T[:1])], {T[0]: 7, T[1]: 3})
     assert targets == {
         "a": {T[0]: (0, 1, 2), T[1]: (0, 1)},
@@ -186,7 +186,7 @@ def test_range_has_static_members_first_by_their_instances() -> None:
     assert assign_range(candidates, {T[0]: 3}) == {"z": {T[0]: (0,)}, "y": {T[0]: (1,)}, "a": {T[0]: (2,)}}
 
 
-def test_range_leaves_members_without_where_there_are_too_few_partitions() -> None:
+def test_range_leaves_members_empty_if_there_are_too_few_partitions() -> None:
     targets = assign_range([member(name, T[:1]) for name in "abc"], {T[0]: 2})
     assert targets == {"a": {T[0]: (0,)}, "b": {T[0]: (1,)}, "c": {}}
 
@@ -195,12 +195,12 @@ def test_range_leaves_members_without_where_there_are_too_few_partitions() -> No
 
 
 @pytest.mark.parametrize("name", ASSIGNORS)
-def test_partitions_that_are_gone_and_topics_that_are_not_read_any_more_are_let_go(name: str) -> None:
+def test_deleted_partitions_and_unsubscribed_topics_are_unassigned(name: str) -> None:
     current = {T[0]: (0, 1, 5), T[1]: (0,)}
     assert ASSIGNORS[name]([member("a", T[:1], current)], {T[0]: 2}) == {"a": {T[0]: (0, 1)}}
 
 
 @pytest.mark.parametrize("name", ASSIGNORS)
-def test_nobody_is_given_nothing(name: str) -> None:
+def test_no_members_or_no_topics_give_an_empty_assignment(name: str) -> None:
     assert ASSIGNORS[name]([], {}) == {}
     assert ASSIGNORS[name]([member("a", ())], {}) == {"a": {}}

@@ -1,7 +1,7 @@
-"""Tests of classic groups by whole conversations. `UPDATE_SCRIPTS=1 pytest ...` writes the traces anew: read the diff.
+"""Golden-script tests of classic groups. `UPDATE_SCRIPTS=1 pytest ...` rewrites the traces; review the diff.
 
-Apache Kafka 4.3.1, asked the same over its port, gave the same answers (up to the first reload), but for one thing: a request
-that its member repeats while it waits is never answered there.
+Apache Kafka 4.3.1 gave the same responses up to the first reload, with one exception: it never responds to a pending request that
+the member repeats.
 """
 
 import os
@@ -15,8 +15,8 @@ SCRIPTS = sorted((Path(__file__).parent / "classic_scripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=[path.stem for path in SCRIPTS])
-def test_the_conversation_goes_as_written(path: Path) -> None:
-    """Each answer, each record, in this order."""
+def test_a_script_produces_its_recorded_trace(path: Path) -> None:
+    """Running a golden script produces exactly the recorded responses and log records, in order."""
     expected, traced = expected_and_traced(path)
     if os.environ.get("UPDATE_SCRIPTS"):
         path.write_text(traced)

@@ -1,6 +1,6 @@
-"""Random walks of clients around classic groups: whatever they do, the log tells the same story as the memory.
+"""Randomized tests that a classic group's in-memory state matches its log, whatever its clients do.
 
-A walk is replayed by its seed. At each step a twin replays what was logged; at the end time passes until nobody is left.
+A seed reproduces a run. After each step a second coordinator replays the log. At the end, time advances until all members expire.
 """
 
 from collections import Counter
@@ -15,7 +15,7 @@ from quorumlog.coordinators.groups.records import GroupMetadata, GroupState
 from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.wire.errors import ErrorCode
 
-from .classic_bench import HEARTBEAT, JOIN, LEAVE, SYNC, Answer, Bench
+from .classic_bench import HEARTBEAT, JOIN, LEAVE, SYNC, Answer, ClassicGroupHarness
 
 STEPS = 120
 PARTITIONS = tuple("abcdef")
@@ -23,7 +23,7 @@ PARTITIONS = tuple("abcdef")
 
 @dataclass(slots=True)
 class Client:
-    """What a program knows of its membership. It believes what it is told, and is told late sometimes."""
+    """A simulated consumer's view of its group membership, updated from responses that may be outdated."""
 
     name: str
     instance_id: str | None = None
@@ -46,15 +46,19 @@ class Client:
 
 @dataclass(slots=True)
 class Walk:
+    """A random sequence of client actions on a classic group, with invariant checks after each step."""
+
     rng: Random
-    bench: Bench = field(default_factory=lambda: Bench(GroupConfig(group_initial_rebalance_delay_ms=500)))
+    bench: ClassicGroupHarness = field(
+        default_factory=lambda: ClassicGroupHarness(GroupConfig(group_initial_rebalance_delay_ms=500))
+    )
     clients: list[Client] = field(default_factory=list)
     asked: dict[int, Client] = field(default_factory=dict)
     synced_generation: dict[int, int] = field(default_factory=dict)
     owners: dict[tuple[int, str], str] = field(default_factory=dict)
     heard_count: int = 0
     replayed_count: int = 0
-    twin: Bench = field(default_factory=Bench)
+    twin: ClassicGroupHarness = field(default_factory=ClassicGroupHarness)
     visited: Counter[str] = field(default_factory=Counter)
 
     def __post_init__(self) -> None:
@@ -70,7 +74,7 @@ class Walk:
         self.check()
 
     def go_on(self, client: Client) -> None:
-        """As a well-behaved program does, which waits for its answers."""
+        """Send the client's next request in the protocol, or advance the clock if it still awaits a response."""
         if any(self.asked[waiter] is client for waiter in self.bench.open):
             self.bench.passes(0.7)
         else:
@@ -144,7 +148,7 @@ class Walk:
         self.heard_count = len(self.bench.answers)
 
     def check_exclusive(self, generation: int, client: Client, partitions: str) -> None:
-        """A static member may own what its earlier life owned."""
+        """Assert that each partition has one owner per generation. A restarted static member counts as the same owner."""
         for partition in partitions:
             owner = client.instance_id or client.member_id
             assert self.owners.setdefault((generation, partition), owner) == owner, (generation, partition)
@@ -154,22 +158,22 @@ class Walk:
             decoded = decode_record(record.key, record.value)
             assert isinstance(decoded, GroupMetadata)
             self.twin.groups.replay(decoded)
-            assert hard(self.twin.group()) == decoded.state
+            assert saved_state(self.twin.group()) == decoded.state
         self.replayed_count = len(self.bench.log)
         if "g" not in self.bench.context.groups:
             return
         live, replayed = self.bench.group(), self.twin.group()
         check_counts(live)
         if live.state in (ClassicState.STABLE, ClassicState.EMPTY):
-            assert (live.state, hard(live)) == (replayed.state, hard(replayed))
+            assert (live.state, saved_state(live)) == (replayed.state, saved_state(replayed))
 
 
-def hard(group: ClassicGroup) -> GroupState:
+def saved_state(group: ClassicGroup) -> GroupState:
     return group.saved(group.state_since_ms, {member.member_id: member.assignment for member in group.members.values()})
 
 
 def check_counts(group: ClassicGroup) -> None:
-    """What is counted on the way is what counting anew gives."""
+    """Assert that the group's cached counts and indexes agree with its members."""
     members = group.members
     assert group.joined_count == sum(member.join_waiter is not None for member in members.values())
     assert group.static_members == {member.instance_id: key for key, member in members.items() if member.instance_id is not None}
@@ -185,7 +189,7 @@ def check_counts(group: ClassicGroup) -> None:
 
 @pytest.mark.parametrize("seed", range(12))
 def test_a_walk_ends_with_nothing_left(seed: int) -> None:
-    """All are answered once, every session ends, and no timer stays."""
+    """After a random run and a long wait, every request has one response, the group is empty, and no timer remains."""
     walk = Walk(Random(seed))
     for _ in range(STEPS):
         walk.step()
@@ -197,8 +201,8 @@ def test_a_walk_ends_with_nothing_left(seed: int) -> None:
     assert walk.state == "Empty"
 
 
-def test_walks_come_everywhere() -> None:
-    """Each state is met by requests, or the walks above would show little."""
+def test_random_walks_reach_every_group_state() -> None:
+    """A random run sends requests in every group state, so that the other randomized tests are meaningful."""
     walk = Walk(Random(2))
     for _ in range(10 * STEPS):
         walk.step()

@@ -1,4 +1,4 @@
-"""Consumer groups over time: sessions and revocations that run out, topics that change, failover, what others ask of them."""
+"""Tests of KIP-848 consumer groups: timeouts, topic changes, failover, offset validation and descriptions."""
 
 import pytest
 
@@ -12,13 +12,13 @@ from .consumer_stage import ConsumerGroupHarness, topic_id
 
 
 def check(stage: ConsumerGroupHarness, expected: str) -> None:
-    """All that was logged and answered since the last look, and that it is what is known."""
+    """Assert that the trace since the last check equals `expected`, and that the log reproduces the live state."""
     stage.check_log()
     assert stage.read_trace().splitlines() == [line.strip() for line in expected.strip().splitlines()]
 
 
 def two_members() -> ConsumerGroupHarness:
-    """a has t[0 1], b has t[2 3], in epoch 3."""
+    """Return a harness with a stable group in epoch 3: member a owns partitions 0 and 1, and b owns 2 and 3."""
     stage = ConsumerGroupHarness({"t": 4})
     stage.join("a", "t")
     stage.join("b", "t")
@@ -31,7 +31,7 @@ def two_members() -> ConsumerGroupHarness:
 # --- what is logged
 
 
-def test_a_partition_is_given_when_its_last_owner_has_given_it_up() -> None:
+def test_a_partition_is_assigned_only_after_its_previous_owner_revoked_it() -> None:
     stage = ConsumerGroupHarness({"t": 4})
     stage.join("a", "t")
     stage.join("b", "t")
@@ -72,7 +72,7 @@ def test_a_heartbeat_that_changes_nothing_logs_nothing() -> None:
     check(stage, "=> a@3")
 
 
-def test_an_answer_tells_the_interval_of_heartbeats() -> None:
+def test_a_heartbeat_response_has_the_configured_interval() -> None:
     stage = ConsumerGroupHarness({"t": 1}, GroupConfig(group_consumer_heartbeat_interval_ms=1_234))
     assert stage.join("a", "t")["heartbeat_interval_ms"] == 1_234
 
@@ -80,7 +80,7 @@ def test_an_answer_tells_the_interval_of_heartbeats() -> None:
 # --- time
 
 
-def test_a_member_that_is_silent_for_its_session_is_out_and_the_next_heartbeat_gives_away_what_it_had() -> None:
+def test_an_expired_member_is_removed_and_the_next_heartbeat_reassigns_its_partitions() -> None:
     stage = two_members()
     stage.wait(44)
     stage.beat("b", 3)
@@ -93,7 +93,7 @@ def test_a_member_that_is_silent_for_its_session_is_out_and_the_next_heartbeat_g
     assert stage.beat("a", 3)["error_code"] == ErrorCode.unknown_member_id
 
 
-def test_who_does_not_give_up_in_time_is_out_though_it_sends_heartbeats() -> None:
+def test_a_member_that_does_not_revoke_in_time_is_removed_despite_heartbeats() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
@@ -105,7 +105,7 @@ def test_who_does_not_give_up_in_time_is_out_though_it_sends_heartbeats() -> Non
     check(stage, "no position a\nno target a\nno member a\ngroup 4")
 
 
-def test_who_gave_up_in_time_stays() -> None:
+def test_a_member_that_revokes_in_time_stays_in_the_group() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
@@ -115,7 +115,7 @@ def test_who_gave_up_in_time_stays() -> None:
     assert set(stage.group().members) == {"a", "b"}
 
 
-def test_a_static_member_that_does_not_come_back_within_its_session_is_out() -> None:
+def test_a_static_member_that_does_not_return_within_its_session_is_removed() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", instance_id="i")
     stage.beat("a", -2, instance_id="i")
@@ -125,7 +125,7 @@ def test_a_static_member_that_does_not_come_back_within_its_session_is_out() -> 
     assert stage.group().state_name == "Empty"
 
 
-def test_after_a_fail_over_everybody_has_a_full_session_and_as_long_to_give_up() -> None:
+def test_a_failover_restarts_the_session_and_revocation_timeouts() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("a", "t", rebalance_timeout_ms=10_000)
     stage.join("b", "t")
@@ -143,7 +143,7 @@ def test_after_a_fail_over_everybody_has_a_full_session_and_as_long_to_give_up()
 # --- topics
 
 
-def test_new_partitions_are_given_at_the_next_heartbeat_of_anybody() -> None:
+def test_new_partitions_are_assigned_at_the_next_heartbeat_of_any_member() -> None:
     stage = two_members()
     stage.change_topics({"t": 6})
     check(stage, "")
@@ -158,7 +158,7 @@ def test_a_topic_that_nobody_reads_does_not_disturb_the_group() -> None:
     check(stage, "=> b@3")
 
 
-def test_a_topic_that_is_deleted_is_taken_away_and_its_successor_is_another_one() -> None:
+def test_a_deleted_topic_is_revoked_and_a_recreated_one_is_assigned_anew() -> None:
     stage = two_members()
     stage.change_topics({})
     stage.beat("b", 3, owned={"t": [2, 3]})
@@ -168,7 +168,7 @@ def test_a_topic_that_is_deleted_is_taken_away_and_its_successor_is_another_one(
     check(stage, "group 5\ntarget a t[0]\ntargets 5\nb@5 stable\n=> b@5")
 
 
-def test_a_topic_that_comes_later_is_read_by_those_who_named_it_or_whose_expression_matches_it() -> None:
+def test_a_new_topic_is_assigned_to_members_that_subscribed_by_name_or_regex() -> None:
     stage = ConsumerGroupHarness({"t": 1})
     stage.join("a", "later")
     stage.join("b", subscribed_topic_regex="la.*")
@@ -190,7 +190,7 @@ def test_a_topic_that_comes_later_is_read_by_those_who_named_it_or_whose_express
 
 
 def test_internal_topics_are_matched_like_others() -> None:
-    """As Kafka's coordinator does: it is clients that leave them out."""
+    """A regex subscription also matches internal topics, as in Kafka, where clients exclude them."""
     stage = ConsumerGroupHarness({"__consumer_offsets": 1, "t": 1})
     stage.join("a", subscribed_topic_regex=".*")
     assert stage.group().subscribed_topics() == frozenset({"__consumer_offsets", "t"})
@@ -228,7 +228,7 @@ def test_the_partition_metadata_of_kafka_4_0_is_deleted_with_the_next_epoch() ->
     stage.check_log()
 
 
-def test_a_member_in_a_state_of_a_newer_version_must_give_up_everything() -> None:
+def test_a_member_in_an_unknown_state_is_fenced_and_can_rejoin() -> None:
     stage = two_members()
     stage.log.append(encode_record(CurrentAssignment("g", "a", MemberAssignment(3, 3, 127, {topic_id("t"): {0: 3, 1: 3}}))))
     stage.fail_over()
@@ -272,7 +272,7 @@ def test_offsets_are_read_by_tools_and_by_members_in_their_epoch() -> None:
         assert refused.value.code is code
 
 
-def test_a_group_is_described_with_what_its_members_have_and_shall_have() -> None:
+def test_a_group_description_has_its_state_members_and_assignments() -> None:
     stage = two_members()
     stage.join("c", "t", server_assignor="range", instance_id="i", rack_id="r", subscribed_topic_regex="u")
     described = stage.describe()
@@ -288,7 +288,7 @@ def test_a_group_is_described_with_what_its_members_have_and_shall_have() -> Non
     assert (third["member_type"], third["client_id"], third["client_host"]) == (1, "client", "/10.0.0.1")
 
 
-def test_what_a_member_is_to_give_up_it_has_still_when_it_is_described() -> None:
+def test_a_description_lists_partitions_that_a_member_is_still_revoking() -> None:
     stage = two_members()
     stage.join("c", "t")
     stage.beat("b", 3, owned={"t": [2, 3]})
@@ -297,7 +297,7 @@ def test_what_a_member_is_to_give_up_it_has_still_when_it_is_described() -> None
     assert len(member["target_assignment"]["topic_partitions"][0]["partitions"]) == 1
 
 
-def test_a_group_that_there_is_not_is_told_in_the_description() -> None:
+def test_describing_an_unknown_group_returns_group_id_not_found() -> None:
     assert ConsumerGroupHarness().describe("none")["error_code"] == ErrorCode.group_id_not_found
 
 

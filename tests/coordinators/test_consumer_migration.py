@@ -1,4 +1,7 @@
-"""Groups that change their protocol while they work. What is answered was held against Apache Kafka 4.3.1."""
+"""Tests of migrating a running group between the classic and the KIP-848 protocol.
+
+The expected responses were checked against Apache Kafka 4.3.1.
+"""
 
 from typing import Any
 
@@ -18,8 +21,8 @@ def check(stage: ConsumerGroupHarness, expected: str) -> None:
     assert stage.read_trace().splitlines() == [line.strip() for line in expected.strip().splitlines()]
 
 
-def classic_stage(config: GroupConfig | None = None, topics: tuple[str, ...] = ("t",)) -> ConsumerGroupHarness:
-    """One classic member, static c of instance c1, has t[0 1] in generation 1."""
+def classic_harness(config: GroupConfig | None = None, topics: tuple[str, ...] = ("t",)) -> ConsumerGroupHarness:
+    """Return a harness with a stable classic group whose one static member, c1, owns both partitions in generation 1."""
     stage = ConsumerGroupHarness({"t": 2}, config)
     stage.classic_join("", *topics, group_instance_id="c1")
     stage.wait(3)
@@ -37,8 +40,8 @@ def classic_group(stage: ConsumerGroupHarness) -> ClassicGroup:
     return group
 
 
-def mixed_stage(policy: str = "bidirectional") -> ConsumerGroupHarness:
-    """k speaks KIP-848, c (static) and d the classic protocol; d gave nothing up yet."""
+def mixed_harness(policy: str = "bidirectional") -> ConsumerGroupHarness:
+    """Return a harness with a group that the KIP-848 member k and then the classic member d have just joined."""
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("k", "t")
     stage.classic_join("d", "t")
@@ -51,7 +54,10 @@ def mixed_stage(policy: str = "bidirectional") -> ConsumerGroupHarness:
 
 
 def test_a_member_with_an_empty_list_of_partitions_can_leave_after_the_last_owner() -> None:
-    """A classic assignor may name a topic without partitions for a surplus member."""
+    """After an upgrade, a member whose assignment lists a topic without partitions can leave after the topic's owner.
+
+    A classic assignor may give a surplus member such an assignment.
+    """
     stage = ConsumerGroupHarness({"t": 1})
     for number in range(2):
         stage.classic_join("", "t", group_instance_id=f"instance-{number}")
@@ -69,8 +75,8 @@ def test_a_member_with_an_empty_list_of_partitions_can_leave_after_the_last_owne
     stage.check_log()
 
 
-def test_a_classic_group_is_upgraded_when_a_member_of_the_new_protocol_joins_and_nobody_stops_before_it_must() -> None:
-    stage = classic_stage()
+def test_a_classic_group_is_upgraded_online_when_a_kip_848_member_joins() -> None:
+    stage = classic_harness()
     c = stage.name
     stage.join("k", "t")
     stage.classic_beat(c, 1, group_instance_id="c1")
@@ -114,7 +120,7 @@ def test_a_classic_group_is_upgraded_when_a_member_of_the_new_protocol_joins_and
     )
 
 
-def test_who_waits_for_a_rebalance_of_the_classic_group_is_told_to_join_again() -> None:
+def test_an_upgrade_fails_pending_classic_joins_with_rebalance_in_progress() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     assert stage.classic_join("", "t", group_instance_id="c1") is None
     stage.read_trace()
@@ -125,7 +131,7 @@ def test_who_waits_for_a_rebalance_of_the_classic_group_is_told_to_join_again() 
 
 
 def test_an_empty_classic_group_becomes_a_consumer_group_and_back() -> None:
-    stage = classic_stage()
+    stage = classic_harness()
     stage.classic_leave({"member_id": stage.name, "group_instance_id": "c1"})
     stage.join("k", "t")
     assert stage.group().epoch == 2
@@ -145,15 +151,15 @@ def test_an_empty_classic_group_becomes_a_consumer_group_and_back() -> None:
     ],
 )
 def test_an_upgrade_that_is_not_allowed_leaves_the_group_as_it_is(config: GroupConfig, topics: tuple[str, ...]) -> None:
-    stage = classic_stage(config, topics)
+    stage = classic_harness(config, topics)
     assert stage.join("k", "t")["error_code"] == ErrorCode.group_id_not_found
     check(stage, "=> GROUP_ID_NOT_FOUND")
     assert stage.classic_beat(stage.name, 1, group_instance_id="c1")["error_code"] == ErrorCode.none
 
 
 @pytest.mark.parametrize("assignment", [b"\0\1nonsense", write_assignment({"t": (0,)}, 0)[:-4] + b"\0\0\0\4data"])
-def test_members_whose_assignor_is_a_stranger_are_not_upgraded(assignment: bytes) -> None:
-    stage = classic_stage()
+def test_a_group_with_a_custom_assignment_format_is_not_upgraded(assignment: bytes) -> None:
+    stage = classic_harness()
     for member in classic_group(stage).members.values():
         member.assignment = assignment
     assert stage.join("k", "t")["error_code"] == ErrorCode.group_id_not_found
@@ -165,8 +171,8 @@ def test_a_group_of_another_kind_is_not_upgraded() -> None:
     assert stage.join("k", "t")["error_code"] == ErrorCode.group_id_not_found
 
 
-def test_a_member_is_upgraded_under_its_own_name() -> None:
-    stage = mixed_stage()
+def test_a_classic_member_can_upgrade_and_keep_its_member_id() -> None:
+    stage = mixed_harness()
     assert stage.join("d", "t")["member_epoch"] == 3
     assert [member["member_type"] for member in stage.describe()["members"]] == [1, 1]
     assert stage.classic_beat("d", 3)["error_code"] == ErrorCode.unknown_member_id
@@ -175,8 +181,8 @@ def test_a_member_is_upgraded_under_its_own_name() -> None:
 # --- classic members among others
 
 
-def test_a_classic_member_is_asked_for_an_id_first_and_for_a_protocol_that_all_have() -> None:
-    stage = mixed_stage()
+def test_a_classic_join_to_a_mixed_group_needs_a_member_id_and_a_common_protocol() -> None:
+    stage = mixed_harness()
     assert stage.classic_join("", "t")["error_code"] == ErrorCode.member_id_required
     mine = {"name": "mine", "metadata": subscription_bytes("t", {})}
     refused: list[dict[str, Any]] = [{"protocol_type": "connect"}, {"protocols": [mine]}]
@@ -189,7 +195,7 @@ def test_a_classic_member_is_asked_for_an_id_first_and_for_a_protocol_that_all_h
 
 
 def test_without_migration_only_the_present_classic_members_may_join() -> None:
-    stage = mixed_stage(policy="disabled")
+    stage = mixed_harness(policy="disabled")
     stage.join("s", "t", instance_id="s1")
     for member, instance in (("", None), ("e", None), ("", "c1"), ("", "s1")):
         answer = stage.classic_join(member, "t", group_instance_id=instance)
@@ -199,7 +205,7 @@ def test_without_migration_only_the_present_classic_members_may_join() -> None:
 
 
 def test_a_classic_member_of_another_generation_or_protocol_is_refused() -> None:
-    stage = mixed_stage()
+    stage = mixed_harness()
     assert stage.classic_beat("d", 9)["error_code"] == ErrorCode.illegal_generation
     assert stage.classic_sync("d", 9)["error_code"] == ErrorCode.illegal_generation
     assert stage.classic_sync("d", 3, protocol_name="other")["error_code"] == ErrorCode.inconsistent_group_protocol
@@ -208,7 +214,7 @@ def test_a_classic_member_of_another_generation_or_protocol_is_refused() -> None
 
 
 def keep_alive(stage: ConsumerGroupHarness) -> None:
-    """A minute of heartbeats: k does what it is told, and so does m; d only says that it is there."""
+    """Send heartbeats for a minute: members k and m follow their assignments, and classic member d never rejoins."""
     for _ in range(7):
         stage.wait(8.5)
         for name in ("k", "m"):
@@ -220,16 +226,16 @@ def keep_alive(stage: ConsumerGroupHarness) -> None:
     stage.wait(1)
 
 
-def test_a_classic_member_that_does_not_fetch_its_assignment_is_out() -> None:
-    """In spite of its heartbeats: within its rebalance timeout, 60 s."""
-    stage = mixed_stage(policy="disabled")
+def test_a_classic_member_that_does_not_sync_is_removed() -> None:
+    """A classic member that sends heartbeats but no SyncGroup is removed after its rebalance timeout of 60 s."""
+    stage = mixed_harness(policy="disabled")
     keep_alive(stage)
     assert set(stage.group().members) == {"k"}
     stage.check_log()
 
 
-def test_a_classic_member_that_does_not_join_when_it_is_asked_to_is_out() -> None:
-    stage = mixed_stage(policy="disabled")
+def test_a_classic_member_that_does_not_rejoin_in_a_rebalance_is_removed() -> None:
+    stage = mixed_harness(policy="disabled")
     stage.classic_sync("d", 3)
     stage.join("m", "t")
     keep_alive(stage)
@@ -239,7 +245,7 @@ def test_a_classic_member_that_does_not_join_when_it_is_asked_to_is_out() -> Non
 
 
 def test_an_operator_removes_a_static_member_by_its_instance() -> None:
-    stage = mixed_stage()
+    stage = mixed_harness()
     stage.classic_join("", "t", group_instance_id="c1")
     stage.read_trace()
     stage.classic_leave(
@@ -249,9 +255,9 @@ def test_an_operator_removes_a_static_member_by_its_instance() -> None:
     assert set(stage.group().members) == {"k", "d"}
 
 
-def test_when_a_classic_member_leaves_the_heartbeat_of_another_one_gives_away_what_it_had() -> None:
-    """A group that may not go back to the classic protocol, and has classic members only."""
-    stage = mixed_stage(policy="upgrade")
+def test_a_classic_heartbeat_reassigns_the_partitions_of_a_member_that_left() -> None:
+    """If downgrades are disabled, a classic member takes over the partitions when the last KIP-848 member leaves."""
+    stage = mixed_harness(policy="upgrade")
     stage.beat("k", -1)
     stage.classic_sync("d", 3)
     assert stage.classic_beat("d", 3)["error_code"] == ErrorCode.rebalance_in_progress
@@ -261,8 +267,8 @@ def test_when_a_classic_member_leaves_the_heartbeat_of_another_one_gives_away_wh
     check(stage, "=> assigned t[0 1]")
 
 
-def test_metadata_of_a_protocol_that_does_not_count_may_be_anything() -> None:
-    """In a classic group nobody looks at it; the group is upgraded, served and downgraded all the same."""
+def test_metadata_of_an_unselected_protocol_does_not_block_migration() -> None:
+    """A group can be upgraded and downgraded although a member has invalid metadata for an unselected protocol."""
     stage = ConsumerGroupHarness({"t": 2})
     protocols = [{"name": "mine", "metadata": b""}, {"name": "range", "metadata": subscription_bytes(["t"], {})}]
     stage.classic_join("", protocols=protocols, group_instance_id="c1")
@@ -283,8 +289,8 @@ def test_metadata_of_a_protocol_that_does_not_count_may_be_anything() -> None:
 # --- downgrade
 
 
-def test_when_the_last_member_of_the_new_protocol_leaves_the_group_is_a_classic_one_again() -> None:
-    stage = mixed_stage()
+def test_a_group_is_downgraded_when_its_last_kip_848_member_leaves() -> None:
+    stage = mixed_harness()
     stage.beat("k", -1)
     check(
         stage,
@@ -307,8 +313,8 @@ def test_when_the_last_member_of_the_new_protocol_leaves_the_group_is_a_classic_
     assert classic_group(stage).is_empty
 
 
-def test_the_same_when_its_session_is_over() -> None:
-    stage = mixed_stage()
+def test_a_group_is_downgraded_when_its_last_kip_848_member_expires() -> None:
+    stage = mixed_harness()
     stage.classic_sync("d", 3)
     for _ in range(5):
         stage.wait(10)
@@ -318,8 +324,8 @@ def test_the_same_when_its_session_is_over() -> None:
 
 
 def test_the_rebalance_of_a_downgrade_survives_a_fail_over() -> None:
-    """Otherwise nobody reads what the last member of the new protocol had."""
-    stage = mixed_stage()
+    """A downgraded group still rebalances after a failover, so that the departed member's partitions get an owner."""
+    stage = mixed_harness()
     stage.beat("k", -1)
     stage.fail_over()
     assert stage.classic_beat("d", 3)["error_code"] == ErrorCode.rebalance_in_progress
@@ -327,12 +333,12 @@ def test_the_rebalance_of_a_downgrade_survives_a_fail_over() -> None:
 
 @pytest.mark.parametrize("policy", ["disabled", "upgrade"])
 def test_a_downgrade_that_is_not_allowed_leaves_the_group_as_it_is(policy: str) -> None:
-    stage = mixed_stage(policy)
+    stage = mixed_harness(policy)
     stage.beat("k", -1)
     assert set(stage.group().members) == {"d"}
 
 
-def test_the_last_static_member_that_comes_back_as_a_classic_one_disturbs_nobody() -> None:
+def test_the_last_static_member_can_return_as_classic_without_a_rebalance() -> None:
     stage = ConsumerGroupHarness({"t": 2})
     stage.join("k", "t", instance_id="k1")
     stage.read_trace()
@@ -368,6 +374,6 @@ def test_assignments_are_read_as_they_were_written() -> None:
 
 
 @pytest.mark.parametrize("bad", [b"\0", b"\xff\xff\0\0\0\0", b"\0\0\x7f\xff\xff\xff", b"\0\0\0\0\0\1\0\1"])
-def test_what_is_no_subscription_is_told_so(bad: bytes) -> None:
+def test_a_malformed_subscription_raises_a_decode_error(bad: bytes) -> None:
     with pytest.raises(DecodeError):
         read_subscription(bad)

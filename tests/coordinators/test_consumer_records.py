@@ -1,4 +1,4 @@
-"""Records of consumer groups are, byte for byte, those of Apache Kafka: its 4.3.0 wrote the bytes that stand here."""
+"""Tests that consumer group records are encoded byte for byte as Apache Kafka 4.3.0 wrote them."""
 
 from uuid import UUID
 
@@ -113,7 +113,7 @@ def test_kafkas_bytes_are_written(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", KAFKA)
-def test_a_tombstone_names_the_same_thing_and_says_nothing_of_it(name: str) -> None:
+def test_a_tombstone_round_trips_with_its_key_and_no_value(name: str) -> None:
     key = bytes.fromhex(KAFKA[name][0])
     tombstone = decode_record(key, None)
     assert type(tombstone) is type(RECORDS[name])
@@ -125,7 +125,7 @@ def test_a_tombstone_names_the_same_thing_and_says_nothing_of_it(name: str) -> N
 
 @pytest.mark.parametrize("name", KAFKA)
 def test_a_value_that_is_cut_short_is_corrupt(name: str) -> None:
-    """At any byte, and not only at the end of a field."""
+    """A record value that is truncated at any byte raises CorruptRecord."""
     key, value = (bytes.fromhex(part) for part in KAFKA[name])
     if name == "partition_metadata":
         return  # its content is not looked at
@@ -134,18 +134,18 @@ def test_a_value_that_is_cut_short_is_corrupt(name: str) -> None:
             decode_record(key, value[:size])
 
 
-def test_a_value_of_a_version_to_come_is_corrupt() -> None:
+def test_a_value_of_a_future_version_is_corrupt() -> None:
     key, value = (bytes.fromhex(part) for part in KAFKA["group"])
     with pytest.raises(CorruptRecord, match="version 1"):
         decode_record(key, b"\0\1" + value[2:])
 
 
-def test_a_tag_of_a_version_to_come_is_stepped_over() -> None:
+def test_an_unknown_tagged_field_is_skipped() -> None:
     key, value = (bytes.fromhex(part) for part in KAFKA["group_without_hash"])
     assert decode_record(key, value[:-1] + b"\1\7\2xy") == RECORDS["group_without_hash"]
 
 
-def test_a_state_of_a_version_to_come_is_told_as_unknown() -> None:
+def test_a_member_state_of_a_future_version_is_read_as_unknown() -> None:
     key, value = (bytes.fromhex(part) for part in KAFKA["current"])
     record = decode_record(key, value[:10] + b"\x09" + value[11:])
     assert isinstance(record, CurrentAssignment)
@@ -154,7 +154,7 @@ def test_a_state_of_a_version_to_come_is_told_as_unknown() -> None:
 
 
 @pytest.mark.parametrize("key_type", [9, 10, 11, 12, 13, 14, 15])
-def test_share_groups_are_not_ours(key_type: int) -> None:
+def test_kafkas_share_group_records_are_ignored(key_type: int) -> None:
     assert decode_record(key_type.to_bytes(2, "big") + b"\0\1g", b"\0\0") is None
 
 

@@ -1,9 +1,9 @@
-"""Conversations whose answers Apache Kafka 4.3.1 gave, but where a script says otherwise. It was started with
+"""Golden-script tests of KIP-848 heartbeats, with the responses of Apache Kafka 4.3.1 unless a script says otherwise.
 
-    group.consumer.assignment.interval.ms=0  group.consumer.max.size=4
+Kafka ran with `group.consumer.assignment.interval.ms=0` and `group.consumer.max.size=4`.
 
-A heartbeat is a member, its epoch, `v0` if not v1, and what it says (`patience`: the rebalance timeout, ms); `-` is empty. The
-line below it is the answer.
+A heartbeat line has a member, its epoch, `v0` unless the version is 1, and the fields (`patience` is the rebalance timeout in
+ms). `-` means empty. The next line is the response.
 """
 
 from pathlib import Path
@@ -41,22 +41,22 @@ def parsed(name: str, text: str) -> Any:
             return text.replace("_", " ")
 
 
-def say(stage: ConsumerGroupHarness, line: str) -> str:
+def send_heartbeat(stage: ConsumerGroupHarness, line: str) -> str:
     member, epoch, *words = line.split()
     fields = [word.partition("=") for word in words if word != "v0"]
-    told = {FIELDS[name]: parsed(name, text) for name, _, text in fields}
-    stage.beat("" if member == "-" else member, int(epoch), 0 if "v0" in words else 1, **told)
+    values = {FIELDS[name]: parsed(name, text) for name, _, text in fields}
+    stage.beat("" if member == "-" else member, int(epoch), 0 if "v0" in words else 1, **values)
     return stage.read_trace().splitlines()[-1]
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
-def test_a_conversation(path: Path) -> None:
+def test_a_heartbeat_script_gets_its_recorded_responses(path: Path) -> None:
     head, _, body = path.read_text().partition("\n\n")
     topics = [part.partition(":") for part in head.splitlines()[-1].split()[1:]]
     stage = ConsumerGroupHarness({name: int(count) for name, _, count in topics}, GroupConfig(group_consumer_max_size=4))
     played = []
     for line in [line for line in body.splitlines() if not line.startswith("    ")]:
-        answer = say(stage, line)
+        answer = send_heartbeat(stage, line)
         stage.check_log()
         played += [line, f"    {answer}"]
     assert "\n".join(played) + "\n" == body

@@ -1,5 +1,6 @@
-"""Consumers of both protocols that come, go, crash, restart, lose answers and take their time, in random order: no partition
-ever has two owners, what is known is what was logged, and once there is quiet every partition is read.
+"""Randomized tests of a group whose classic and KIP-848 consumers join, leave, crash, stall and lose responses.
+
+No partition may have two owners, the state must match the log, and after the faults every partition must be assigned.
 """
 
 from dataclasses import dataclass, field
@@ -24,8 +25,10 @@ LOST = (ErrorCode.unknown_member_id, ErrorCode.fenced_member_epoch, ErrorCode.fe
 
 @dataclass
 class Consumer:
-    """An honest one: what it is told to give up it reads on until it says so. When an answer was lost it begins with nothing new
-    before it hears again: the coordinator may have taken its silence about a partition for a release, which the protocol allows.
+    """A simulated KIP-848 consumer that keeps reading a revoked partition until it reports the release.
+
+    After a lost response, it starts no new partition until the next response. The protocol lets the coordinator treat a partition
+    that the member did not report as released.
     """
 
     name: str
@@ -57,7 +60,7 @@ class Consumer:
                 self.told = {(topic, index) for topic, indexes in assigned(answer).items() for index in indexes}
 
     def settle(self) -> None:
-        """It has finished with what it gave up, and begins with what it got."""
+        """Stop reading the revoked partitions, and start reading the newly assigned ones."""
         self.has = self.has & self.told if self.full else set(self.told)
 
     def leave(self, stage: ConsumerGroupHarness, epoch: int) -> None:
@@ -66,8 +69,10 @@ class Consumer:
 
 @dataclass
 class ClassicConsumer(Consumer):
-    """One that has not been upgraded: it joins and syncs whenever its heartbeat is refused. An eager one gives up everything
-    before it joins, a cooperative one only what it is not assigned any more."""
+    """A simulated consumer of the classic protocol, which rejoins and syncs whenever its heartbeat is rejected.
+
+    An eager one revokes all partitions before it joins. A cooperative one revokes only those that it has lost.
+    """
 
     eager: bool = False
     joins: bool = True  # its next step is JoinGroup
@@ -75,7 +80,7 @@ class ClassicConsumer(Consumer):
     def beat(self, stage: ConsumerGroupHarness, *, hears: bool = True) -> None:
         if not self.joins:
             answer = stage.classic_beat(self.name, self.epoch)
-            self._heed(answer, hears)
+            self._on_response(answer, hears)
             if not self.joins:
                 return
         if self.eager:
@@ -94,11 +99,11 @@ class ClassicConsumer(Consumer):
         answer = stage.classic_sync(self.name, self.epoch)
         if answer is None:  # the group is a classic one, and waits for its leader
             return
-        self._heed(answer, hears)
+        self._on_response(answer, hears)
         if hears and answer["error_code"] == ErrorCode.none:
             self.told = {(topic_id(name), index) for name, indexes in synced(answer).items() for index in indexes}
 
-    def _heed(self, answer: dict[str, Any], hears: bool) -> None:
+    def _on_response(self, answer: dict[str, Any], hears: bool) -> None:
         self.full = not hears
         if hears and answer["error_code"] != ErrorCode.none:
             self.joins = True
@@ -119,7 +124,7 @@ def _listed(items: set[Item]) -> list[dict[str, Any]]:
 
 
 class Walk:
-    """All chance is drawn from the seed."""
+    """A seeded random sequence of consumer actions, topic changes and failovers in one consumer group."""
 
     def __init__(self, seed: int) -> None:
         self.chance = Random(seed)
@@ -134,37 +139,37 @@ class Walk:
 
     def step(self) -> None:
         chance = self.chance.random
-        drawn = chance()
-        if not self.alive or (drawn < 0.12 and len(self.alive) < 6):
+        roll = chance()
+        if not self.alive or (roll < 0.12 and len(self.alive) < 6):
             self.alive.append(self._new())
-        elif drawn < 0.17:
+        elif roll < 0.17:
             self._pick().leave(self.stage, -1)
             self._drop_left()
-        elif drawn < 0.21:
+        elif roll < 0.21:
             self.crashed.append(self._take())
-        elif drawn < 0.24:
+        elif roll < 0.24:
             self._restart_static()
-        elif drawn < 0.27 and self.crashed:
+        elif roll < 0.27 and self.crashed:
             self.alive.append(self.crashed.pop())  # it was only asleep
-        elif drawn < 0.31:
+        elif roll < 0.31:
             self._change_topics()
-        elif drawn < 0.34:
+        elif roll < 0.34:
             self.stage.fail_over()
-        elif drawn < 0.40:
+        elif roll < 0.40:
             self.stage.wait(self.chance.uniform(1, 20))
-        elif drawn < 0.45 and self.mixed:
+        elif roll < 0.45 and self.mixed:
             consumer = self._pick()
             if isinstance(consumer, ClassicConsumer):
                 return
             consumer.subscription, consumer.full = self._subscription(), True  # as after a lost answer
-        elif drawn < 0.60:
+        elif roll < 0.60:
             self._pick().settle()
         else:
             self._pick().beat(self.stage, hears=chance() < 0.9)
 
-    def calm_down(self) -> None:
+    def run_without_faults(self) -> None:
         self.stage.wait(60)
-        if all(isinstance(one, ClassicConsumer) for one in self.alive):
+        if all(isinstance(member, ClassicConsumer) for member in self.alive):
             self.alive.append(Consumer("last", self._subscription()))
         for _ in range(QUIET_ROUNDS):
             for consumer in self.alive:
@@ -196,10 +201,10 @@ class Walk:
 
     def _drop_left(self) -> None:
         members = self.group().members
-        self.alive = [one for one in self.alive if one.epoch == 0 or one.name in members]
+        self.alive = [consumer for consumer in self.alive if consumer.epoch == 0 or consumer.name in members]
 
     def _restart_static(self) -> None:
-        static = [one for one in self.alive if one.instance_id is not None and one.epoch > 0]
+        static = [consumer for consumer in self.alive if consumer.instance_id is not None and consumer.epoch > 0]
         if static:
             old = self.chance.choice(static)
             old.leave(self.stage, -2)
@@ -230,38 +235,38 @@ class Walk:
         self._check_revocations(group)
 
     def _check_owners(self, group: ConsumerGroup) -> None:
-        """Of those that are members still; who was fenced will hear of it."""
-        members = [one for one in (*self.alive, *self.crashed) if one.name in group.members]
-        held = sorted((item, one.name) for one in members for item in one.holds)
+        """Assert that no partition is read by two current members. Consumers that were fenced are exempt."""
+        members = [consumer for consumer in (*self.alive, *self.crashed) if consumer.name in group.members]
+        held = sorted((item, consumer.name) for consumer in members for item in consumer.holds)
         for (item, first), (other, second) in pairwise(held):
             assert item != other, (item, first, second)
-        for one in members:
-            for topic, partition in one.holds:
-                assert group.owner(topic, partition) in (one.name, None), (one.name, topic, partition)
+        for consumer in members:
+            for topic, partition in consumer.holds:
+                assert group.owner(topic, partition) in (consumer.name, None), (consumer.name, topic, partition)
 
     def _check_revocations(self, group: ConsumerGroup) -> None:
-        """Nothing is taken from a member that shall have it."""
+        """Assert that no member starts revoking a partition that is in its target assignment."""
         for name, member in group.members.items():
             revoking = {(topic, index) for topic, epochs in member.position.revoking.items() for index in epochs}
             target = {(topic, index) for topic, indexes in group.targets.get(name, {}).items() for index in indexes}
             assert not (revoking - self.revoking.get(name, set())) & target, name
             self.revoking[name] = revoking
 
-    def check_calm(self) -> None:
+    def check_converged(self) -> None:
         group = self.group()
         assert group.state_name == "Stable"
-        assert {one.epoch for one in self.alive} == {group.epoch}
+        assert {consumer.epoch for consumer in self.alive} == {group.epoch}
         read = {name for name in group.subscribed_topics() or () if name in self.topics}
-        every = [item for one in self.alive for item in one.has]
+        every = [item for consumer in self.alive for item in consumer.has]
         assert sorted(every) == sorted((topic_id(name), index) for name in read for index in range(self.topics[name]))
 
 
 @pytest.mark.parametrize("seed", slow_except(range(3), range(24)))
-def test_a_walk(seed: int) -> None:
+def test_random_consumers_never_share_a_partition_and_end_up_reading_all(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(STEPS):
         walk.step()
         walk.check()
-    walk.calm_down()
+    walk.run_without_faults()
     walk.check()
-    walk.check_calm()
+    walk.check_converged()

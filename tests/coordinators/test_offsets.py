@@ -1,4 +1,4 @@
-"""Tests of committed offsets: who may commit, what is answered, what is logged, and when it all goes away."""
+"""Tests of committing, fetching, deleting and expiring the offsets of consumer groups."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.errors import ClusterError
 
 from .consumer_stage import image_of, topic_id
-from .offsets_harness import WALL_MS, Desk
+from .offsets_harness import WALL_MS, OffsetsHarness
 
 MINUTE_MS = 60_000
 
@@ -18,8 +18,8 @@ MINUTE_MS = 60_000
 # --- committing and fetching
 
 
-def test_what_was_committed_is_fetched_also_from_the_log_alone() -> None:
-    desk = Desk()
+def test_committed_offsets_are_fetched_before_and_after_a_reload() -> None:
+    desk = OffsetsHarness()
     assert desk.commit({"t": {0: (5, "note"), 2: 7}}) == [("t", 0, "none"), ("t", 2, "none")]
     expected = {("t", 0): (5, 4, "note"), ("t", 1): (-1, -1, ""), ("t", 2): (7, 4, "")}
     assert desk.fetch({"t": [0, 1, 2]}) == expected
@@ -32,7 +32,7 @@ def test_what_was_committed_is_fetched_also_from_the_log_alone() -> None:
 
 
 def test_all_topics_of_a_group_are_fetched_without_naming_one() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     desk.commit({"u": {0: 1}, "t": {1: 2}})
     desk.commit({"t": {0: 9}}, group="other")
     assert desk.fetch(None) == {("t", 1): (2, 4, ""), ("u", 0): (1, 4, "")}
@@ -40,7 +40,7 @@ def test_all_topics_of_a_group_are_fetched_without_naming_one() -> None:
 
 
 def test_each_partition_that_does_not_exist_is_refused_by_itself() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     answer = desk.commit({"t": {0: 1, 3: 1}, "nothing": {0: 1}})
     assert answer == [
         ("t", 0, "none"),
@@ -51,7 +51,7 @@ def test_each_partition_that_does_not_exist_is_refused_by_itself() -> None:
 
 
 def test_metadata_is_taken_up_to_its_limit_as_java_counts_it() -> None:
-    desk = Desk(offset_metadata_max_bytes=4)
+    desk = OffsetsHarness(offset_metadata_max_bytes=4)
     answer = desk.commit(
         {"t": {0: (1, "four"), 1: (1, "five!"), 2: (1, "\U0001f600\U0001f600")}, "u": {0: (1, "a\U0001f600\U0001f600")}}
     )
@@ -64,7 +64,7 @@ def test_metadata_is_taken_up_to_its_limit_as_java_counts_it() -> None:
 
 
 def test_topics_go_by_their_ids_in_version_10() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     answer = desk.commit({"t": {0: 1}, "nothing": {0: 1}}, version=10)
     assert answer == [(str(topic_id("t")), 0, "none"), (str(topic_id("nothing")), 0, "unknown_topic_id")]
     fetched = desk.fetch({"t": [0], "nothing": [0]}, version=10)
@@ -75,21 +75,21 @@ def test_topics_go_by_their_ids_in_version_10() -> None:
 
 @pytest.mark.parametrize(("version", "code"), [(8, "illegal_generation"), (9, "group_id_not_found")])
 def test_a_member_of_a_group_that_does_not_exist_commits_nothing(version: int, code: str) -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     answer = desk.commit({"t": {0: 1}}, version=version, generation_id_or_member_epoch=3, member_id="m")
     assert (answer, desk.log) == ([("t", 0, code)], [])
 
 
-def test_only_members_of_the_generation_commit_for_a_group_that_has_some() -> None:
-    desk = Desk()
+def test_a_group_with_members_accepts_commits_only_from_its_current_generation() -> None:
+    desk = OffsetsHarness()
     member = desk.join("t")
     assert desk.commit({"t": {0: 1}}) == [("t", 0, "unknown_member_id")]
     assert desk.commit({"t": {0: 1}}, generation_id_or_member_epoch=7, member_id=member) == [("t", 0, "illegal_generation")]
     assert desk.commit({"t": {0: 1}}, generation_id_or_member_epoch=1, member_id=member) == [("t", 0, "none")]
 
 
-def test_a_member_that_commits_is_alive() -> None:
-    desk = Desk()
+def test_a_commit_renews_the_session_of_its_member() -> None:
+    desk = OffsetsHarness()
     member = desk.join("t", session_timeout_ms=10_000)
     for _ in range(4):
         desk.pass_time(6)
@@ -102,7 +102,7 @@ def test_a_member_that_commits_is_alive() -> None:
 
 
 def test_offsets_of_a_topic_that_members_read_stay() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     desk.commit({"t": {0: 1}, "u": {0: 1}})
     desk.join("t")
     assert desk.delete({"t": [0], "u": [0, 1]}) == [
@@ -115,8 +115,8 @@ def test_offsets_of_a_topic_that_members_read_stay() -> None:
     assert desk.fetch(None) == {("t", 0): (1, 4, "")}
 
 
-def test_offsets_are_not_deleted_from_a_group_that_is_not_there_or_not_understood() -> None:
-    desk = Desk()
+def test_offset_delete_refuses_an_unknown_group_and_an_active_non_consumer_group() -> None:
+    desk = OffsetsHarness()
     with pytest.raises(ClusterError, match="group_id_not_found"):
         desk.delete({"t": [0]})
     desk.join(protocol_type="connect")
@@ -124,8 +124,8 @@ def test_offsets_are_not_deleted_from_a_group_that_is_not_there_or_not_understoo
         desk.delete({"t": [0]})
 
 
-def test_a_group_goes_with_its_offsets_once_it_is_empty() -> None:
-    desk = Desk()
+def test_only_an_empty_group_can_be_deleted_and_its_offsets_are_deleted_too() -> None:
+    desk = OffsetsHarness()
     desk.join("t", session_timeout_ms=10_000)
     with pytest.raises(ClusterError, match="non_empty_group"):
         desk.shard.delete_group("g", 1)
@@ -141,7 +141,7 @@ def test_a_group_goes_with_its_offsets_once_it_is_empty() -> None:
 
 
 def test_offsets_of_a_deleted_topic_are_dropped() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     desk.commit({"t": {0: 1}, "u": {0: 1}})
     desk.commit({"t": {1: 1}}, group="other")
     desk.log.clear()
@@ -151,7 +151,7 @@ def test_offsets_of_a_deleted_topic_are_dropped() -> None:
 
 
 def test_offsets_of_a_topic_that_was_deleted_while_nobody_coordinated_are_dropped() -> None:
-    desk = Desk()
+    desk = OffsetsHarness()
     desk.commit({"t": {0: 1}, "u": {0: 1}})
     desk.image = image_of({"u": 1})
     desk.reload()
@@ -163,7 +163,7 @@ def test_offsets_of_a_topic_that_was_deleted_while_nobody_coordinated_are_droppe
 
 
 def test_offsets_without_members_expire_by_the_time_of_their_commit() -> None:
-    desk = Desk(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
+    desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     desk.commit({"t": {0: 1}})
     desk.pass_time(5 * 60)
     desk.commit({"t": {1: 1}})
@@ -175,7 +175,7 @@ def test_offsets_without_members_expire_by_the_time_of_their_commit() -> None:
 
 
 def test_offsets_of_a_group_are_kept_while_it_has_members_and_then_for_the_whole_retention() -> None:
-    desk = Desk(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
+    desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     member = desk.join("t", session_timeout_ms=30 * MINUTE_MS)
     desk.commit({"t": {0: 1}}, generation_id_or_member_epoch=1, member_id=member)
     desk.pass_time(39 * 60)  # the session ends within, and a new count begins
@@ -185,16 +185,16 @@ def test_offsets_of_a_group_are_kept_while_it_has_members_and_then_for_the_whole
     assert desk.shard.groups() == []
 
 
-def test_members_keep_only_what_they_still_read() -> None:
-    desk = Desk(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
+def test_offsets_of_unsubscribed_topics_expire_in_an_active_group() -> None:
+    desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     desk.commit({"t": {0: 1}, "u": {0: 1}})
     desk.join("t", session_timeout_ms=30 * MINUTE_MS)
     desk.pass_time(12 * 60)
     assert desk.fetch(None) == {("t", 0): (1, 4, "")}
 
 
-def test_a_client_of_old_has_its_own_retention() -> None:
-    desk = Desk(offsets_retention_minutes=60, offsets_retention_check_interval_ms=MINUTE_MS)
+def test_offset_commit_version_4_can_set_its_own_retention() -> None:
+    desk = OffsetsHarness(offsets_retention_minutes=60, offsets_retention_check_interval_ms=MINUTE_MS)
     desk.commit({"t": {0: 1}}, version=4, retention_time_ms=2 * MINUTE_MS)
     desk.commit({"t": {1: 1}}, version=4, retention_time_ms=-1)
     desk.pass_time(3 * 60)
@@ -203,7 +203,7 @@ def test_a_client_of_old_has_its_own_retention() -> None:
 
 def test_many_offsets_expire_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorumlog.coordinators.groups.offsets.EXPIRED_MAX", 3)
-    desk = Desk(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
+    desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     for number in range(5):
         desk.commit({"t": {0: 1, 1: 1}}, group=f"g{number}")
     steps = []
@@ -217,8 +217,8 @@ def test_many_offsets_expire_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     assert desk.shard.groups() == []
 
 
-def test_a_group_whose_topics_nobody_knows_is_not_touched_by_the_image() -> None:
-    desk = Desk()
+def test_a_new_image_without_deleted_topics_leaves_offsets_unchanged() -> None:
+    desk = OffsetsHarness()
     desk.commit({"t": {0: 1}})
     desk.log.clear()
     desk.show(
@@ -234,7 +234,7 @@ def test_a_group_whose_topics_nobody_knows_is_not_touched_by_the_image() -> None
 
 @pytest.mark.parametrize(("commits", "kept"), [(True, {("t", 0): 7, ("t", 3): 0}), (False, {})])
 def test_the_start_of_a_new_partition_expires_in_a_group_that_never_commits(commits, kept):
-    desk = Desk()
+    desk = OffsetsHarness()
     desk.commit({"t": {0: 7}} if commits else {})
     member = desk.join("t", session_timeout_ms=30 * MINUTE_MS)
     configs = PersistentMap({"t": PersistentMap({"quorumlog.growth": "3>6"})})

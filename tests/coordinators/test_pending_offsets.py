@@ -1,4 +1,4 @@
-"""Offsets that are committed in transactions: they count from the end of those on, and not before (KIP-98, KIP-447)."""
+"""Tests that offsets committed in a transaction take effect only when the transaction commits (KIP-98, KIP-447)."""
 
 from typing import Any
 
@@ -6,13 +6,13 @@ import pytest
 
 from quorumlog.coordinators.results import Body, GroupRequest, TransactionalWriter
 from quorumlog.wire.codec import decode_request, encode_request
-from tests.coordinators.offsets_harness import Desk
+from tests.coordinators.offsets_harness import OffsetsHarness
 
 NONE = (-1, -1, "")
 
 
-class Transacting(Desk):
-    """A desk to which producers come too. Their records and the ends of their transactions are in its log."""
+class TransactionalOffsetsHarness(OffsetsHarness):
+    """A group coordinator harness that also logs and replays transactional offset commits and their markers."""
 
     def commit_as(self, producer_id: int, topics: Body, **fields: Any) -> list[tuple[str, int, str]]:
         body = {
@@ -38,9 +38,9 @@ class Transacting(Desk):
         assert result.writer is writer or not result.records
         self.events += [(producer_id, record) for record in result.records]
         return [
-            (topic["name"], one["partition_index"], one["error_code"].name)
+            (topic["name"], partition["partition_index"], partition["error_code"].name)
             for topic in result.replies[0].body["topics"]
-            for one in topic["partitions"]
+            for partition in topic["partitions"]
         ]
 
     def end(self, producer_id: int, *, commit: bool) -> None:
@@ -48,19 +48,19 @@ class Transacting(Desk):
         self.shard.replay_end(producer_id, is_commit=commit)
 
     def stable(self, topics: dict[str, list[int]] | None, group: str = "g") -> list[str]:
-        """The code of each partition, asked for stable offsets."""
+        """Fetch offsets with `require_stable`, and return each partition's error name."""
         named = topics and [{"name": name, "partition_indexes": parts} for name, parts in topics.items()]
         body = {"group_id": group, "topics": named, "member_id": None, "member_epoch": -1}
         message = decode_request(9, 9, encode_request(9, 9, {"groups": [body], "require_stable": True})).groups[0]
         result = self.shard.fetch_offsets(GroupRequest(1, 9, message), self.now, requires_stable=True)
-        return [one["error_code"].name for topic in result.replies[0].body["topics"] for one in topic["partitions"]]
+        return [partition["error_code"].name for topic in result.replies[0].body["topics"] for partition in topic["partitions"]]
 
     def _take(self, result: Any) -> None:
         self.events = [*getattr(self, "events", []), *((-1, record) for record in result.records)]
         super()._take(result)
 
     def reload(self) -> None:
-        """Another shard, from all that was logged, in its order."""
+        """Replace the shard with a new one that replays all records and transaction markers in order."""
         events, self.events = self.events, []
         self.shard = self._new_shard()
         for producer_id, event in events:
@@ -76,9 +76,12 @@ class Transacting(Desk):
 
 @pytest.mark.parametrize("commit", [True, False])
 @pytest.mark.parametrize("reload_at", [0, 1, 2])
-def test_offsets_of_a_transaction_count_when_it_has_ended_well(commit: bool, reload_at: int) -> None:
-    """Before that who requires stable ones is told to come again; it is the same after a change of coordinators at any time."""
-    desk = Transacting()
+def test_transactional_offsets_take_effect_only_when_the_transaction_commits(commit: bool, reload_at: int) -> None:
+    """Transactional offsets stay invisible until the commit, even across a coordinator failover.
+
+    Until the transaction ends, a fetch with `require_stable` gets UNSTABLE_OFFSET_COMMIT.
+    """
+    desk = TransactionalOffsetsHarness()
     desk.commit({"t": {0: 5}})
     desk.commit_as(7, {"t": {0: 9, 1: 3}})
     if reload_at == 1:
@@ -95,8 +98,8 @@ def test_offsets_of_a_transaction_count_when_it_has_ended_well(commit: bool, rel
 
 
 def test_of_several_offsets_the_one_that_was_logged_last_counts() -> None:
-    """Not the one whose transaction ended last; a plain one outdoes what is pending."""
-    desk = Transacting()
+    """The offset that was written to the log last wins, whichever transaction commits last."""
+    desk = TransactionalOffsetsHarness()
     desk.commit_as(1, {"t": {0: 10, 1: 10}})
     desk.commit_as(2, {"t": {0: 20}})
     desk.commit({"t": {1: 30}})
@@ -108,9 +111,9 @@ def test_of_several_offsets_the_one_that_was_logged_last_counts() -> None:
     assert desk.fetch({"t": [0, 1]}) == again
 
 
-def test_what_is_pending_keeps_its_group_and_goes_with_it() -> None:
-    """A group is not forgotten while a transaction may commit for it; deleted, nothing of that comes back."""
-    desk = Transacting(offsets_retention_minutes=1, offsets_retention_check_interval_ms=60_000)
+def test_pending_offsets_keep_a_group_from_expiring_and_are_deleted_with_it() -> None:
+    """A group with pending transactional offsets does not expire, and deleting the group discards those offsets."""
+    desk = TransactionalOffsetsHarness(offsets_retention_minutes=1, offsets_retention_check_interval_ms=60_000)
     desk.commit_as(7, {"t": {0: 9}})
     desk.pass_time(300)
     assert [group["group_id"] for group in desk.shard.groups()] == ["g"]
@@ -119,9 +122,9 @@ def test_what_is_pending_keeps_its_group_and_goes_with_it() -> None:
     assert desk.fetch({"t": [0]}) == {("t", 0): NONE}
 
 
-def test_a_transaction_commits_for_a_member_or_for_nobody_in_particular() -> None:
-    """Producers of old say nothing of a member; those that do are held to it."""
-    desk = Transacting()
+def test_a_transactional_commit_is_validated_only_if_it_names_a_member() -> None:
+    """TxnOffsetCommit may omit the member, as old producers do, but a given member id and generation must be current."""
+    desk = TransactionalOffsetsHarness()
     assert desk.commit_as(7, {"t": {0: 1}}, generation_id=3, member_id="m") == [("t", 0, "illegal_generation")]
     assert desk.commit_as(7, {"t": {0: 1, 9: 1}}) == [("t", 0, "none"), ("t", 9, "unknown_topic_or_partition")]
     member_id = desk.join("t")

@@ -1,4 +1,4 @@
-"""Tests of the records of offsets and classic groups: bytes laid out by hand after Kafka's schema, each version, and damage."""
+"""Tests of encoding and decoding offset and classic group records: Kafka's layout, every version, and corruption."""
 
 import struct
 
@@ -97,14 +97,14 @@ def group_read(version: int) -> GroupState:
 
 
 def test_an_offset_is_written_as_kafka_writes_it() -> None:
-    """Key type 1 and value version 3, byte by byte."""
+    """An offset commit is encoded byte for byte in Kafka's format, with key type 1 and value version 3."""
     record = encode_record(OffsetCommit("g1", "top", 7, CommittedOffset(9, 4, "note", STAMP, -1)))
     assert record.key == OFFSET_KEY
     assert record.value == bytes.fromhex("0003 0000000000000009 00000004 0004 6e6f7465") + STAMP_BYTES
 
 
-def test_an_offset_with_an_end_of_its_own_is_written_as_version_1() -> None:
-    """Only version 1 has a place for the time of expiry."""
+def test_an_offset_with_an_expiry_time_is_written_as_version_1() -> None:
+    """An offset with its own expiry time is encoded as value version 1, the only version with that field."""
     committed = CommittedOffset(9, -1, "", STAMP, STAMP + 1)
     record = encode_record(OffsetCommit("g1", "top", 7, committed))
     assert record.value == bytes.fromhex("0001 0000000000000009 0000") + STAMP_BYTES + struct.pack(">q", STAMP + 1)
@@ -124,21 +124,21 @@ def test_an_offset_with_an_end_of_its_own_is_written_as_version_1() -> None:
 )
 @pytest.mark.parametrize("key_type", [0, 1])
 def test_each_version_of_an_offset_is_read(key_type: int, value: bytes, leader_epoch: int, expires: int) -> None:
-    """The last one has a topic id as its tag, as brokers after 4.0 may write it."""
+    """Offset records of versions 0 to 4 are decoded, including the topic id tag that Kafka after 4.0 may write."""
     key = struct.pack(">h", key_type) + OFFSET_KEY[2:]
     expected = CommittedOffset(9, leader_epoch, "x", STAMP, expires)
     assert decode_record(key, value) == OffsetCommit("g1", "top", 7, expected)
 
 
 def test_a_group_is_written_as_kafka_writes_it() -> None:
-    """Key type 2 and value version 3, byte by byte."""
+    """A classic group is encoded byte for byte in Kafka's format, with key type 2 and value version 3."""
     record = encode_record(GroupMetadata("g1", group_read(3)))
     assert (record.key, record.value) == (GROUP_KEY, group_bytes(3))
 
 
 @pytest.mark.parametrize(("key", "value"), [(KAFKA_GROUP_KEY, KAFKA_GROUP), (KAFKA_EMPTY_KEY, KAFKA_EMPTY)])
 def test_a_group_of_kafka_is_read_and_written_alike(key: bytes, value: bytes) -> None:
-    """Byte for byte what the real broker has in its log."""
+    """A group record from a real Kafka broker's log decodes, and encodes to the same bytes again."""
     record = decode_record(key, value)
     assert isinstance(record, GroupMetadata)
     assert record.state is not None
@@ -147,7 +147,10 @@ def test_a_group_of_kafka_is_read_and_written_alike(key: bytes, value: bytes) ->
 
 
 def test_an_offset_of_kafka_is_read() -> None:
-    """Kafka 4.3 writes version 4 with the topic's id as a tag; ours can be read by every broker that reads version 3."""
+    """An offset record that Kafka 4.3 wrote (version 4, with a topic id tag) is decoded correctly.
+
+    quorumlog itself writes version 3, which older brokers can also read.
+    """
     record = decode_record(KAFKA_OFFSET_KEY, KAFKA_OFFSET)
     assert isinstance(record, OffsetCommit)
     assert (record.topic, record.partition) == ("orders", 0)
@@ -157,20 +160,20 @@ def test_an_offset_of_kafka_is_read() -> None:
 
 
 def test_an_empty_group_has_nulls() -> None:
-    """No protocol, no leader: length -1."""
+    """An empty group's missing protocol and leader are encoded as null strings (length -1)."""
     record = encode_record(GroupMetadata("g1", GroupState("consumer", 6, None, None, STAMP, ())))
     assert record.value == bytes.fromhex("0003 0008") + b"consumer" + bytes.fromhex("00000006 ffff ffff") + STAMP_BYTES + bytes(4)
 
 
 @pytest.mark.parametrize("version", range(5))
 def test_each_version_of_a_group_is_read(version: int) -> None:
-    """Fields come and go with the version; a missing rebalance timeout is the session timeout."""
+    """Group records of versions 0 to 4 are decoded, and a missing rebalance timeout defaults to the session timeout."""
     assert decode_record(GROUP_KEY, group_bytes(version)) == GroupMetadata("g1", group_read(version))
 
 
 @pytest.mark.parametrize("key", [OFFSET_KEY, GROUP_KEY])
 def test_a_tombstone_has_no_value(key: bytes) -> None:
-    """Key alone, both ways."""
+    """A tombstone decodes and encodes again with the same key and a null value."""
     record = decode_record(key, None)
     assert record is not None
     assert encode_record(record).key == key
@@ -180,7 +183,7 @@ def test_a_tombstone_has_no_value(key: bytes) -> None:
 @settings(max_examples=60)
 @given(COMMITS | GROUPS)
 def test_what_is_written_is_read(record: OffsetCommit | GroupMetadata) -> None:
-    """Any record survives the way to the log and back."""
+    """Any offset or group record is unchanged by encoding and decoding."""
     written = encode_record(record)
     assert decode_record(written.key, written.value) == record
 
@@ -191,7 +194,7 @@ def test_what_is_written_is_read(record: OffsetCommit | GroupMetadata) -> None:
     + [(GROUP_KEY, group_bytes(version)) for version in range(5)],
 )
 def test_a_cut_record_is_corrupt(key: bytes, value: bytes) -> None:
-    """At each byte of key and value, and with a byte too many."""
+    """A key or value that is truncated at any byte, or a value with an extra byte, raises CorruptRecord."""
     for end in range(2, len(key)):
         with pytest.raises(CorruptRecord):
             decode_record(key[:end], value)
@@ -203,7 +206,7 @@ def test_a_cut_record_is_corrupt(key: bytes, value: bytes) -> None:
 @settings(max_examples=200)
 @given(st.sampled_from([0, 1, 2]), st.binary(max_size=30), st.binary(max_size=40), st.integers(0, 4))
 def test_garbage_is_corrupt_and_nothing_worse(key_type: int, key: bytes, value: bytes, version: int) -> None:
-    """Whatever the bytes, it is a record or CorruptRecord."""
+    """Decoding random bytes either succeeds or raises CorruptRecord, and never raises another exception."""
     for raw_key in (struct.pack(">h", key_type) + key, OFFSET_KEY, GROUP_KEY):
         try:
             decode_record(raw_key, struct.pack(">h", version) + value)
@@ -214,17 +217,17 @@ def test_garbage_is_corrupt_and_nothing_worse(key_type: int, key: bytes, value: 
 @pytest.mark.parametrize("key", [OFFSET_KEY, GROUP_KEY])
 @pytest.mark.parametrize("version", [-1, 5])
 def test_an_unknown_version_is_corrupt(key: bytes, version: int) -> None:
-    """A newer value cannot be guessed."""
+    """A record value with an unknown version raises CorruptRecord, because its layout cannot be guessed."""
     with pytest.raises(CorruptRecord, match=f"version {version}"):
         decode_record(key, struct.pack(">h", version) + bytes(40))
 
 
 def test_a_huge_count_of_members_is_corrupt() -> None:
-    """It is held against the bytes that are left before anything is made of it."""
+    """A member count that exceeds the remaining bytes raises CorruptRecord before any member is decoded."""
     with pytest.raises(CorruptRecord, match="members claims"):
         decode_record(GROUP_KEY, group_bytes(0)[: 2 + 10 + 4 + 7 + 4] + b"\x7f\xff\xff\xff")
 
 
-def test_an_unknown_kind_is_left_to_newer_nodes() -> None:
-    """None, not an error."""
+def test_a_record_with_an_unknown_key_type_is_ignored() -> None:
+    """A record with an unknown key type, which a newer node may have written, decodes to None."""
     assert decode_record(bytes.fromhex("0063 0000"), b"\x00\x00") is None

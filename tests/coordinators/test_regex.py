@@ -1,4 +1,4 @@
-"""Regular expressions of strangers: RE2's syntax, the whole name, and a bound on what they cost."""
+"""Tests of regex subscriptions from untrusted clients: RE2 syntax, full-name matching, and cost limits."""
 
 import pytest
 
@@ -51,11 +51,11 @@ def test_an_expression_whose_matching_could_take_too_long_is_refused(monkeypatch
         patterns.check(".*a.{90}", there)
 
 
-def test_one_that_was_accepted_elsewhere_and_is_none_of_re2_matches_nothing() -> None:
+def test_a_stored_expression_that_re2_rejects_matches_no_topic() -> None:
     assert TopicPatterns().topics("(?=a)", image("a")) == ()
 
 
-def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cache_of_matches_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(regex, "CACHED_MAX", 3)
     patterns = TopicPatterns()
     for number in range(10):

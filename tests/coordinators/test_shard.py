@@ -1,4 +1,4 @@
-"""What holds for all groups of a shard, whatever their protocol."""
+"""Tests of the limits that a coordinator shard applies to groups of every protocol."""
 
 from uuid import UUID
 
@@ -21,8 +21,11 @@ def join_of(*sizes: int) -> GroupRequest:
     return GroupRequest(waiter=Waiter(1), version=3, message=message, client_id="c", client_host="/h")
 
 
-def test_a_member_cannot_make_us_keep_what_could_never_be_logged() -> None:
-    """Several protocols of the size of a record are taken: only one of them will be logged."""
+def test_a_join_with_more_metadata_than_could_be_logged_is_refused() -> None:
+    """JoinGroup is rejected if its protocol metadata exceeds a few times the log's record size limit.
+
+    Several protocols of one record's size are accepted, because only one of them is logged.
+    """
     shard = GroupShard(Image("c"), config_of=lambda _: GroupConfig(), new_uuid=lambda: UUID(int=1))
     shard.limit_records(1_000)
     with pytest.raises(ClusterError, match="4001 bytes of metadata") as refused:

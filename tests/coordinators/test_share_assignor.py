@@ -1,4 +1,4 @@
-"""The assignor of share groups: every partition is read, members have equal shares, and little moves."""
+"""Tests that the share group assignor covers every partition, balances the members, and moves few partitions."""
 
 from collections import Counter
 from uuid import UUID
@@ -12,7 +12,7 @@ A, B = UUID(int=1).bytes, UUID(int=2).bytes
 
 
 @given(st.integers(1, 12), st.lists(st.integers(1, 25), min_size=1, max_size=6))
-def test_members_come_and_go(partitions, sizes):
+def test_assignments_stay_complete_and_balanced_as_the_group_changes_size(partitions, sizes):
     held = {}
     for size in sizes:
         subscriptions = {f"m{number}": {A} for number in range(size)}

@@ -1,11 +1,11 @@
-"""Deadlines by key."""
+"""Tests of `Timers`, the coordinators' set of deadlines by key."""
 
 from quorumlog.coordinators.timers import Timers
 from quorumlog.host.ports import NEVER
 
 
 def test_postponed_deadlines_keep_their_order_and_can_be_changed() -> None:
-    """Also those that were set again, or cancelled, before."""
+    """`postpone` shifts all deadlines equally and keeps their order, also after some were reset or cancelled."""
     timers = Timers()
     for key, at in (("a", 1.0), ("b", 2.0), ("c", 3.0), ("a", 2.0), ("c", 9.0)):
         timers.set((key,), at)

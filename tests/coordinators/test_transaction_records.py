@@ -1,4 +1,4 @@
-"""Records of `__transaction_state`: byte for byte what Apache Kafka writes and reads."""
+"""Tests that `__transaction_state` records are encoded and decoded byte for byte as in Apache Kafka."""
 
 import hypothesis.strategies as st
 import pytest
@@ -37,19 +37,19 @@ V0 = bytes.fromhex(
 EMPTY_V1 = bytes.fromhex("0001" + "0000000000000007" + "0000" + "00000064" + "00" + "00" + "0000000000000005" + "ff" * 8 + "00")
 
 
-def test_an_ongoing_one_is_written_as_kafka_writes_it() -> None:
-    """Partitions by topic, in order; tags only where they say something."""
+def test_an_ongoing_transaction_is_written_as_kafka_writes_it() -> None:
+    """An ongoing transaction is encoded as in Kafka, with sorted partitions and only non-default tagged fields."""
     assert encode_transaction(TransactionRecord("tx", ONGOING)) == LogRecord(KEY, V1)
 
 
-def test_one_without_partitions_has_a_null_in_their_place() -> None:
+def test_a_transaction_without_partitions_is_written_with_a_null_array() -> None:
     record = TransactionRecord("tx", TransactionMetadata(7, 0, 100, update_ms=5))
     assert encode_transaction(record) == LogRecord(KEY, EMPTY_V1)
     assert decode_transaction(KEY, EMPTY_V1) == record
 
 
-def test_brokers_of_before_wrote_fewer_fields() -> None:
-    """Version 0 knows neither other producer ids nor the client's version."""
+def test_a_version_0_record_is_read_with_defaults_for_newer_fields() -> None:
+    """A version 0 transaction record is decoded with defaults for the previous producer id and the client version."""
     read = decode_transaction(KEY, V0)
     assert read is not None
     assert read.transaction is not None
@@ -63,7 +63,7 @@ def test_a_tombstone_has_no_value() -> None:
 
 
 def test_tags_of_later_versions_are_skipped() -> None:
-    """And keys of a kind that this version does not know."""
+    """Decoding a transaction record skips unknown tagged fields, and returns None for an unknown key type."""
     later = EMPTY_V1[:-1] + bytes.fromhex("01" + "09" + "03" + "616263")
     assert decode_transaction(KEY, later) == decode_transaction(KEY, EMPTY_V1)
     assert decode_transaction(b"\0\7?", b"whatever") is None
@@ -82,8 +82,8 @@ def test_tags_of_later_versions_are_skipped() -> None:
         (KEY, V1[:16] + b"\x63" + V1[17:]),
     ],
 )
-def test_what_is_no_record_is_told(key: bytes, value: bytes | None) -> None:
-    """The shard cannot be served then; the node lives on."""
+def test_a_malformed_transaction_record_raises_corrupt_record(key: bytes, value: bytes | None) -> None:
+    """A malformed key or value raises CorruptRecord, which makes only the shard unavailable, not the node."""
     with pytest.raises(CorruptRecord):
         decode_transaction(key, value)
 

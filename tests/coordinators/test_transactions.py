@@ -1,4 +1,4 @@
-"""What the coordinator of transactions decides: who may begin, who is shut out, how a transaction ends, and what time does."""
+"""Tests of the transaction coordinator's core: producer epochs, fencing, commits, aborts and timeouts."""
 
 from dataclasses import replace
 from typing import Any
@@ -31,8 +31,8 @@ IMAGE = Image("c")
 V1, V2 = 0, 2  # the version of a client's EndTxn
 
 
-class Desk:
-    """A shard, and its log. Time passes by `now`, seconds."""
+class TransactionHarness:
+    """A harness for one transaction coordinator shard, with its log and a manual clock (`now`, in seconds)."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -47,7 +47,7 @@ class Desk:
         return WALL_MS + int(self.now * 1000)
 
     def reload(self) -> None:
-        """Another coordinator, from the log alone."""
+        """Simulate a coordinator failover by replaying the log into a new shard."""
         self.shard = TransactionShard(lambda: CONFIG)
         for record in self.log:
             self.shard.replay(record.key, record.value)
@@ -60,10 +60,10 @@ class Desk:
     def init(
         self, expected: ProducerIdAndEpoch | None = None, *, timeout_ms: int = TIMEOUT_MS, name: str = "x"
     ) -> ProducerIdAndEpoch:
-        asked = TransactionRequest(1, name, expected)
-        spare_id = self.spare_id() if self.shard.needs_producer_id_to_begin(asked) else None
+        request = TransactionRequest(1, name, expected)
+        spare_id = self.spare_id() if self.shard.needs_producer_id_to_begin(request) else None
         body = self._ask(
-            self.shard.init_producer(asked, timeout_ms=timeout_ms, unused_producer_id=spare_id, wall_ms=self.wall_ms)
+            self.shard.init_producer(request, timeout_ms=timeout_ms, unused_producer_id=spare_id, wall_ms=self.wall_ms)
         )
         return ProducerIdAndEpoch(body["producer_id"], body["producer_epoch"])
 
@@ -74,15 +74,15 @@ class Desk:
         return list(self._ask(self.shard.verify_partitions(TransactionRequest(1, "x", producer), partitions))["codes"].values())
 
     def end(self, producer: ProducerIdAndEpoch, *, commit: bool = True, version: int = V2, name: str = "x") -> ProducerIdAndEpoch:
-        asked = TransactionRequest(1, name, producer)
-        spare_id = self.spare_id() if self.shard.needs_producer_id_to_end(asked, version) else None
+        request = TransactionRequest(1, name, producer)
+        spare_id = self.spare_id() if self.shard.needs_producer_id_to_end(request, version) else None
         body = self._ask(
-            self.shard.end(asked, is_commit=commit, client_version=version, unused_producer_id=spare_id, wall_ms=self.wall_ms)
+            self.shard.end(request, is_commit=commit, client_version=version, unused_producer_id=spare_id, wall_ms=self.wall_ms)
         )
         return ProducerIdAndEpoch(body["producer_id"], body["producer_epoch"])
 
     def complete(self) -> None:
-        """The markers of all that was decided are written."""
+        """Complete every prepared commit or abort, as if its markers had been written."""
         while self.effects:
             effect = self.effects.pop(0)
             self._ask(
@@ -94,13 +94,13 @@ class Desk:
         self._take(self.shard.tick(self.now, self.wall_ms))
 
     def state(self, name: str = "x") -> TransactionState | None:
-        return next((one.state for known, one in self.shard.known() if known == name), None)
+        return next((transaction.state for known, transaction in self.shard.known() if known == name), None)
 
     def known(self, name: str = "x") -> TransactionMetadata:
-        return next(one for known, one in self.shard.known() if known == name)
+        return next(transaction for known, transaction in self.shard.known() if known == name)
 
     def seed(self, transaction: TransactionMetadata) -> None:
-        """A log that says so."""
+        """Append this state for the transactional id "x" to the log, and reload the shard."""
         self.log.append(encode_transaction(TransactionRecord("x", transaction)))
         self.reload()
 
@@ -123,15 +123,15 @@ def refused(action: Any, *args: Any, **options: Any) -> ErrorCode:
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk()
+def desk() -> TransactionHarness:
+    return TransactionHarness()
 
 
 # --- beginning
 
 
-def test_a_new_id_gets_a_producer_id_and_each_new_producer_the_next_epoch(desk: Desk) -> None:
-    """And whoever had the epoch before is shut out."""
+def test_a_new_id_gets_a_producer_id_and_each_new_producer_the_next_epoch(desk: TransactionHarness) -> None:
+    """Initializing a transactional id again keeps its producer id, bumps the epoch, and fences the previous producer."""
     first = desk.init()
     assert first == (101, 0)
     second = desk.init()
@@ -140,8 +140,11 @@ def test_a_new_id_gets_a_producer_id_and_each_new_producer_the_next_epoch(desk: 
     desk.add(second, A)
 
 
-def test_what_the_last_producer_has_under_way_is_aborted_first(desk: Desk) -> None:
-    """The new one asks again until that is done; the old one is shut out at once, also by the new coordinator."""
+def test_a_new_producer_aborts_the_open_transaction_of_its_predecessor(desk: TransactionHarness) -> None:
+    """InitProducerId aborts the previous producer's open transaction, and must be retried until the abort completes.
+
+    The previous producer is fenced at once, and stays fenced after a failover.
+    """
     old = desk.init()
     desk.add(old, A, B)
     assert refused(desk.init) is ErrorCode.concurrent_transactions
@@ -161,8 +164,8 @@ def test_what_the_last_producer_has_under_way_is_aborted_first(desk: Desk) -> No
     assert desk.init() == (101, 2)
 
 
-def test_a_producer_that_goes_on_after_an_error_names_itself(desk: Desk) -> None:
-    """It may ask twice; one that was shut out, or never was, may not (KIP-360)."""
+def test_a_producer_can_bump_its_own_epoch_and_retry_the_request(desk: TransactionHarness) -> None:
+    """A producer can bump its own epoch and retry that request, but a fenced or unknown producer cannot (KIP-360)."""
     first = desk.init()
     second = desk.init(first)
     assert second == (101, 1)
@@ -175,13 +178,13 @@ def test_a_producer_that_goes_on_after_an_error_names_itself(desk: Desk) -> None
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1, 900_001])
-def test_timeouts_are_bounded(desk: Desk, timeout_ms: int) -> None:
+def test_timeouts_are_bounded(desk: TransactionHarness, timeout_ms: int) -> None:
     assert refused(desk.init, timeout_ms=timeout_ms) is ErrorCode.invalid_transaction_timeout
     assert desk.log == []
 
 
-def test_an_id_whose_epochs_are_used_up_gets_another_producer_id(desk: Desk) -> None:
-    """The greatest epoch is never given out: it is there to shut out the last one."""
+def test_an_id_whose_epochs_are_used_up_gets_another_producer_id(desk: TransactionHarness) -> None:
+    """A transactional id gets a new producer id when its epochs run out; the highest epoch is reserved for fencing."""
     desk.seed(TransactionMetadata(50, EPOCH_LAST, TIMEOUT_MS))
     last = ProducerIdAndEpoch(50, EPOCH_LAST)
     desk.add(last, A)
@@ -193,8 +196,8 @@ def test_an_id_whose_epochs_are_used_up_gets_another_producer_id(desk: Desk) -> 
     assert refused(desk.add, last, A) is ErrorCode.invalid_producer_id_mapping
 
 
-def test_a_producer_with_the_last_epoch_may_ask_twice_too(desk: Desk) -> None:
-    """It then goes by an id that it does not know of yet."""
+def test_an_init_that_rotates_the_producer_id_can_be_retried(desk: TransactionHarness) -> None:
+    """Retrying InitProducerId with an exhausted epoch returns the same new producer id as the first attempt."""
     desk.seed(TransactionMetadata(50, EPOCH_LAST, TIMEOUT_MS))
     last = ProducerIdAndEpoch(50, EPOCH_LAST)
     fresh = desk.init(last)
@@ -205,7 +208,7 @@ def test_a_producer_with_the_last_epoch_may_ask_twice_too(desk: Desk) -> None:
 # --- partitions
 
 
-def test_partitions_that_are_known_are_not_logged_again(desk: Desk) -> None:
+def test_partitions_that_are_known_are_not_logged_again(desk: TransactionHarness) -> None:
     producer = desk.init()
     desk.add(producer, A)
     logged = len(desk.log)
@@ -215,7 +218,7 @@ def test_partitions_that_are_known_are_not_logged_again(desk: Desk) -> None:
     assert desk.known().partitions == {A, B}
 
 
-def test_nobody_adds_to_what_is_not_his(desk: Desk) -> None:
+def test_adding_partitions_needs_the_current_producer_id_and_epoch(desk: TransactionHarness) -> None:
     producer = desk.init()
     assert refused(desk.add, producer, A, name="other") is ErrorCode.invalid_producer_id_mapping
     assert refused(desk.add, ProducerIdAndEpoch(7, 0), A) is ErrorCode.invalid_producer_id_mapping
@@ -225,8 +228,8 @@ def test_nobody_adds_to_what_is_not_his(desk: Desk) -> None:
     assert refused(desk.add, producer, B) is ErrorCode.concurrent_transactions
 
 
-def test_leaders_are_told_what_takes_part(desk: Desk) -> None:
-    """Only while the transaction is under way."""
+def test_verification_succeeds_only_for_partitions_of_the_ongoing_transaction(desk: TransactionHarness) -> None:
+    """A leader's verification succeeds only for a partition that was added to a transaction that is still ongoing."""
     producer = desk.init()
     assert desk.verify(producer, A) == [ErrorCode.transaction_abortable]
     desk.add(producer, A)
@@ -238,7 +241,7 @@ def test_leaders_are_told_what_takes_part(desk: Desk) -> None:
     assert desk.verify(producer, A) == [ErrorCode.transaction_abortable]
 
 
-def test_a_transaction_of_too_many_partitions_is_refused_before_anything_changes(desk: Desk) -> None:
+def test_a_transaction_of_too_many_partitions_is_refused_before_anything_changes(desk: TransactionHarness) -> None:
     producer = desk.init()
     desk.shard.limit_records(200)
     many = [TopicPartition("some-topic", number) for number in range(100)]
@@ -250,8 +253,8 @@ def test_a_transaction_of_too_many_partitions_is_refused_before_anything_changes
 
 
 @pytest.mark.parametrize("commit", [True, False])
-def test_each_transaction_of_version_2_has_its_epoch(desk: Desk, commit: bool) -> None:
-    """The markers have the next one, and so has the producer; who asks again gets the same answer."""
+def test_each_transaction_of_version_2_has_its_epoch(desk: TransactionHarness, commit: bool) -> None:
+    """In transaction version 2, EndTxn bumps the epoch for the markers and the producer, and a retry gets the same result."""
     producer = desk.init()
     desk.add(producer, A)
     bumped = desk.end(producer, commit=commit)
@@ -267,8 +270,11 @@ def test_each_transaction_of_version_2_has_its_epoch(desk: Desk, commit: bool) -
     assert refused(desk.end, producer, commit=commit) is ErrorCode.producer_fenced, "too late: the next one is under way"
 
 
-def test_transactions_of_version_1_keep_their_epoch(desk: Desk) -> None:
-    """So an end that is asked for again cannot be told from the next one's; that is what version 2 is for."""
+def test_transactions_of_version_1_keep_their_epoch(desk: TransactionHarness) -> None:
+    """In transaction version 1, EndTxn keeps the producer's epoch.
+
+    So a retry looks like the end of the next transaction, which is the problem that version 2 solves.
+    """
     producer = desk.init()
     desk.add(producer, A)
     assert desk.end(producer, version=V1) == producer
@@ -278,8 +284,8 @@ def test_transactions_of_version_1_keep_their_epoch(desk: Desk) -> None:
     assert refused(desk.end, producer, commit=False, version=V1) is ErrorCode.invalid_txn_state
 
 
-def test_nothing_begun_is_nothing_to_commit(desk: Desk) -> None:
-    """But a producer of version 2 that does not know may abort it, for the price of an epoch."""
+def test_without_an_open_transaction_only_a_version_2_abort_succeeds(desk: TransactionHarness) -> None:
+    """Without an open transaction, a commit fails, but a version 2 abort succeeds and bumps the epoch."""
     producer = desk.init()
     assert refused(desk.end, producer) is ErrorCode.invalid_txn_state
     assert refused(desk.end, producer, commit=False, version=V1) is ErrorCode.invalid_txn_state
@@ -291,8 +297,11 @@ def test_nothing_begun_is_nothing_to_commit(desk: Desk) -> None:
     assert refused(desk.end, third) is ErrorCode.invalid_txn_state
 
 
-def test_the_next_transaction_ends_no_sooner_than_the_last_one(desk: Desk) -> None:
-    """Java aborts what it has sent nothing of yet at once; also under the producer id that it gets with the last end."""
+def test_the_next_transaction_ends_no_sooner_than_the_last_one(desk: TransactionHarness) -> None:
+    """EndTxn for the next transaction gets CONCURRENT_TRANSACTIONS until the previous transaction is complete.
+
+    The Java client aborts an empty transaction at once, possibly with a producer id that the previous EndTxn returned.
+    """
     producer = desk.init()
     desk.add(producer, A)
     second = desk.end(producer)
@@ -308,8 +317,8 @@ def test_the_next_transaction_ends_no_sooner_than_the_last_one(desk: Desk) -> No
     assert refused(desk.end, fresh, commit=False) is ErrorCode.concurrent_transactions
 
 
-def test_the_last_epoch_ends_with_another_producer_id(desk: Desk) -> None:
-    """The markers go by the old id; who asks again gets the new one."""
+def test_the_last_epoch_ends_with_another_producer_id(desk: TransactionHarness) -> None:
+    """Ending a transaction in the last epoch returns a new producer id, also on a retry, while markers use the old id."""
     desk.seed(TransactionMetadata(50, EPOCH_LAST, TIMEOUT_MS))
     last = ProducerIdAndEpoch(50, EPOCH_LAST)
     desk.add(last, A)
@@ -324,8 +333,8 @@ def test_the_last_epoch_ends_with_another_producer_id(desk: Desk) -> None:
     desk.add(fresh, A)
 
 
-def test_only_the_end_that_was_decided_is_completed(desk: Desk) -> None:
-    """Word of markers that comes late, or twice, ends no later transaction."""
+def test_only_the_end_that_was_decided_is_completed(desk: TransactionHarness) -> None:
+    """A late or repeated notification that markers were written does not complete a later transaction."""
     producer = desk.init()
     desk.add(producer, A)
     second = desk.end(producer)
@@ -337,7 +346,7 @@ def test_only_the_end_that_was_decided_is_completed(desk: Desk) -> None:
     assert desk.state() is TransactionState.PREPARE_COMMIT
 
 
-def test_the_next_coordinator_carries_out_what_was_decided(desk: Desk) -> None:
+def test_a_new_coordinator_completes_a_prepared_commit(desk: TransactionHarness) -> None:
     producer = desk.init()
     desk.add(producer, A, B)
     desk.end(producer)
@@ -355,8 +364,8 @@ def test_the_next_coordinator_carries_out_what_was_decided(desk: Desk) -> None:
 # --- time
 
 
-def test_a_transaction_that_takes_too_long_is_aborted_and_its_producer_shut_out(desk: Desk) -> None:
-    """Counted from its first partition, also by another coordinator."""
+def test_a_transaction_that_times_out_is_aborted_and_its_producer_fenced(desk: TransactionHarness) -> None:
+    """A transaction is aborted when its timeout has passed since its first partition was added, even across a failover."""
     producer = desk.init(timeout_ms=10_000)
     desk.sleep(30)
     desk.add(producer, A)
@@ -376,14 +385,14 @@ def test_a_transaction_that_takes_too_long_is_aborted_and_its_producer_shut_out(
 
 
 def set_wall(monkeypatch: pytest.MonkeyPatch, jump_s: int) -> None:
-    monkeypatch.setattr(Desk, "wall_ms", property(lambda desk: WALL_MS + int((desk.now + jump_s) * 1000)))
+    monkeypatch.setattr(TransactionHarness, "wall_ms", property(lambda desk: WALL_MS + int((desk.now + jump_s) * 1000)))
 
 
 @pytest.mark.parametrize("jump_s", [-61_000, -30, 30, 61_000])
 def test_a_jump_of_the_wall_clock_neither_ends_a_transaction_nor_keeps_it_open(
-    desk: Desk, jump_s: int, monkeypatch: pytest.MonkeyPatch
+    desk: TransactionHarness, jump_s: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its timeout counts on the monotonic clock, also when more partitions join."""
+    """A transaction's timeout runs on the monotonic clock, even if a partition is added after the wall clock jumps."""
     producer = desk.init(timeout_ms=10_000)
     desk.add(producer, A)
     set_wall(monkeypatch, jump_s)
@@ -396,9 +405,12 @@ def test_a_jump_of_the_wall_clock_neither_ends_a_transaction_nor_keeps_it_open(
 
 @pytest.mark.parametrize("jump_s", [-61_000, 61_000])
 def test_a_coordinator_with_another_wall_clock_gives_a_transaction_its_whole_timeout(
-    desk: Desk, jump_s: int, monkeypatch: pytest.MonkeyPatch
+    desk: TransactionHarness, jump_s: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Clocks that are apart neither shut out a producer that is at work, nor hold readers back until they agree."""
+    """A new coordinator with a skewed wall clock aborts an open transaction after exactly one full timeout.
+
+    So clock skew neither fences an active producer nor blocks consumers for longer.
+    """
     desk.add(desk.init(timeout_ms=10_000), A)
     set_wall(monkeypatch, jump_s)
     desk.reload()
@@ -408,7 +420,7 @@ def test_a_coordinator_with_another_wall_clock_gives_a_transaction_its_whole_tim
     assert desk.state() is TransactionState.PREPARE_ABORT
 
 
-def test_what_has_ended_in_time_is_left_alone(desk: Desk) -> None:
+def test_a_prepared_commit_does_not_time_out(desk: TransactionHarness) -> None:
     producer = desk.init(timeout_ms=10_000)
     desk.add(producer, A)
     desk.end(producer)
@@ -416,8 +428,8 @@ def test_what_has_ended_in_time_is_left_alone(desk: Desk) -> None:
     assert desk.state() is TransactionState.PREPARE_COMMIT
 
 
-def test_ids_that_nobody_uses_are_forgotten(desk: Desk) -> None:
-    """Not while a transaction is under way, whatever time it may take."""
+def test_ids_that_nobody_uses_are_forgotten(desk: TransactionHarness) -> None:
+    """An unused transactional id expires, but an id with an ongoing transaction does not."""
     producer = desk.init()
     busy = desk.init(name="busy", timeout_ms=900_000)
     desk.sleep(999)
@@ -433,7 +445,7 @@ def test_ids_that_nobody_uses_are_forgotten(desk: Desk) -> None:
 # --- telling, and the log
 
 
-def test_a_transaction_is_described(desk: Desk) -> None:
+def test_a_transaction_is_described(desk: TransactionHarness) -> None:
     producer = desk.init()
     desk.add(producer, B, A)
     told = desk.shard.describe("x")
@@ -443,7 +455,7 @@ def test_a_transaction_is_described(desk: Desk) -> None:
     assert refused(desk.shard.describe, "y") is ErrorCode.transactional_id_not_found
 
 
-def test_its_log_holds_nothing_of_transactions_themselves(desk: Desk) -> None:
+def test_transactional_records_in_the_transaction_log_are_corrupt(desk: TransactionHarness) -> None:
     with pytest.raises(CorruptRecord):
         desk.shard.replay_for(1, b"", None)
     with pytest.raises(CorruptRecord):
@@ -461,9 +473,9 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_whatever_is_asked_a_shard_is_its_log_and_one_producer_has_the_say(steps: list[tuple[str, int, bool]]) -> None:
-    """Of all producers that were ever given out, only the newest gets through; an end that was decided stays."""
-    desk, given_out, decided = Desk(), [ProducerIdAndEpoch(0, 0)], {}  # type: tuple[Desk, list[Producer], dict[Producer, bool]]
+def test_random_requests_keep_state_equal_to_the_log_and_old_producers_fenced(steps: list[tuple[str, int, bool]]) -> None:
+    """Under random requests, only the newest producer adds partitions, outcomes are final, and the state matches the log."""
+    desk, given_out, decided = TransactionHarness(), [ProducerIdAndEpoch(0, 0)], {}  # type: tuple[Desk, list[Producer], dict[Producer, bool]]
     for action, number, flag in steps:
         who = given_out[-1 - number % len(given_out)]
         try:
@@ -498,8 +510,8 @@ EXPECTED = {
 }
 
 
-def check_log(desk: Desk) -> None:
+def check_log(desk: TransactionHarness) -> None:
     replayed = TransactionShard(lambda: CONFIG)
     for record in desk.log:
         replayed.replay(record.key, record.value)
-    assert replayed.known() == [(name, replace(one, last_epoch=-1)) for name, one in desk.shard.known()]
+    assert replayed.known() == [(name, replace(transaction, last_epoch=-1)) for name, transaction in desk.shard.known()]

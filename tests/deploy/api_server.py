@@ -1,4 +1,4 @@
-"""Kubernetes' API server in memory, for the chart's programs."""
+"""An in-memory fake of the Kubernetes API server, for tests of the Helm chart's hooks and agents."""
 
 import json
 import re
@@ -11,7 +11,7 @@ TOKEN_S_MIN = 600
 
 
 class ApiServer:
-    """Has the resources of one release in the namespace `shop`.
+    """A fake Kubernetes API server with the resources of one Helm release in the namespace `shop`.
 
     As in Kubernetes, a change of the StatefulSet takes three steps. `apply` changes the specification and its generation, but
     not the status. `observe` is the controller's first look at it, and `roll_out` the end of its work. A response omits the
@@ -71,7 +71,10 @@ class ApiServer:
         return self.send(method, path, body, token)
 
     def send(self, method: str, path: str, body: Any, token: str) -> tuple[int, bytes]:
-        """A token is the name of its account. An empty one is that of the pod."""
+        """Handle one API request, and return the HTTP status and the JSON body.
+
+        `token` is the name of a service account, or empty for the pod's own account.
+        """
         status, resource = (self.failure, None) if self.failure else self._serve(method, path, body, token)
         return status, json.dumps(resource or {"kind": "Status", "code": status}).encode()
 
@@ -127,7 +130,7 @@ class ApiServer:
         }
 
     def _claims(self, selector: str | None) -> list[dict[str, Any]]:
-        """The namespace also has a claim of another release."""
+        """Return the release's volume claims, plus one of another release unless the label selector excludes it."""
         own = [{"metadata": {}}] * self.claims + [{"metadata": DELETING}] * self.deleted_claims
         return own if selector == f"quorumlog/cluster={self._release}" else [*own, {"metadata": {}}]
 

@@ -1,4 +1,4 @@
-"""What Helm makes of the chart."""
+"""A helper that renders the Helm chart with `helm template`."""
 
 import json
 import subprocess
@@ -27,15 +27,18 @@ OPTIONS = {name: {"enabled": True} for name in ("console", "gateway", "registry"
 
 
 def render(name: str = "quorumlog", chart: object = CHART, version: str = "1.30.0", **values: Any) -> dict[tuple[str, str], Any]:
-    """By kind and name. Raises ValueError with Helm's message."""
+    """Render the chart with these values, and return its resources by kind and name.
+
+    Raises ValueError with Helm's message if rendering fails.
+    """
     command = ["helm", "template", name, str(chart), "--namespace=shop", f"--kube-version={version}", "--values=-"]
     done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False, timeout=60)
     if done.returncode:
         raise ValueError(done.stderr)
     resources = [*filter(None, yaml.load_all(done.stdout, yaml.CSafeLoader))]
-    found = {(one["kind"], one["metadata"]["name"]): one for one in resources}
-    assert len(found) == len(resources)
-    return found
+    by_key = {(resource["kind"], resource["metadata"]["name"]): resource for resource in resources}
+    assert len(by_key) == len(resources)
+    return by_key
 
 
 def pods_in(value):

@@ -1,4 +1,4 @@
-"""The blocks of shell code in `docs/operations/` and `docs/guides/production.md`, run as a reader would run them."""
+"""A helper that runs the shell blocks of `docs/operations/` and `docs/guides/production.md`."""
 
 import os
 import re
@@ -21,9 +21,9 @@ def run_block(
     programs: Path = BIN,
     changes: Mapping[str, str] | None = None,
 ) -> str:
-    """Run such a block of a page in this directory; its output. Raises CalledProcessError.
+    """Run one shell block of a documentation page in `directory`, and return its output. Raises CalledProcessError.
 
-    The programs in a folder of their own come before all others. `changes` replaces texts, such as names of machines.
+    The folder `programs` comes first in the PATH. `changes` replaces texts in the block, such as host names.
     """
     script = BLOCK.findall((ROOT / "docs" / "operations" / page).read_text(encoding="utf-8"))[index]
     for old, new in (changes or {}).items():

@@ -1,4 +1,4 @@
-"""What Kubernetes makes of `deploy/kubernetes/`: the pods of the StatefulSet, and the environment of each."""
+"""Helpers that derive the pods and their environment variables from the manifests in `deploy/kubernetes/`."""
 
 import re
 from collections.abc import Mapping
@@ -18,8 +18,8 @@ def resources() -> list[dict[str, Any]]:
 
 
 def resource(kind: str, name: str = "quorumlog") -> dict[str, Any]:
-    [found] = [one for one in resources() if (one["kind"], one["metadata"]["name"]) == (kind, name)]
-    return found
+    [matching] = [candidate for candidate in resources() if (candidate["kind"], candidate["metadata"]["name"]) == (kind, name)]
+    return matching
 
 
 def pod_numbers() -> range:
@@ -29,28 +29,28 @@ def pod_numbers() -> range:
 
 
 def container() -> dict[str, Any]:
-    [found] = resource("StatefulSet")["spec"]["template"]["spec"]["containers"]
-    return dict(found)
+    [spec] = resource("StatefulSet")["spec"]["template"]["spec"]["containers"]
+    return dict(spec)
 
 
 def environment(number: int) -> dict[str, str]:
-    """Of the pod with this number. A variable can refer to those before it, as `$(NAME)`."""
+    """Return the environment variables of the pod with this ordinal, with `$(NAME)` references expanded."""
     fields = {
         "metadata.name": f"quorumlog-{number}",
         "metadata.namespace": NAMESPACE,
         "metadata.labels['apps.kubernetes.io/pod-index']": str(number),
         "metadata.labels['topology.kubernetes.io/zone']": ZONE,
     }
-    found: dict[str, str] = {}
+    variables: dict[str, str] = {}
     for variable in container()["env"]:
         value = _value(variable, fields)
         if value is not None:
-            found[variable["name"]] = REFERENCE.sub(lambda match: found[match[1]], value)
-    return found
+            variables[variable["name"]] = REFERENCE.sub(lambda match: variables[match[1]], value)
+    return variables
 
 
 def _value(variable: Mapping[str, Any], fields: Mapping[str, str]) -> str | None:
-    """None if an optional source does not exist."""
+    """Return the value of a container's `env` entry, or None if it comes from an optional ConfigMap."""
     source = variable.get("valueFrom")
     if source is None:
         return str(variable["value"])

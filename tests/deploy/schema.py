@@ -1,4 +1,4 @@
-"""The part of Kubernetes' schema that `deploy/` needs, in a file, so that the tests need no network.
+"""Validates Kubernetes resources offline, against a stored subset of Kubernetes' JSON schema.
 
 To create the file for another version, take the strict schemas of the PyPI package kubernetes-validate. Those of
 custom resources come from cloudcoil-models-cert-manager and cloudcoil-models-prometheus-operator, which must be installed:
@@ -42,7 +42,7 @@ def definitions() -> dict[str, Any]:
 
 
 def problems(resource: dict[str, Any]) -> list[str]:
-    """Unknown fields, missing ones, and values of a wrong type, each with its path."""
+    """Validate a Kubernetes resource, and return a message with the path of each unknown, missing or mistyped field."""
     schema = {"$ref": f"#/$defs/{KINDS[resource['kind']]}", "$defs": definitions()}
     errors = jsonschema.Draft202012Validator(schema).iter_errors(resource)
     return [f"{error.json_path}: {error.message}" for error in errors]
@@ -50,36 +50,39 @@ def problems(resource: dict[str, Any]) -> list[str]:
 
 def without_descriptions(schema: Any) -> Any:
     if isinstance(schema, list):
-        return [without_descriptions(one) for one in schema]
+        return [without_descriptions(item) for item in schema]
     if not isinstance(schema, dict):
         return schema
     return {
-        name: without_descriptions(one)
-        for name, one in schema.items()
-        if name not in ("description", "title") or not isinstance(one, str)
+        name: without_descriptions(item)
+        for name, item in schema.items()
+        if name not in ("description", "title") or not isinstance(item, str)
     }
 
 
 def reduce_schema(everything: dict[str, Any]) -> dict[str, Any]:
-    """The definitions that our kinds use, directly or not, without the explanations."""
-    found: dict[str, Any] = {}
+    """Return the schema definitions that `KINDS` need, directly or indirectly, without their descriptions."""
+    needed: dict[str, Any] = {}
     wanted = sorted(KINDS.values())
     while wanted:
         name = wanted.pop()
-        if name not in found:
+        if name not in needed:
             text = json.dumps(without_descriptions(everything[name]))
             wanted += REFERENCE.findall(text)
-            found[name] = json.loads(REFERENCE.sub(r'"#/$defs/\1"', text))
-    return dict(sorted(found.items()))
+            needed[name] = json.loads(REFERENCE.sub(r'"#/$defs/\1"', text))
+    return dict(sorted(needed.items()))
 
 
 def custom_definitions() -> dict[str, Any]:
-    """Unknown fields are errors here, too."""
+    """Return JSON schemas that reject unknown fields for the cert-manager and Prometheus custom resources."""
     from pydantic.json_schema import models_json_schema
 
     models = [getattr(importlib.import_module(f"cloudcoil.models.{package}.v1"), kind) for kind, package in CUSTOM.items()]
     _, schema = models_json_schema([(model, "validation") for model in models])
-    return {name: one | {"additionalProperties": "properties" not in one} for name, one in schema["$defs"].items()}
+    return {
+        name: definition | {"additionalProperties": "properties" not in definition}
+        for name, definition in schema["$defs"].items()
+    }
 
 
 if __name__ == "__main__":

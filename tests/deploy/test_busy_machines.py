@@ -1,4 +1,4 @@
-"""The settings that `docs/operations/failed-node.md` proposes for busy machines are accepted together."""
+"""Tests that a node accepts the settings that `docs/operations/failed-node.md` proposes for busy machines."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`deploy/helm/`: what the chart renders. tests/kubernetes runs it."""
+"""Tests of the resources that the Helm chart in `deploy/helm/` renders. tests/kubernetes runs the chart."""
 
 import datetime
 import json
@@ -127,7 +127,10 @@ def test_the_values_become_a_node_with_fitting_certificates(external, address, t
 
 @pytest.mark.parametrize("is_released", [False, True])
 def test_each_program_has_the_permissions_that_it_needs(tmp_path, is_released):
-    """The last released chart can be given a newer image."""
+    """The chart's Roles allow every API request of its hooks and agents.
+
+    This also holds for the last released chart, which may be used with a newer image.
+    """
     chart = released_chart(tmp_path) if is_released else CHART
     resources, server, shared = render(chart=chart, **OPTIONS), ApiServer("quorumlog"), SharedPaths(tmp_path)
     release, goal = arguments_in(resources)

@@ -1,4 +1,4 @@
-"""How the commands of the chart's containers reach Kubernetes, and as whom they log in."""
+"""Tests of how the commands in the Helm chart's containers connect to Kubernetes, and which credentials they use."""
 
 import json
 import ssl
@@ -62,7 +62,7 @@ def test_a_token_is_sent_only_to_a_server_that_the_ca_of_the_pod_has_signed(tmp_
 
 @pytest.fixture
 def server(monkeypatch, tmp_path):
-    """The commands use this API server, and files below `tmp_path`."""
+    """A fake Kubernetes API server that the chart's commands are patched to use, with their files in `tmp_path`."""
 
     def send(address, *request):
         assert address == "[::1]:1"

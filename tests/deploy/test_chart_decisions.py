@@ -1,4 +1,4 @@
-"""When the programs of the chart restart, scale, delete or wait. Time is virtual."""
+"""Tests of when the Helm chart's hooks and agents restart, scale, delete or wait, on virtual time."""
 
 import datetime
 import shlex
@@ -50,7 +50,7 @@ def kubernetes(server):
 
 @pytest.fixture
 def running(server, kubernetes):
-    """Install a release of three nodes, as far as Kubernetes sees it."""
+    """A completed installation of a three-node release in the fake Kubernetes API server."""
     hooks.prepare(kubernetes, RELEASE, GOAL, pytest.fail)
     server.install(3)
     kubernetes.delete_secret("q-founding")
@@ -238,7 +238,7 @@ def test_a_scale_up_issues_the_certificate_of_the_new_node_and_keeps_the_others(
 
 @pytest.fixture
 def start(server, kubernetes, tmp_path):
-    """`start(node)` runs the init container of a new release, and returns the environment of the node."""
+    """A function that runs a node's init container in a new release, and returns the node's environment."""
     issue_certificates(kubernetes, RELEASE, CERTIFIED, datetime.datetime.now(datetime.UTC))
     create_passwords(kubernetes, replace(RELEASE, has_metrics_user=True))
     server.install(4)
@@ -315,7 +315,7 @@ def test_the_programs_log_in_over_tls_with_the_ca_of_the_release(tmp_path, start
 
 @pytest.fixture
 def drain(kubernetes, running, clock, tmp_path, monkeypatch):
-    """`drain(reasons)` stops node 2, and returns the seconds that it has waited. `reasons` replaces `reasons_to_wait`."""
+    """A function that drains node 2 with a fake `reasons_to_wait`, and returns the seconds that the drain waited."""
 
     def run(reasons):
         monkeypatch.setattr(agent, "reasons_to_wait", lambda _admin, node: reasons() if node == 2 else pytest.fail())
@@ -417,7 +417,7 @@ def test_the_agent_outlasts_an_outage_and_holds_the_node_until_it_is_drained(ser
 
 @pytest.fixture
 def nodes(monkeypatch):
-    """Replace the steps of scaling. `nodes.steps` lists those that were done; node 4 is the only one that can leave."""
+    """A fake of the scaling operations that records them in `steps`. Only node 4 can be removed."""
     monkeypatch.setattr(waiting, "PAUSE_S", 300)  # fewer attempts in a wait of hours
     nodes = SimpleNamespace(admin=fake_admin(), steps=[], logins=[])
 
@@ -475,7 +475,7 @@ def test_empty_volumes_may_begin_a_cluster_until_the_administrator_has_logged_in
 
 @pytest.mark.parametrize(("exists", "is_accepted"), [(False, False), (True, False), (True, True)])
 def test_the_password_of_the_agents_is_set_only_if_the_cluster_refuses_it(kubernetes, running, nodes, exists, is_accepted):
-    """A new credential would end the sessions of the agents."""
+    """The finish hook sets the agent user's password only if needed, since a new credential ends the agents' sessions."""
 
     def login(user):
         if user == "agent" and not is_accepted:

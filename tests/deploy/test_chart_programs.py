@@ -1,4 +1,4 @@
-"""`local/kubernetes/`, with a cluster and an API server in memory."""
+"""Tests of the Helm chart's programs in `local/kubernetes/`, with an in-memory cluster and a fake API server."""
 
 import datetime
 import itertools
@@ -36,7 +36,7 @@ def server():
 
 @pytest.fixture
 def kubernetes(server):
-    """That of a running release."""
+    """A Kubernetes client for a fake API server on which a three-node release is already running."""
     kubernetes = Kubernetes(RELEASE, server.send)
     hooks.prepare(kubernetes, RELEASE, GOAL, unreachable)
     del server.secrets["q-founding"]
@@ -121,7 +121,7 @@ def test_votes_pass_to_the_remaining_nodes():
             assert len(voters) == wanted and max(voters) <= replicas
 
 
-def test_a_scale_down_is_refused_whole_can_be_repeated_and_can_be_abandoned():
+def test_a_scale_down_is_all_or_nothing_repeatable_and_reversible():
     with Cluster(nodes=5) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("orders", partitions=5, replication_factor=3)
         admin.topics.create("wide", partitions=1, replication_factor=4)

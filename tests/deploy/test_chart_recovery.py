@@ -1,4 +1,4 @@
-"""The programs of the chart after a mishap: lost Secrets, spent overrides, and maintenance. Time is virtual."""
+"""Tests of the Helm chart's recovery paths: lost Secrets, one-time overrides and maintenance mode, on virtual time."""
 
 import json
 from unittest.mock import MagicMock
@@ -25,8 +25,8 @@ GOAL = DesiredState(3, 90, CERTIFICATES, revision=5, ca_config_map="q-ca-cert")
 RESET = replace(GOAL, overrides={"resetAdmin": "true"})
 
 
-class Stage:
-    """A running release. A deleted pod returns, and runs the real init container and agent. Its node is a stand-in."""
+class SimulatedRelease:
+    """A simulated Helm release whose deleted pods restart with the real init container and agent, but fake nodes."""
 
     def __init__(self, directory, monkeypatch):
         self.server = ApiServer()
@@ -83,10 +83,10 @@ class Stage:
 
 @pytest.fixture
 def stage(tmp_path, monkeypatch):
-    return Stage(tmp_path, monkeypatch)
+    return SimulatedRelease(tmp_path, monkeypatch)
 
 
-def test_a_reset_opens_one_node_and_closes_it(stage):
+def test_a_password_reset_allows_anonymous_access_on_one_node_and_then_revokes_it(stage):
     stage.lose_secrets()
     with refused("resetAdmin=true"):
         stage.apply(GOAL)
@@ -124,7 +124,7 @@ def test_the_next_job_continues_a_reset_that_was_killed(stage):
     assert stage.starts[-1] == (3, False) and "q-reset" not in stage.server.secrets
 
 
-def test_a_reset_that_fails_closes_its_node(stage):
+def test_a_failed_password_reset_still_revokes_anonymous_access(stage):
     stage.password = "lost"
     stage.loopback.users.create.side_effect = None
     with pytest.raises(WrongLogin):

@@ -1,4 +1,4 @@
-"""What the chart renders over an earlier release: one that Helm did not complete, or one of the last released chart."""
+"""Tests of upgrading the Helm chart over an unfinished release, and over the last released chart."""
 
 import json
 import shutil
@@ -22,7 +22,10 @@ def completed():
 
 
 def upgrade(directory, existing, values, reason):
-    """Render a copy of the chart whose check gets these objects instead of the results of `lookup`."""
+    """Render the chart as if `existing` were installed, and expect a refusal to undo `reason`, if one is given.
+
+    A copy of the chart gets these objects in place of the results of Helm's `lookup`.
+    """
     chart = shutil.copytree(CHART, directory / "copy")
     (chart / "existing.json").write_text(json.dumps(existing))
     check = '{{ include "quorumlog.checkUnfinished" (prepend (.Files.Get "existing.json" | fromJsonArray) .) }}'

@@ -1,4 +1,4 @@
-"""`deploy/systemd/host.toml` on three machines, which are three addresses of this one."""
+"""Tests of `deploy/systemd/host.toml` on three machines, simulated by three loopback addresses."""
 
 import json
 import os
@@ -31,7 +31,7 @@ WITHIN_S = 180.0
 
 
 def test_the_example_is_accepted() -> None:
-    """As it is shipped."""
+    """The shipped host.toml is valid, matches its copy in the manual, and plans two nodes on a three-core machine."""
     nodes = plan_nodes(read_host_file(FOLDER / "host.toml"), Resources(cores=3, memory_bytes=8 << 30))
     assert EXAMPLE[EXAMPLE.index("cluster_id") :] in (ROOT / "docs" / "operations" / "hosts.md").read_text(encoding="utf-8")
     assert [node.settings["kafka_advertised"] for node in nodes] == [
@@ -41,7 +41,7 @@ def test_the_example_is_accepted() -> None:
 
 @pytest.mark.needs("systemd")
 def test_systemd_accepts_the_service_of_several_nodes(tmp_path: Path) -> None:
-    """The additional file changes the unit of one node."""
+    """`systemd-analyze verify` accepts the node's unit together with the host.conf drop-in for several nodes."""
     unit, changes = tmp_path / "quorumlog.service", tmp_path / "quorumlog.service.d" / "host.conf"
     changes.parent.mkdir()
     for source, copy in ((FOLDER / "quorumlog.service", unit), (FOLDER / "host.conf", changes)):
@@ -53,7 +53,7 @@ def test_systemd_accepts_the_service_of_several_nodes(tmp_path: Path) -> None:
 
 
 class Machine:
-    """One of the three, with its own copy of the example."""
+    """A `quorumlog host` process on its own loopback address, configured with a copy of the example host.toml."""
 
     def __init__(self, number: int, directory: Path, base_port: int) -> None:
         self.address, self.data_dir = f"127.0.0.{number}", directory / f"data{number}"
@@ -79,7 +79,7 @@ class Machine:
         self.process = subprocess.Popen(command, stdout=self._log, stderr=self._log)
 
     def wait_until(self, pattern: str) -> None:
-        """Until the reason why it is not ready, or nothing, matches."""
+        """Wait until the host's reason for being unready matches the pattern. The reason is empty when it is ready."""
 
         def matches() -> bool:
             reason = unready_reason(self.readiness)
@@ -95,7 +95,7 @@ class Machine:
             self.process.send_signal(signal.SIGTERM)
 
     def ended(self) -> int:
-        """Wait for the end; the exit status."""
+        """Wait for the host process to exit, and return its exit status."""
         try:
             return self.process.wait(timeout=WITHIN_S)
         finally:
@@ -119,7 +119,7 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
 @pytest.mark.slow
 @pytest.mark.timeout(600)  # eight processes start, perhaps on a busy machine
 def test_three_machines_are_one_cluster(run: Run, machines: list[Machine], tmp_path: Path) -> None:
-    """Each partition has its replicas on three machines. A voter whose disk is lost does not return by itself."""
+    """Three hosts form a cluster that spreads replicas over all machines, and a wiped voter does not rejoin unaided."""
     for machine in machines:
         machine.wait_until("")
     first = machines[0]

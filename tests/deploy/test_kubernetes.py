@@ -1,4 +1,4 @@
-"""`deploy/kubernetes/`: Kubernetes accepts it, and each of its pods is a node that can start."""
+"""Tests that the manifests in `deploy/kubernetes/` are valid, and give each pod a valid node configuration."""
 
 import copy
 import shutil
@@ -21,7 +21,7 @@ OTHERS = {"POD_NAME", "POD_NAMESPACE", "QUORUMLOG_ADD_SCRAM", "QUORUMLOG_COMMAND
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder after the commands of the page."""
+    """A copy of `deploy/kubernetes/` after the setup commands of docs/operations/kubernetes.md have run."""
     root = tmp_path_factory.mktemp("repository")
     shutil.copytree(FOLDER, root / "deploy" / "kubernetes", ignore=shutil.ignore_patterns("certs"))
     run_block("kubernetes.md", root)
@@ -29,7 +29,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_every_resource_matches_the_schema() -> None:
-    """Kubernetes' own schema, in which unknown fields are errors."""
+    """Every manifest passes Kubernetes' strict schema, which detects unknown fields and wrong types."""
     assert {one["metadata"]["name"]: problems(one) for one in resources()} == {"quorumlog": [], "quorumlog-nodes": []}
     wrong = copy.deepcopy(resource("StatefulSet"))
     wrong["spec"]["template"]["spec"]["containers"][0]["volumeMount"] = []
@@ -38,7 +38,7 @@ def test_every_resource_matches_the_schema() -> None:
 
 
 def test_each_pod_is_a_node_with_valid_certificates(prepared: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """The settings are accepted, and the addresses of a node are those that the others and its certificates know."""
+    """Each pod's environment is a valid node configuration whose addresses match the voter list and its certificate."""
     for number in pod_numbers():
         variables = environment(number)
         assert set(variables) <= SETTINGS | OTHERS
@@ -51,14 +51,14 @@ def test_each_pod_is_a_node_with_valid_certificates(prepared: Path, caplog: pyte
 
 
 def test_the_secret_has_what_the_pods_read(prepared: Path) -> None:
-    """Every file in it exists, and the authority's key is not among them."""
+    """The generated Secret includes every file of the certificates folder, except the CA's private key."""
     [generator] = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["secretGenerator"]
     assert [name for name in generator["files"] if not (prepared / name).is_file()] == []
     assert {path.name for path in (prepared / "certs").iterdir()} - {Path(name).name for name in generator["files"]} == {"ca.key"}
 
 
-def test_ports_probes_and_times_fit_the_settings() -> None:
-    """The probes and services use the ports on which the node listens; a clean stop has the time that it needs."""
+def test_ports_grace_period_and_volume_match_the_node_settings() -> None:
+    """Container and Service ports match the node's listeners, and the grace period exceeds the shutdown timeout."""
     config = load_config(environment=environment(1))
     ports = {one["name"]: one["containerPort"] for one in container()["ports"]}
     listens = {"kafka": str(config.listeners[0].listen), "peer": config.peer_listen, "http": config.http_listen}

@@ -1,4 +1,4 @@
-"""The loop of `docs/operations/upgrades.md` restarts one node after the other, and stops if that is not safe."""
+"""Tests of the rolling restart loop in `docs/operations/upgrades.md`."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ CALLS = [
 
 @pytest.mark.parametrize(("fails", "called"), [("", CALLS), (CALLS[3], CALLS[:4]), (CALLS[2], CALLS[:3])])
 def test_the_loop_stops_when_a_command_fails(tmp_path: Path, fails: str, called: list[str]) -> None:
-    """No node is restarted if it is needed, or while another one is not in sync."""
+    """The rolling restart stops at the first failed `safe-to-stop` or health check, and restarts no further node."""
     for name in ("quorumlog", "ssh"):
         (tmp_path / name).write_text(PROGRAM)
         (tmp_path / name).chmod(0o755)

@@ -1,4 +1,4 @@
-"""`deploy/systemd/`: systemd accepts the unit, and its commands run a node with the settings beside it."""
+"""Tests that systemd accepts the unit in `deploy/systemd/`, and that its commands and node.env run a cluster."""
 
 import os
 import re
@@ -18,7 +18,7 @@ from quorumlog.admin.diagnosis.state import read_state
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.node.config import ENVIRONMENT_PREFIX, NodeConfig, load_config
 from tests.deploy.pages import BIN, ROOT, run_block
-from tests.packaging.commands import wrong_in
+from tests.packaging.commands import usage_error_in
 from tests.support.waiting import wait_until
 
 FOLDER = ROOT / "deploy" / "systemd"
@@ -28,25 +28,25 @@ READY_S = 60.0
 
 
 def settings() -> dict[str, str]:
-    """The variables of node.env."""
+    """Return the environment variables that `deploy/systemd/node.env` defines."""
     lines = (FOLDER / "node.env").read_text(encoding="utf-8").splitlines()
     return dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
 
 
 def command(name: str, variables: dict[str, str]) -> list[str]:
-    """The words of a line such as ExecStart, as systemd expands them."""
+    """Return the arguments of a unit directive such as ExecStart, with variables expanded as systemd does."""
     [line] = re.findall(rf"^{name}=(.*)$", UNIT, re.MULTILINE)
     return [re.sub(r"\$\{(\w+)\}", lambda match: variables[match[1]], word) for word in shlex.split(line)]
 
 
-def test_its_commands_and_settings_exist() -> None:
-    """Each node of the example can be made of the file by changing its number."""
+def test_the_unit_uses_only_existing_commands_and_settings() -> None:
+    """The unit's commands and settings exist, and node.env configures each of three nodes if its number is changed."""
     variables = settings()
     known = {ENVIRONMENT_PREFIX + one.name.upper() for one in fields(NodeConfig)}
     assert set(variables) <= known | {"QUORUMLOG_ADD_SCRAM"}
     for name in ("ExecStartPre", "ExecStart"):
         program, *words = command(name, variables)
-        assert (program, wrong_in(words)) == (f"{INSTALLED}/quorumlog", "")
+        assert (program, usage_error_in(words)) == (f"{INSTALLED}/quorumlog", "")
     for number in (1, 2, 3):
         own = {name: text.replace("node1", f"node{number}") for name, text in variables.items() if name != "QUORUMLOG_VOTERS"}
         changed = variables | own | {"QUORUMLOG_NODE_ID": str(number)}
@@ -61,7 +61,7 @@ def test_a_clean_stop_has_the_time_that_it_needs() -> None:
 
 @pytest.mark.needs("systemd")
 def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
-    """It reports unknown settings, wrong values, and programs that do not exist."""
+    """`systemd-analyze verify` finds no unknown setting, invalid value or missing program in the unit."""
     unit = tmp_path / "quorumlog.service"
     unit.write_text(UNIT.replace(INSTALLED, str(BIN)))
     verify = ["systemd-analyze", "verify", "--man=no", str(unit)]
@@ -71,7 +71,10 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
 
 @contextmanager
 def service(number: int, directory: Path, base_port: int, **appended: str) -> Iterator[None]:
-    """The unit's commands, with node.env on loopback. They format twice, as after a restart."""
+    """Run one node on loopback with the systemd unit's commands and node.env, for the duration of the block.
+
+    The format step runs twice, as it would after a restart.
+    """
     kafka, peer, http = (f"127.0.0.1:{base_port + offset + number - 1}" for offset in (0, 100, 200))
     own = {"NODE_ID": str(number), "DATA_DIR": str(directory / f"data-{number}"), "HTTP_LISTEN": http}
     own |= {"VOTERS": ",".join(f"{voter}@127.0.0.1:{base_port + 99 + voter}" for voter in (1, 2, 3))}
@@ -138,7 +141,10 @@ def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
 @pytest.mark.process
 @pytest.mark.slow
 def test_an_administrator_who_is_locked_out_sets_a_new_password(tmp_path: Path) -> None:
-    """The steps of security.md. The unit formats again at each start, which must not bring the first password back."""
+    """The steps in security.md replace a lost admin password, and a restart does not restore the old one.
+
+    The unit runs the format step, with the first password, at every start.
+    """
     run_block("../guides/production.md", tmp_path, changes={".example": ".example,127.0.0.1"})
     with ExitStack() as stack:
         stack.callback((ports := ReservedPorts(4)).release)

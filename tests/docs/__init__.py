@@ -1,1 +1,1 @@
-"""The documentation: builds its site (`make docs`), and follows its tutorials."""
+"""Tests of the documentation: the site that `make docs` builds, and the commands in its pages."""

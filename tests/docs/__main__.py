@@ -1,4 +1,4 @@
-"""Follows all tutorials as a reader does: in one directory, on one cluster of node processes (`make tutorials`)."""
+"""Runs the commands of all tutorials in one directory, on one cluster of node processes (`make tutorials`)."""
 
 import tempfile
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The fenced code blocks of a page, and a reader that follows them. CONTRIBUTING.md says what each kind of block means."""
+"""Extracts and runs the fenced code blocks of a documentation page. CONTRIBUTING.md explains the kinds of block."""
 
 import os
 import re
@@ -24,7 +24,7 @@ TIMEOUT_S = 240
 
 @dataclass(frozen=True)
 class Shell:
-    """How the commands of a page run: the words before `bash`, the descriptor of the standard input, and the time limit."""
+    """The settings for running a page's commands: a prefix for `bash`, the standard input, and a timeout."""
 
     launcher: Sequence[str] = ()
     stdin: int | None = None
@@ -32,11 +32,16 @@ class Shell:
 
 
 def blocks(page: str, language: str) -> list[str]:
-    return [code for found, code in BLOCK.findall((ROOT / page).read_text(encoding="utf-8")) if found == language]
+    return [
+        code for block_language, code in BLOCK.findall((ROOT / page).read_text(encoding="utf-8")) if block_language == language
+    ]
 
 
 def follow(text: str, directory: Path, environment: Mapping[str, str], shell: Shell | None = None) -> None:
-    """Save the files of a page, and run its commands in one shell. Raises AssertionError if one fails or prints another text."""
+    """Run a documentation page's code blocks in one shell, and assert that they succeed and print what the page shows.
+
+    Python blocks are saved as files.
+    """
     script, expected = _script_of(text)
     outputs = _run(script, directory, environment, shell or Shell()).split(f"{SEPARATOR}\n")[1:]
     for shown, output in zip(expected, outputs, strict=True):
@@ -45,7 +50,7 @@ def follow(text: str, directory: Path, environment: Mapping[str, str], shell: Sh
 
 
 def _script_of(text: str) -> tuple[str, list[str]]:
-    """The script, and the output that the page shows for each block of commands."""
+    """Convert a page's code blocks to a shell script, and return it with the expected output of each `sh` block."""
     script, expected = [], []
     for language, code in BLOCK.findall(text):
         if language == "python":
@@ -62,7 +67,7 @@ def _script_of(text: str) -> tuple[str, list[str]]:
 
 
 def _run(script: str, directory: Path, environment: Mapping[str, str], shell: Shell) -> str:
-    """The standard output. What the script has left in the background is killed."""
+    """Run a bash script, kill its leftover background processes, and return its standard output."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("QUORUMLOG_", "PYTEST_"))}
     known = inherited | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **environment}
     command, output = [*shell.launcher, "bash", "-euxo", "pipefail", "-c", script], directory / "output.txt"

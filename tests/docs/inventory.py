@@ -1,4 +1,4 @@
-"""All code blocks of `docs/`, and what happens to each. `pages.toml` has the rules, and explains them."""
+"""Lists all code blocks of `docs/`, and decides by the rules in `pages.toml` which are run and which are skipped."""
 
 import re
 import tomllib
@@ -20,7 +20,7 @@ RUNNABLE = re.compile(r"(quorumlog|celery|python -c|curl|echo|eval|export|kcat|k
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The table of a page in `pages.toml`."""
+    """The rules from `pages.toml` for running one documentation page: its setup, skipped commands and replacements."""
 
     setup: str = "cluster"
     database: str = ""
@@ -33,7 +33,10 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One shell command, or a whole block of another kind. `fate` is RUN, the file of another test, or a reason."""
+    """One shell command of a documentation page, or one entire code block in another language.
+
+    `fate` is RUN, the path of another test that runs the code, or the reason for skipping it.
+    """
 
     line: int
     language: str
@@ -43,14 +46,14 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The blocks that run in one shell."""
+    """A section of a documentation page whose code blocks run in the same shell, with its rules."""
 
     plan: Plan
     blocks: list[list[Step]]
 
 
 def parts_of(page: str) -> list[Part]:
-    """A new part begins at each heading that has a table of its own."""
+    """Split a documentation page into parts, at each heading that has its own table in `pages.toml`."""
     tables, lines = RULES["pages"], (DOCS / page).read_text(encoding="utf-8").splitlines(keepends=True)
     plans = {0: Plan(**tables.get(page) or tables.get(f"{Path(page).parent}/", {}))}
     for index, line in enumerate(lines):
@@ -65,9 +68,9 @@ def blocks_of(page: str) -> list[list[Step]]:
 
 
 def blocks_in(text: str, plan: Plan) -> list[list[Step]]:
-    """Fenced and indented blocks, also those inside lists."""
+    """Return the steps of each fenced or indented code block in Markdown text, including blocks inside lists."""
     tokens = [token for token in MarkdownIt().disable("inline").parse(text) if token.type in ("fence", "code_block")]
-    return [_steps(one.map[0] + 1 + (one.type == "fence"), one.info, one.content, plan) for one in tokens if one.map]
+    return [_steps(block.map[0] + 1 + (block.type == "fence"), block.info, block.content, plan) for block in tokens if block.map]
 
 
 def _steps(line: int, language: str, code: str, plan: Plan) -> list[Step]:
@@ -75,7 +78,7 @@ def _steps(line: int, language: str, code: str, plan: Plan) -> list[Step]:
     if fate or language not in ("", "sh"):
         return [Step(line, language, code, fate or UNKNOWN)]
     commands = re.finditer(r"^ *([^#\s](?:.*\\\n)*.*)", code, re.MULTILINE)
-    return [Step(line + code.count("\n", 0, one.start()), "sh", one[1], _fate(one[1], plan)) for one in commands]
+    return [Step(line + code.count("\n", 0, command.start()), "sh", command[1], _fate(command[1], plan)) for command in commands]
 
 
 def _fate(command: str, plan: Plan) -> str:
@@ -87,7 +90,7 @@ def _fate(command: str, plan: Plan) -> str:
 
 
 def chosen(rules: Mapping[str, str], code: str) -> str:
-    """The value of the first rule whose key is in the code."""
+    """Return the value of the first rule whose key occurs in the code, or an empty string."""
     return next((value for text, value in rules.items() if text in code), "")
 
 

@@ -30,9 +30,9 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="run nothing, and show what would happen to each command")
     parser.add_argument("--verbose", action="store_true", help="also show the output of the pages that pass")
     options = parser.parse_args()
-    found = {page: blocks_of(page) for page in options.pages}
+    blocks_by_page = {page: blocks_of(page) for page in options.pages}
     failed = []
-    for page, blocks in found.items():
+    for page, blocks in blocks_by_page.items():
         steps = [step for block in blocks for step in block]
         for step in steps:
             if options.list or step.fate == UNKNOWN:
@@ -40,7 +40,7 @@ def main() -> int:
         results = (options.list or passes(page, part, verbose=options.verbose) for part in parts_of(page))
         if any(step.fate == UNKNOWN for step in steps) or not all(results):
             failed.append(page)
-    print_counts([block for blocks in found.values() for block in blocks])
+    print_counts([block for blocks in blocks_by_page.values() for block in blocks])
     print(f"failed pages: {' '.join(failed) or 'none'}")
     return 1 if failed else 0
 
@@ -59,7 +59,7 @@ def passes(page: str, part: Part, *, verbose: bool) -> bool:
 
 
 def run(steps: list[Step], plan: Plan) -> str:
-    """The output of the shell. It continues after a step has failed, but not after a preparation has."""
+    """Run the steps in an isolated shell, and return its output. A failed step does not stop it, but a failed setup does."""
     lines = [f". {shlex.quote(str(Path(__file__).with_name('pages.sh')))}", plan.setup]
     for step in steps:
         lines += [chosen(plan.before, step.code), f"step {step.line} {shlex.quote(command_of(step, plan))}"]
@@ -84,7 +84,10 @@ def command_of(step: Step, plan: Plan) -> str:
 
 
 def _database(kind: str, stack: ExitStack) -> str:
-    """Start a server, and return the directory of its socket. It runs outside, because PostgreSQL refuses to run as root."""
+    """Start a database server of this kind, if any, and return the directory of its socket.
+
+    The server runs outside the page's namespaces, because PostgreSQL refuses to run as root.
+    """
     if not kind:
         return ""
     directory = stack.enter_context(databases.own_directory())

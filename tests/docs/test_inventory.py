@@ -1,4 +1,4 @@
-"""Each code block of `docs/` is run, or has a reason. `make pages` runs them; these tests only read."""
+"""Tests that every code block of `docs/` is either run by `make pages` or skipped for a stated reason."""
 
 from tests.docs.blocks import ROOT
 from tests.docs.inventory import DOCS, PAGES, RULES, RUN, UNKNOWN, Plan, blocks_in, blocks_of, parts_of

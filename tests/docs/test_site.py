@@ -1,4 +1,4 @@
-"""What `make docs` gives to MkDocs. These tests do not need MkDocs itself."""
+"""Tests of the generated pages, redirects and navigation that `make docs` passes to MkDocs. MkDocs is not needed."""
 
 import re
 from pathlib import Path
@@ -31,7 +31,7 @@ def test_each_page_has_a_place_in_the_navigation() -> None:
 
 @pytest.mark.slow
 def test_the_generated_pages_are_current() -> None:
-    """`python -m tools.site.reference` renews them."""
+    """The committed reference pages equal what `python -m tools.site.reference` generates now."""
     pages = reference.pages_of_the_repository()
     assert {path: (ROOT / path).read_text(encoding="utf-8") for path in pages} == pages
     assert "Usage: quorumlog log dump" in pages["docs/reference/commands.md"]

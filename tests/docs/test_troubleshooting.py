@@ -1,4 +1,4 @@
-"""The troubleshooting page quotes our commands and nodes literally, so that a search for a message finds it."""
+"""Tests that the troubleshooting page quotes quorumlog's messages exactly, so that a search finds them."""
 
 import re
 

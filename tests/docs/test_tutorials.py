@@ -1,4 +1,4 @@
-"""A reader who follows a tutorial sees what the page shows."""
+"""Tests that the commands of each tutorial succeed, and print what the page shows."""
 
 import json
 import re
@@ -59,7 +59,7 @@ def test_the_disaster_drill(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("page", WITHOUT_DOWNLOADS, ids=lambda page: page.stem)
-def test_a_tutorial(page: Path, tmp_path: Path) -> None:
+def test_the_commands_of_a_tutorial_print_what_it_shows(page: Path, tmp_path: Path) -> None:
     with Cluster() as cluster:
         follow(page.read_text(), tmp_path, {"QUORUMLOG_BOOTSTRAP_SERVER": cluster.bootstrap_servers, **ONLY_OUR_PLUGIN})
 

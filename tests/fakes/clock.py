@@ -1,8 +1,8 @@
-"""A clock that moves only when told to."""
+"""A fake clock that advances only when a test calls `advance`."""
 
 
 class SimClock:
-    """Implements `Clock` on virtual time. `offset_ms` is how wrong this node's wall clock is; it never touches `now()`."""
+    """A `Clock` on virtual time. `offset_ms` skews the wall clock, and does not affect the monotonic `now()`."""
 
     def __init__(self, *, start_s: float = 0.0, wall_start_ms: int = 1_700_000_000_000, offset_ms: int = 0) -> None:
         self._elapsed_s = 0.0
@@ -17,6 +17,6 @@ class SimClock:
         return self._wall_start_ms + self.offset_ms + int(self._elapsed_s * 1000)
 
     def advance(self, seconds: float) -> None:
-        """Let time pass. Monotonic time cannot go back; a wall clock that jumps is a change of `offset_ms`."""
+        """Move both the monotonic and the wall clock forward. To make only the wall clock jump, change `offset_ms`."""
         assert seconds >= 0, seconds
         self._elapsed_s += seconds

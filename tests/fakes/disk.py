@@ -1,4 +1,4 @@
-"""A disk in memory that keeps, at a power cut, only what was synced; the rest may vanish, stay partly, or tear."""
+"""An in-memory fake disk on which a power cut keeps synced data, and may drop, shorten or tear unsynced data."""
 
 import errno
 import os
@@ -15,15 +15,17 @@ _OPERATIONS = ("append", "read", "sync")
 
 @dataclass(slots=True, eq=False)
 class _Content:
-    """What a file holds, now and after a power cut.
+    """The bytes of a simulated file, with the state that decides which of them survive a power cut.
 
-    A cut is certain to leave `live[:synced_size]`; `lost_to_truncation` is what the medium still holds behind it because
-    a truncation was not synced yet. A sync of `live[lost_from:lost_to]` failed: memory has these bytes, the medium never gets
-    them, whatever is written there or synced later (fsyncgate), until they are evicted and read as zeros. A truncation is not
-    forgotten so: it is in the file system's journal.
+    A power cut always keeps `live[:synced_size]`. `lost_to_truncation` has the bytes that are still on the medium behind that,
+    because a truncation is not synced yet.
 
-    `overwritten` has the sectors that the medium holds where synced bytes were written again, and `never_written` those of a
-    failed sync.
+    `live[lost_from:lost_to]` is the range of a failed sync. The page cache has these bytes, but no later write or sync stores
+    them (fsyncgate), and after eviction they read as zeros. A truncation is not lost in this way, because it is in the file
+    system's journal.
+
+    `overwritten` has the medium's old sectors where synced bytes were overwritten, and `never_written` has those whose sync
+    failed.
     """
 
     live: bytearray = field(default_factory=bytearray)
@@ -37,7 +39,7 @@ class _Content:
     synced_writes: list[bytes] = field(default_factory=list)  # until the invariants take them
 
     def without_lost(self, size: int) -> bytearray:
-        """The first `size` bytes, with what the medium holds where a sync has failed."""
+        """Return the file's first `size` bytes, with zeros or old sectors wherever a sync has failed."""
         stored = self.live[:size]
         lost_to = min(self.lost_to, len(stored))
         if self.lost_from < lost_to:
@@ -47,7 +49,10 @@ class _Content:
         return stored
 
     def evict(self, size: int) -> None:
-        """Forget what only memory has of the first `size` bytes. Later writes to them reach the medium again."""
+        """Evict the first `size` bytes from the page cache, which loses any data whose sync has failed.
+
+        Later writes to that range reach the medium again.
+        """
         if self.lost_from < self.lost_to or self.never_written:
             self.live[:size] = self.without_lost(size)
             self.lost_from = max(self.lost_from, min(self.lost_to, size))
@@ -55,7 +60,9 @@ class _Content:
 
 
 class SimDisk:
-    """Implements `Disk`. Outlives the node that uses it; files opened before a crash are dead after it.
+    """An in-memory `Disk` that simulates power cuts, I/O errors and corruption.
+
+    The disk outlives the node that uses it. Files that were opened before a crash are unusable afterwards.
 
     Names are durable after `sync_directory`, or after an operation that promises it (`make_directory`, `rename`,
     `write_atomic`). Being pessimistic, syncing a file does not make its name durable, though most file systems would.
@@ -76,7 +83,7 @@ class SimDisk:
         self.cold_below: dict[str, int] = {}  # the first bytes of these files are not in the page cache
         self.cold_read_count = 0  # reads that would have waited for the medium
         self.sync_count = 0
-        self.atomic_bytes = (PAGE_BYTES, PAGE_BYTES, SECTOR_BYTES)  # a power cut draws the unit in which it tears overwrites
+        self.atomic_bytes = (PAGE_BYTES, PAGE_BYTES, SECTOR_BYTES)  # a power cut tears overwrites in one of these units
         self.on_write_at: Callable[[str, _Content, Buffer], None] = lambda path, content, data: None
 
     # Disk
@@ -138,7 +145,7 @@ class SimDisk:
         path = _normal(path)
         if path not in self._directories:
             raise StorageError(f"cannot sync directory {path}: no such directory")
-        self._fail_if_told("sync", path)
+        self._raise_injected_error("sync", path)
         self._unsynced_directories = {name for name in self._unsynced_directories if _parent(name) != path}
         for name, content in self._files.items():
             if _parent(name) == path:
@@ -166,7 +173,7 @@ class SimDisk:
         path = _normal(path)
         if path not in self._files:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
-        self._fail_if_told("read", path)
+        self._raise_injected_error("read", path)
         self.read_bytes += len(self._files[path].live)
         return bytes(self._files[path].live)
 
@@ -177,8 +184,8 @@ class SimDisk:
         path = _normal(path)
         if _parent(path) not in self._directories or path in self._directories:
             raise StorageError(f"cannot write {path}: no such directory, or it is one")
-        self._fail_if_told("append", path)
-        self._fail_if_told("sync", path)
+        self._raise_injected_error("append", path)
+        self._raise_injected_error("sync", path)
         self._files[path] = self._durable_files[path] = _Content(bytearray(data), len(data))
         self.appended_bytes += len(data)
         self.sync_count += 1
@@ -192,7 +199,7 @@ class SimDisk:
     # Faults
 
     def crash(self, *, power: bool = True) -> None:
-        """End the process that uses the disk. With `power`, what was not synced is left to chance."""
+        """Simulate a crash of the process that uses the disk. With `power`, unsynced data is randomly kept, lost or torn."""
         self.life += 1
         self._fail_next.clear()
         if not power:
@@ -212,12 +219,12 @@ class SimDisk:
         self.cold_below = {path: len(content.live) for path, content in self._files.items()}
 
     def fail_next(self, operation: str, error: int = errno.EIO, path: str = "") -> None:
-        """Let the next 'append', 'read' or 'sync' raise StorageError: of any file, or of those whose path starts with `path`."""
+        """Make the next 'append', 'read' or 'sync' of a file whose path starts with `path` raise StorageError."""
         assert operation in _OPERATIONS, operation
         self._fail_next[operation] = (error, path)
 
     def corrupt(self, path: str, offset: int) -> None:
-        """Flip one to eight bits of the byte at `offset`, for every later reader, as a rotten medium does."""
+        """Permanently flip random bits of the file's byte at `offset`, to simulate bit rot."""
         content = self._files[_normal(path)].live
         assert 0 <= offset < len(content), (path, offset, len(content))
         content[offset] ^= self._rng.randint(1, 255)
@@ -228,26 +235,26 @@ class SimDisk:
         content[len(content) - size :] = bytes(size)
 
     def is_settled(self, path: str) -> bool:
-        """Whether no read of the file is about to fail, and no power cut can bring back bytes that it had before."""
+        """Return whether no read error is pending, and no power cut can restore earlier contents of the file."""
         content = self._files.get(_normal(path))
         is_durable = self._durable_files.get(_normal(path)) is content and (content is None or not content.lost_to_truncation)
         return is_durable and "read" not in self._fail_next
 
     def files(self, path: str) -> Sequence[str]:
-        """The paths of all files below a directory, sorted."""
+        """Return the sorted paths of all files below a directory."""
         return sorted(name for name in self._files if _is_within(name, _normal(path)))
 
     def size(self, path: str) -> int:
-        """Bytes of a file."""
+        """Return the file's size in bytes, including unsynced data."""
         return len(self._files[_normal(path)].live)
 
     def unsynced_bytes(self, path: str) -> int:
-        """Bytes at the end of a file that a power cut could take."""
+        """Return the number of bytes at the end of the file that a power cut could lose."""
         content = self._files[_normal(path)]
         return len(content.live) - content.synced_size
 
     def is_being_overwritten(self, path: str) -> bool:
-        """Whether a power cut could tear a write in place."""
+        """Return whether the file has an unsynced overwrite that a power cut could tear."""
         return path in self._files and bool(self._files[path].overwritten)
 
     # Used by SimFile
@@ -255,9 +262,9 @@ class SimDisk:
     def append(self, path: str, content: _Content, buffers: Sequence[Buffer]) -> None:
         data = b"".join(buffers)
         try:
-            self._fail_if_told("append", path)
+            self._raise_injected_error("append", path)
         except StorageError:
-            # A write that fails may have written a part: whoever goes on after this error must find that out.
+            # A write that fails may have written a part: a caller that continues must handle that.
             content.live += data[: self._rng.randint(0, len(data))]
             raise
         content.live += data
@@ -266,7 +273,7 @@ class SimDisk:
     def write_at(self, path: str, content: _Content, position: int, data: Buffer) -> None:
         assert 0 <= position <= len(content.live), (path, position, len(content.live))
         try:
-            self._fail_if_told("append", path)
+            self._raise_injected_error("append", path)
         except StorageError:
             end = position + self._rng.randint(0, len(data))  # the kernel copies whole blocks of the file system
             data = data[: max(0, end - end % SECTOR_BYTES - position)]
@@ -279,7 +286,7 @@ class SimDisk:
         self.on_write_at(path, content, data)
 
     def read(self, path: str, content: _Content, offset: int, size: int) -> bytes:
-        self._fail_if_told("read", path)
+        self._raise_injected_error("read", path)
         self.cold_read_count += not self.is_cached(path, offset)
         data = bytes(memoryview(content.live)[offset : offset + size])
         self.read_bytes += len(data)
@@ -287,7 +294,7 @@ class SimDisk:
 
     def sync(self, path: str, content: _Content) -> None:
         try:
-            self._fail_if_told("sync", path)
+            self._raise_injected_error("sync", path)
         except StorageError:
             content.lost_from, content.lost_to = content.synced_size, len(content.live)
             content.never_written, content.overwritten = content.overwritten | content.never_written, {}
@@ -316,13 +323,13 @@ class SimDisk:
         self._directories = {_moved(name, old, new) for name in self._directories}
 
     def _survives_in(self, directory: str, name: str) -> bool:
-        """Whether a durable name is still there once the removals in `directory` itself are durable."""
+        """Return whether the durable path `name` still exists after the deletions in `directory` are synced."""
         child = name if not directory else name[len(directory) + 1 :]
         first = child.split("/")[0]
         return self.exists(_joined(directory, first))
 
     def _lose_directories(self) -> None:
-        """A directory whose name was never synced is gone with all that was synced in it."""
+        """Delete every directory whose creation was never synced, including the synced files in it."""
         for path in sorted(self._unsynced_directories):
             self.delete(path)
             self._durable_files = {name: held for name, held in self._durable_files.items() if not _is_within(name, path)}
@@ -348,11 +355,11 @@ class SimDisk:
         content.lost_from = content.lost_to = 0
 
     def _lose_overwrites(self, content: _Content) -> None:
-        """Each page is old or new. On some disks that holds only for each sector."""
+        """Randomly keep or revert each page, or sometimes each sector, of the file's unsynced overwrites."""
         lost = content.never_written
         if content.overwritten:
             unit = self._rng.choice(self.atomic_bytes)
-            old = {one for one in sorted({at // unit for at in content.overwritten}) if self._rng.random() < 0.5}
+            old = {block for block in sorted({at // unit for at in content.overwritten}) if self._rng.random() < 0.5}
             lost = {at: sector for at, sector in content.overwritten.items() if at // unit in old} | lost
         for at, sector in lost.items():
             size = max(0, min(len(sector), len(content.live) - at))
@@ -360,7 +367,7 @@ class SimDisk:
         content.overwritten, content.never_written, content.unsynced_writes = {}, {}, []
 
     def _torn(self, tail: bytes) -> bytes:
-        """What a power cut leaves of unsynced bytes: nothing, all, a prefix, or a prefix with sectors of zeros and rubbish."""
+        """Return what a power cut leaves of unsynced bytes: nothing, all, a prefix, or a prefix with damaged sectors."""
         fate = self._rng.choice(("gone", "whole", "prefix", "torn"))
         match fate:
             case "gone":
@@ -379,7 +386,7 @@ class SimDisk:
                     torn[start : start + size] = self._rng.randbytes(size)
         return bytes(torn)
 
-    def _fail_if_told(self, operation: str, path: str) -> None:
+    def _raise_injected_error(self, operation: str, path: str) -> None:
         error, prefix = self._fail_next.get(operation, (0, ""))
         if error and path.startswith(prefix):
             del self._fail_next[operation]
@@ -387,7 +394,7 @@ class SimDisk:
 
 
 class SimFile:
-    """Implements `InPlaceFile` for the process life in which it was opened."""
+    """An open file of a `SimDisk`. It implements `InPlaceFile`, and becomes unusable after a simulated crash."""
 
     def __init__(self, disk: SimDisk, path: str, content: _Content) -> None:
         self.path = path
@@ -453,7 +460,7 @@ class SimFile:
 
 
 def _normal(path: str) -> str:
-    """A path relative to the root, without `.`; a path that leaves the root is our own mistake."""
+    """Normalize a path relative to the disk's root, and assert that it does not leave the root."""
     parts = PurePosixPath(path).parts
     assert not path.startswith("/"), path
     assert ".." not in parts, path

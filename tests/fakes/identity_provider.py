@@ -12,8 +12,8 @@ LIFETIME_S = 3_600
 Answer = Callable[[], dict[str, object]]
 
 
-class Provider:
-    """Answers requests for tokens, and counts them."""
+class FakeTokenEndpoint:
+    """A fake OAuth identity provider that issues tokens over HTTP, and records each request."""
 
     def __init__(self) -> None:
         self.requests: list[tuple[str, str]] = []  # credentials and form
@@ -38,8 +38,8 @@ class Provider:
 
 
 @pytest.fixture
-def provider() -> Iterator[Provider]:
-    made = Provider()
+def provider() -> Iterator[FakeTokenEndpoint]:
+    made = FakeTokenEndpoint()
     yield made
     made.server.shutdown()
     made.server.server_close()

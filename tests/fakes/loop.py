@@ -1,4 +1,4 @@
-"""An event loop on virtual time for several processes in one: a seed decides whose turn it is, and each has its own clock.
+"""An event loop that runs several simulated processes on virtual time, with seeded scheduling and separate clocks.
 
 Every callback belongs to a *lane* (an event loop's or a thread's work in one simulated process), found through a context
 variable, so that tasks stay where they were started. Within a lane callbacks run in order, as asyncio promises; among lanes
@@ -22,11 +22,11 @@ TIMER_SLACK_S = 1e-9  # a timer must not fire before its time by a rounding of a
 
 
 class Stuck(Exception):
-    """Nothing will ever happen again, or all happens at one instant."""
+    """A deadlock or livelock of the simulation: nothing is left to run, or callbacks run forever without time passing."""
 
 
 class Process:
-    """One simulated process: its clock, and whether it runs. `now = offset_s + rate * time of the simulation`."""
+    """A simulated process that can be paused or killed. Its clock reads `offset_s + rate * simulation time`."""
 
     def __init__(self, name: str, *, node_id: int = -1, offset_s: float = 0.0, rate: float = 1.0) -> None:
         self.name = name
@@ -40,7 +40,7 @@ class Process:
         self.lanes = [self.main]
 
     def new_lane(self) -> "Lane":
-        """Something that runs beside the process's event loop."""
+        """Add and return a callback queue that simulates another thread of this process."""
         lane = Lane(self)
         self.lanes.append(lane)
         return lane
@@ -57,7 +57,7 @@ class Process:
 
 
 class Lane:
-    """Callbacks that are ready and run one after the other."""
+    """A queue of ready callbacks that run in order, for one event loop or thread of a simulated process."""
 
     __slots__ = ("context", "is_listed", "process", "ready")
 
@@ -73,7 +73,10 @@ LANE: ContextVar[Lane] = ContextVar("LANE")
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """`look` is called after each instant, before time goes on; `listen(node_id, factory)` stands behind `create_server`."""
+    """An asyncio event loop on virtual time that interleaves simulated processes in a seeded random order.
+
+    `look` is called after each instant, before time advances. `create_server` delegates to `listen(node_id, factory)`.
+    """
 
     def __init__(self, rng: random.Random) -> None:
         super().__init__()
@@ -91,7 +94,7 @@ class SimLoop(asyncio.BaseEventLoop):
 
     @property
     def now(self) -> float:
-        """Seconds of the simulation, whoever asks."""
+        """The simulation's global time in seconds, independent of any process's clock."""
         return self._now
 
     @property
@@ -101,18 +104,18 @@ class SimLoop(asyncio.BaseEventLoop):
 
     @property
     def running_node_id(self) -> int:
-        """-1 if it is no node's process."""
+        """The node id of the process that is running now, or -1 if that process is not a node."""
         return self._process.node_id
 
     def time(self) -> float:
-        """As the clock of the process that runs now shows it."""
+        """Return the current time on the clock of the running simulated process."""
         process = self._process
         return process.offset_s + self._now * process.rate
 
     # --- what is to run
 
     def enlist(self, lane: Lane) -> None:
-        """Let the lane take its turn, if it has something to do and may."""
+        """Mark the lane as runnable if it has ready callbacks, and its process is neither paused nor dead."""
         process = lane.process
         if process.is_dead:
             lane.ready.clear()
@@ -137,7 +140,7 @@ class SimLoop(asyncio.BaseEventLoop):
     def call_soon_threadsafe(
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        """From a thread of a process to its event loop."""
+        """Schedule a callback from a simulated thread on the main event loop of the same process."""
         lane = (context or copy_context()).get(LANE, self._outside.main)
         assert lane is not None
         return self.call_soon(callback, *args, context=lane.process.main.context.copy())
@@ -160,13 +163,13 @@ class SimLoop(asyncio.BaseEventLoop):
         return timer
 
     def _timer_handle_cancelled(self, handle: asyncio.TimerHandle) -> None:
-        """It stays in the heap until its time comes."""
+        """Do nothing: a cancelled timer stays in the heap, and is skipped when it is due."""
 
     # --- running
 
     def _run_once(self) -> None:
         if not self._runnable:
-            self._go_on_in_time()
+            self._advance_to_next_timer()
         before = self.callbacks
         runnable, chance = self._runnable, self._random
         while runnable:
@@ -198,7 +201,7 @@ class SimLoop(asyncio.BaseEventLoop):
         self._process = self._outside
 
     def run_slowly(self, process: Process, steps: int) -> bool:
-        """Run the next callbacks of each lane, and pause the process. False if it is about to die."""
+        """Run up to `steps` callbacks in each lane of the process, pause it, and return False if it is about to die."""
         process.is_paused = False
         for lane in process.lanes:
             self._run_some(lane, steps)
@@ -206,8 +209,8 @@ class SimLoop(asyncio.BaseEventLoop):
         process.is_paused = True
         return not is_dying
 
-    def _go_on_in_time(self) -> None:
-        """To the next timer that counts, and all that are due with it."""
+    def _advance_to_next_timer(self) -> None:
+        """Advance virtual time to the next active timer, and queue all timers that are due then."""
         timers = self._timers
         while timers:
             when, _, timer = heapq.heappop(timers)
@@ -234,7 +237,7 @@ class SimLoop(asyncio.BaseEventLoop):
         return self.listen(self._process.node_id, protocol_factory)
 
     def _write_to_self(self) -> None:
-        """Nobody sleeps here."""
+        """Do nothing, because the simulated loop never blocks and needs no wakeup."""
 
     def _process_events(self, event_list: Any) -> None:
-        """There are none."""
+        """Do nothing, because the simulated loop has no I/O events."""

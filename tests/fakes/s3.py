@@ -34,7 +34,10 @@ def refusal(status: int, code: str, message: str = "refused") -> Response:
 
 
 class FakeS3:
-    """It ignores CopyObject and CRC-64, and by default also conditions."""
+    """An in-memory fake of an S3 bucket that records requests, and lets a test replace responses.
+
+    It ignores CopyObject and CRC-64 checksums, and by default also conditional headers.
+    """
 
     def __init__(self) -> None:
         self.endpoint = ""
@@ -53,7 +56,7 @@ class FakeS3:
 
     def take_methods(self) -> list[str]:
         taken, self.requests = self.requests, []
-        return [one.method for one in taken]
+        return [request.method for request in taken]
 
     def respond(self, request: Request) -> Response:
         self.requests.append(request)
@@ -106,7 +109,7 @@ class FakeS3:
 
 @contextmanager
 def serving(respond: Callable[[Request], Response], tls: ssl.SSLContext | None = None) -> Iterator[str]:
-    """The endpoint of an HTTP server."""
+    """Run a loopback HTTP or HTTPS server that handles each request with `respond`, and yield its URL."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:

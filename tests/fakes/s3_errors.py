@@ -1,4 +1,4 @@
-"""The errors of S3's API reference that a request for an object, a listing or a bulk deletion can get."""
+"""The temporary and permanent error responses that S3 documents for object, listing and bulk delete requests."""
 
 from tests.fakes.s3 import Response, refusal
 

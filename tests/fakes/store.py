@@ -12,7 +12,9 @@ _Undo = list[tuple[bytes, bytes | None]]
 
 
 class SimStore:
-    """Implements `KVStore`. Outlives the node that uses it: after `close` or `crash`, `reopen` stands for the next process.
+    """An in-memory `KVStore` that simulates crashes and power cuts.
+
+    The store outlives the node that uses it. After `close` or `crash`, `reopen` simulates the next process.
 
     A power cut keeps a prefix of the write order, as RocksDB's write-ahead log does, and always all that was synced.
     """
@@ -34,7 +36,7 @@ class SimStore:
 
     def write(self, batch: WriteBatch) -> None:
         self._check_open()
-        self._fail_if_told("write")
+        self._raise_injected_error("write")
         undo: _Undo = []
         for operation, first, second in batch.operations:
             match operation:
@@ -51,7 +53,7 @@ class SimStore:
 
     def sync(self) -> None:
         self._check_open()
-        self._fail_if_told("sync")
+        self._raise_injected_error("sync")
         self._unsynced.clear()
         self.sync_count += 1
 
@@ -82,7 +84,7 @@ class SimStore:
         self._closed = True
 
     def reopen(self) -> None:
-        """What the next process does: the same content, usable again, and durable.
+        """Open the store again, as a restarted process would, which makes all surviving writes durable.
 
         RocksDB writes its replayed log into a new, synced table when it opens (held by tests/host/test_store.py).
         """
@@ -90,7 +92,7 @@ class SimStore:
         self._unsynced.clear()
 
     def crash(self, *, power: bool) -> None:
-        """End the process that uses the store. With `power`, a suffix of the unsynced batches may be gone as well."""
+        """Simulate a crash of the process that uses the store. With `power`, the newest unsynced batches may be lost."""
         self._closed = True
         self._fail_next.clear()
         self.drop_caches()
@@ -110,7 +112,7 @@ class SimStore:
         self._fail_next[operation] = error
 
     def unsynced_count(self) -> int:
-        """Batches that a power cut could take."""
+        """Return the number of write batches that a power cut could lose."""
         return len(self._unsynced)
 
     def _set(self, key: bytes, value: bytes | None, undo: _Undo) -> None:
@@ -132,6 +134,6 @@ class SimStore:
         if self._closed:
             raise StorageError("the store is closed")
 
-    def _fail_if_told(self, operation: str) -> None:
+    def _raise_injected_error(self, operation: str) -> None:
         if error := self._fail_next.pop(operation, 0):
             raise StorageError(f"{operation} failed: {errno.errorcode[error]} ({os.strerror(error)})")

@@ -1,8 +1,10 @@
+"""Tests of the fake clock `SimClock`."""
+
 from tests.fakes.clock import SimClock
 
 
-def test_time_passes_only_when_told() -> None:
-    """Both faces of the clock move together, by `advance` alone."""
+def test_time_passes_only_in_advance() -> None:
+    """`advance` moves the fake clock's monotonic time and wall time by the same amount."""
     clock = SimClock(start_s=5.0, wall_start_ms=1_000)
     assert (clock.now(), clock.wall_ms()) == (5.0, 1_000)
     clock.advance(1.5)
@@ -10,7 +12,7 @@ def test_time_passes_only_when_told() -> None:
 
 
 def test_a_wrong_wall_clock_leaves_monotonic_time_alone() -> None:
-    """An offset shifts timestamps and no timeout."""
+    """Setting `offset_ms` shifts the fake wall clock, and leaves the monotonic time unchanged."""
     clock = SimClock(wall_start_ms=1_000)
     clock.offset_ms = -400
     assert (clock.now(), clock.wall_ms()) == (0.0, 600)

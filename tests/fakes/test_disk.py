@@ -1,3 +1,5 @@
+"""Tests of what the fake disk `SimDisk` keeps and loses in crashes, power cuts and injected errors."""
+
 import errno
 import random
 from collections.abc import Callable
@@ -9,7 +11,7 @@ from tests.fakes.disk import SECTOR_BYTES, SimDisk
 
 
 def outcomes(prepare: Callable[[SimDisk], None], path: str, seeds: int = 60) -> set[bytes | None]:
-    """All contents (None: no such file) that power cuts left at `path`, over many seeds."""
+    """Run `prepare` and a power cut with many seeds, and return all contents seen at `path` (None for no file)."""
     seen: set[bytes | None] = set()
     for seed in range(seeds):
         disk = SimDisk(random.Random(seed))
@@ -20,7 +22,7 @@ def outcomes(prepare: Callable[[SimDisk], None], path: str, seeds: int = 60) -> 
 
 
 def test_synced_bytes_under_a_durable_name_survive() -> None:
-    """What was promised is kept, whatever the seed."""
+    """A file whose data and directory were both synced survives a power cut with every seed."""
 
     def prepare(disk: SimDisk) -> None:
         file = disk.open("a")
@@ -32,7 +34,7 @@ def test_synced_bytes_under_a_durable_name_survive() -> None:
 
 
 def test_an_unsynced_tail_vanishes_stays_or_is_cut() -> None:
-    """Nothing before the tail is touched, and each fate occurs."""
+    """A power cut may keep, shorten or drop a file's unsynced tail, but never changes the synced bytes."""
 
     def prepare(disk: SimDisk) -> None:
         disk.write_atomic("a", b"kept")
@@ -44,7 +46,7 @@ def test_an_unsynced_tail_vanishes_stays_or_is_cut() -> None:
 
 
 def test_an_unsynced_tail_tears_by_sectors() -> None:
-    """A cut may leave zeros or rubbish in the middle with good sectors behind."""
+    """A power cut may damage single sectors of an unsynced tail, while later sectors stay intact."""
     tail = b"x" * (4 * SECTOR_BYTES)
 
     def prepare(disk: SimDisk) -> None:
@@ -57,7 +59,7 @@ def test_an_unsynced_tail_tears_by_sectors() -> None:
 
 
 def test_a_name_without_a_directory_sync_may_vanish() -> None:
-    """Syncing the file alone does not keep its name."""
+    """A new file may vanish in a power cut if the file was synced but its directory was not."""
 
     def prepare(disk: SimDisk) -> None:
         file = disk.open("a")
@@ -68,7 +70,7 @@ def test_a_name_without_a_directory_sync_may_vanish() -> None:
 
 
 def test_a_deletion_without_a_directory_sync_may_be_undone() -> None:
-    """Removed files can come back until their directory is synced."""
+    """A power cut may bring a deleted file back, unless the parent directory was synced."""
 
     def prepare(disk: SimDisk) -> None:
         disk.make_directory("d/e")
@@ -84,7 +86,7 @@ def test_a_deletion_without_a_directory_sync_may_be_undone() -> None:
 
 
 def test_a_truncation_counts_after_the_next_sync() -> None:
-    """Before it, the cut bytes may be back; what was appended instead never mixes with them."""
+    """A power cut may undo a truncation and the appends after it, unless the file was synced."""
 
     def prepare(disk: SimDisk) -> None:
         disk.write_atomic("a", b"12345")
@@ -102,7 +104,7 @@ def test_a_truncation_counts_after_the_next_sync() -> None:
 
 
 def test_rename_is_durable_for_files_and_directories() -> None:
-    """After a rename only the new name exists, with what was synced."""
+    """Renamed files and directories keep their new names and synced contents after a power cut."""
     disk = SimDisk(random.Random(3))
     disk.make_directory("old/in")
     disk.write_atomic("old/in/a", b"1")
@@ -119,7 +121,7 @@ def test_rename_is_durable_for_files_and_directories() -> None:
 
 
 def test_the_death_of_the_process_keeps_everything_but_its_open_files() -> None:
-    """kill -9 loses no written byte."""
+    """A process crash without a power cut keeps unsynced bytes, but invalidates open files."""
     disk = SimDisk(random.Random(3))
     file = disk.open("a")
     file.append([b"1", b"2"])
@@ -130,7 +132,7 @@ def test_the_death_of_the_process_keeps_everything_but_its_open_files() -> None:
 
 
 def test_a_failed_append_may_have_written_a_part() -> None:
-    """The disk is full: the error names it, and a prefix of the data may be there."""
+    """An append that fails with ENOSPC may leave any prefix of its data in the file."""
     sizes = set()
     for seed in range(20):
         disk = SimDisk(random.Random(seed))
@@ -143,7 +145,7 @@ def test_a_failed_append_may_have_written_a_part() -> None:
 
 
 def test_a_sync_after_a_failed_sync_saves_nothing() -> None:
-    """Going on after a failed fsync loses data although the next fsync succeeds (fsyncgate)."""
+    """Data can be lost after a failed fsync, although the next fsync succeeds (fsyncgate)."""
 
     def prepare(disk: SimDisk) -> None:
         disk.write_atomic("a", b"")
@@ -157,8 +159,11 @@ def test_a_sync_after_a_failed_sync_saves_nothing() -> None:
     assert b"" in outcomes(prepare, "a")
 
 
-def test_a_failed_sync_is_remembered_as_long_as_memory_lies() -> None:
-    """By the next process too, which finds the bytes and can save them only in another file; not after a power cut."""
+def test_a_failed_sync_is_reported_until_the_next_power_cut() -> None:
+    """The disk reports a failed sync across process restarts, until a power cut clears the page cache.
+
+    The next process can read the affected bytes, but can make them durable only in another file.
+    """
 
     def prepare(disk: SimDisk) -> None:
         disk.write_atomic("a", b"1")
@@ -185,8 +190,8 @@ def test_a_failed_sync_is_remembered_as_long_as_memory_lies() -> None:
     assert not disk.has_failed_sync()
 
 
-def test_what_is_cut_need_not_be_saved() -> None:
-    """Bytes that a failed sync left in memory only are no concern once they are gone."""
+def test_truncating_the_bytes_of_a_failed_sync_makes_later_syncs_work() -> None:
+    """After the bytes of a failed sync are truncated, new appends to the file can be synced again."""
 
     def prepare(disk: SimDisk) -> None:
         disk.write_atomic("a", b"1")
@@ -203,7 +208,7 @@ def test_what_is_cut_need_not_be_saved() -> None:
 
 
 def test_corruption_changes_one_byte_for_good() -> None:
-    """A rotten byte reads the same way each time."""
+    """`corrupt` changes exactly one byte of a file, and every later read returns the same changed byte."""
     disk = SimDisk(random.Random(3))
     disk.write_atomic("a", b"12345")
     disk.corrupt("a", 2)
@@ -213,7 +218,7 @@ def test_corruption_changes_one_byte_for_good() -> None:
 
 
 def test_a_fault_for_a_path_spares_the_others() -> None:
-    """A failing file leaves its neighbours alone."""
+    """A sync error that is injected for one path does not affect other files."""
     disk = SimDisk(random.Random(3))
     bad, good = disk.open("bad"), disk.open("good")
     disk.fail_next("sync", path="bad")
@@ -223,6 +228,6 @@ def test_a_fault_for_a_path_spares_the_others() -> None:
 
 
 def test_opening_needs_the_directory() -> None:
-    """A missing directory is a clear error."""
+    """Opening a file in a missing directory raises a StorageError that names the cause."""
     with pytest.raises(StorageError, match="parent directory"):
         SimDisk(random.Random(3)).open("no/such")

@@ -1,3 +1,5 @@
+"""Tests of the simulated event loop `SimLoop`: clocks, scheduling, pauses and deadlock detection."""
+
 import asyncio
 import random
 from collections.abc import Callable
@@ -9,7 +11,7 @@ from tests.fakes.loop import Process, SimLoop, Stuck
 
 
 def run_in(loop: SimLoop, process: Process, work: Callable[[], Any]) -> None:
-    """Let a process begin with a coroutine function."""
+    """Start a coroutine function as a task of the simulated process."""
     loop.call_soon(lambda: loop.create_task(work()), context=process.main.context)
 
 
@@ -21,7 +23,7 @@ def run(loop: SimLoop, seconds: float) -> None:
 
 
 def test_waiting_takes_no_time_and_each_process_has_its_own_clock() -> None:
-    """A clock that runs two per cent fast sleeps shorter, and says the right length."""
+    """A process whose clock is 2% fast measures a sleep of 51 s, while 50 s of simulation time pass."""
     loop, fast = SimLoop(random.Random(1)), Process("fast", offset_s=1000.0, rate=1.02)
     seen: list[tuple[float, float]] = []
 
@@ -93,7 +95,7 @@ def loop_lane_of(_loop: SimLoop) -> Any:
     return LANE.get().ready
 
 
-def test_a_deadlock_and_a_livelock_are_told() -> None:
+def test_a_deadlock_and_a_livelock_raise_stuck() -> None:
     loop = SimLoop(random.Random(1))
     with pytest.raises(Stuck, match="nothing will ever happen"):
         loop.run_until_complete(asyncio.Event().wait())

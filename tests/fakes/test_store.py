@@ -1,3 +1,5 @@
+"""Tests of the fake key-value store `SimStore`: reads, crashes, power cuts and injected errors."""
+
 import random
 
 import pytest
@@ -48,7 +50,7 @@ def test_answers_like_a_dictionary(batches: list[list[tuple[str, bytes, bytes]]]
 def test_a_power_cut_keeps_a_prefix_with_all_that_was_synced(
     batches: list[list[tuple[str, bytes, bytes]]], synced: int, seed: int
 ) -> None:
-    """What is left after a cut is the state after some batch at or behind the last sync."""
+    """After a power cut, the store holds a prefix of the written batches that includes all synced ones."""
     store, states = SimStore(random.Random(seed)), [dict[bytes, bytes]()]
     for index, operations in enumerate(batches, start=1):
         store.write(WriteBatch(list(operations)))
@@ -61,7 +63,7 @@ def test_a_power_cut_keeps_a_prefix_with_all_that_was_synced(
 
 
 def test_a_power_cut_does_take_unsynced_writes() -> None:
-    """Over some seeds both outcomes occur for one unsynced batch."""
+    """A power cut loses an unsynced batch with some seeds, and keeps it with others."""
     outcomes = set()
     for seed in range(20):
         store = SimStore(random.Random(seed))
@@ -72,7 +74,7 @@ def test_a_power_cut_does_take_unsynced_writes() -> None:
     assert outcomes == {None, b"v"}
 
 
-def test_the_death_of_the_process_takes_nothing() -> None:
+def test_a_process_crash_loses_no_writes() -> None:
     """Unsynced writes survive kill -9, and are durable when the next process has opened the store."""
     store = SimStore(random.Random(1))
     store.write(WriteBatch([("put", b"k", b"v")]))
@@ -82,8 +84,8 @@ def test_the_death_of_the_process_takes_nothing() -> None:
     assert store.unsynced_count() == 0
 
 
-def test_a_closed_store_refuses_and_a_told_fault_happens_once() -> None:
-    """Faults are StorageErrors, as from the real store."""
+def test_a_closed_store_raises_and_an_injected_error_fires_once() -> None:
+    """An injected sync error raises StorageError once, and so does any read of a closed store."""
     store = SimStore(random.Random(1))
     store.fail_next("sync")
     with pytest.raises(StorageError, match="EIO"):
@@ -95,7 +97,7 @@ def test_a_closed_store_refuses_and_a_told_fault_happens_once() -> None:
 
 
 def test_a_scan_does_not_see_later_writes() -> None:
-    """Writing while a scan goes on is safe."""
+    """A scan iterates over a snapshot, so writes during the scan do not change its results."""
     store = SimStore(random.Random(1))
     store.write(WriteBatch([("put", b"a", b"1"), ("put", b"b", b"2")]))
     scan = store.scan(b"", b"z")

@@ -6,7 +6,7 @@ import pytest
 
 
 class VirtualTime:
-    """Replaces `time` in these modules for one test. Time passes only in `sleep`, which returns at once."""
+    """A fake `time` module that is patched into the given modules. Only `sleep` advances it, and returns at once."""
 
     WALL_START_S = 1_700_000_000.0
 

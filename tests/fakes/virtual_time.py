@@ -10,7 +10,10 @@ T = TypeVar("T")
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """Time begins at 0. Work in threads still takes real time, and no virtual time."""
+    """An event loop whose clock starts at 0, and jumps to the next timer whenever nothing is ready.
+
+    Work in threads takes real time, but no virtual time.
+    """
 
     def __init__(self) -> None:
         self._now = 0.0
@@ -38,17 +41,17 @@ class _JumpingSelector(selectors.DefaultSelector):
 
 
 class InlineWorker:
-    """Implements `Worker`: does its work at once."""
+    """A `Worker` that runs each job immediately in the caller's thread."""
 
     async def run(self, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:
-        """It holds nothing."""
+        """Do nothing, because an inline worker has no thread to stop."""
 
 
 class LoopClock:
-    """Implements `Clock` by the time of the running loop."""
+    """A `Clock` that reads the time of the running event loop."""
 
     def now(self) -> float:
         return asyncio.get_running_loop().time()
@@ -58,19 +61,19 @@ class LoopClock:
 
 
 def run(main: Coroutine[Any, Any, None]) -> None:
-    """To its end, on virtual time."""
+    """Run a coroutine to completion on an event loop with virtual time."""
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         runner.run(main)
 
 
 async def turns(count: int = 20) -> None:
-    """Let everything run that is ready."""
+    """Yield to the event loop `count` times, so that ready tasks can run."""
     for _ in range(count):
         await asyncio.sleep(0)
 
 
 async def count_served(interval_s: float = 0.0005) -> int:
-    """How often another client would be served at such intervals, until this is cancelled."""
+    """Wake up every `interval_s` until cancelled, and return the count, to show whether other work blocks the loop."""
     served = 0
     with suppress(asyncio.CancelledError):
         while True:

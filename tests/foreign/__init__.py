@@ -1,1 +1,1 @@
-"""The tests of other projects that were written for Kafka, run against `Cluster`. See docs/reference/testing.md."""
+"""Runs other projects' Kafka test suites against quorumlog. See docs/reference/testing.md."""

@@ -1,4 +1,4 @@
-"""`make foreign-suites`: each suite runs in its own environment, against a cluster of its own."""
+"""`make foreign-suites`: runs each third-party test suite in its own environment, against its own cluster."""
 
 import os
 import shutil
@@ -28,19 +28,22 @@ def main(names: tuple[str, ...], name_passed: bool) -> None:
         suite = SUITES[name]
         click.echo(f"{name} {suite.version}: {suite.count} tests; their output is in {KEPT / name}.log")
         try:
-            found = outcomes.read(run_go(suite) if isinstance(suite, GoSuite) else run(suite), suite.explanations)
+            results = outcomes.read(run_go(suite) if isinstance(suite, GoSuite) else run(suite), suite.explanations)
         except (cache.LackingError, subprocess.TimeoutExpired, FileNotFoundError) as error:
             complaints.append(f"{name} has no result: {error}")
             continue
-        click.echo(outcomes.table(found, name_passed=name_passed) + "\n")
-        complaints += [f"{name}: {each}" for each in outcomes.complaints(found, suite.explanations, suite.count)]
+        click.echo(outcomes.table(results, name_passed=name_passed) + "\n")
+        complaints += [f"{name}: {each}" for each in outcomes.complaints(results, suite.explanations, suite.count)]
     click.echo(NOT_RUN)
     if complaints:
         raise click.ClickException("\n".join(complaints))
 
 
 def run(suite: Suite) -> str:
-    """The report of its pytest. Raises FileNotFoundError if pytest has written none."""
+    """Run a third-party pytest suite against a new cluster, and return its JUnit XML report.
+
+    Raises FileNotFoundError if pytest has written no report.
+    """
     python, archive = cache.python(suite.folder / "requirements.txt"), suite.archive()
     with (
         tempfile.TemporaryDirectory(prefix="foreign-suite-") as directory,
@@ -58,7 +61,10 @@ def run(suite: Suite) -> str:
 
 
 def run_go(suite: GoSuite) -> str:
-    """A report like pytest's. Raises FileNotFoundError if there is no Go."""
+    """Run a third-party Go suite against a new cluster, and return a JUnit XML report.
+
+    Raises FileNotFoundError if Go is not installed.
+    """
     go = ["go", "-C", str(suite.folder), "test", "-vet=off", "-count=1", f"-timeout={SUITE_TIMEOUT_S}s", "-json", suite.package]
     log = KEPT / f"{suite.name}.log"
     with LocalCluster(nodes=3) as cluster, log.open("w") as output:

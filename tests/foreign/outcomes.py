@@ -1,4 +1,4 @@
-"""What became of the tests of a suite: read from pytest's report, and compared with the known failures."""
+"""Reads a third-party suite's test results from a JUnit report, and compares them with the known failures."""
 
 import json
 from collections import defaultdict
@@ -13,7 +13,7 @@ REASON_LENGTH_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """It applies to the tests whose names match the pattern, but only if their traceback contains `error`."""
+    """The reason for a known failure of the tests whose names match `pattern` and whose traceback contains `error`."""
 
     pattern: str
     error: str
@@ -28,12 +28,12 @@ class Outcome:
 
 
 def read(report: str, explanations: Sequence[Explanation], *, with_classes: bool = False) -> list[Outcome]:
-    """The outcomes in a report of `pytest --junitxml`. `with_classes` puts the module and the class before each name."""
+    """Parse a `pytest --junitxml` report into outcomes. `with_classes` prefixes each name with its module and class."""
     return [_outcome(case, explanations, with_classes) for case in ElementTree.fromstring(report).iter("testcase")]
 
 
 def report_of_go(events: str) -> str:
-    """The output of `go test -json` as such a report. A test that never ended has failed."""
+    """Convert the output of `go test -json` to a JUnit XML report. Skipped and unfinished tests count as failed."""
     texts: dict[str, list[str]] = defaultdict(list)
     ends: dict[str, str] = {}
     for event in (json.loads(line) for line in events.splitlines() if line.startswith("{")):
@@ -44,9 +44,9 @@ def report_of_go(events: str) -> str:
     report = ElementTree.Element("testsuite")
     for test, lines in texts.items():
         case = ElementTree.SubElement(report, "testcase", name=test)
-        said = "".join(line for line in lines if "_test.go:" in line) or "it has not ended"
+        message = "".join(line for line in lines if "_test.go:" in line) or "it has not ended"
         if ends.get(test) != "pass":  # these tests skip themselves only if the cluster lacks something
-            ElementTree.SubElement(case, "failure", message=said).text = said
+            ElementTree.SubElement(case, "failure", message=message).text = message
     return ElementTree.tostring(report, encoding="unicode")
 
 
@@ -63,17 +63,20 @@ def _outcome(case: ElementTree.Element, explanations: Sequence[Explanation], wit
 
 
 def complaints(outcomes: Sequence[Outcome], explanations: Sequence[Explanation], count: int) -> list[str]:
-    """Why the run is a failure. An explanation that no test needs is out of date, and would hide a later failure."""
-    found = [f"{each.test} failed: {each.reason}" for each in outcomes if each.result == UNEXPLAINED]
-    used = {each.reason for each in outcomes if each.result == FAILED}
-    found += [f"no test {known.pattern} failed with {known.error!r}" for known in explanations if known.reason not in used]
+    """Return the reasons to fail a run: unexplained failures, a wrong number of tests, and unused explanations.
+
+    An unused explanation is out of date, and could hide a later failure.
+    """
+    problems = [f"{outcome.test} failed: {outcome.reason}" for outcome in outcomes if outcome.result == UNEXPLAINED]
+    used = {outcome.reason for outcome in outcomes if outcome.result == FAILED}
+    problems += [f"no test {known.pattern} failed with {known.error!r}" for known in explanations if known.reason not in used]
     if len(outcomes) != count:
-        found.append(f"the report has {len(outcomes)} tests, the suite has {count}")
-    return found
+        problems.append(f"the report has {len(outcomes)} tests, the suite has {count}")
+    return problems
 
 
 def table(outcomes: Sequence[Outcome], *, name_passed: bool) -> str:
-    """A row for each result and reason, with the names of its tests below it."""
+    """Format the outcomes as text, with a row for each result and reason, followed by the names of its tests."""
     groups: dict[tuple[str, str], list[str]] = defaultdict(list)
     for each in sorted(outcomes, key=lambda each: RESULTS.index(each.result)):
         groups[each.result, each.reason].append(each.test)

@@ -1,4 +1,4 @@
-"""The suites: where their tests come from, how they find the cluster, and why some of them fail."""
+"""Definitions of the third-party test suites: their sources, their cluster settings, and their known failures."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -18,14 +18,17 @@ on which Quix Streams is built."""
 
 @dataclass(frozen=True, slots=True)
 class Suite:
-    """`folder` has the requirements.txt of its environment, and adapter.py, a plugin for its pytest."""
+    """A third-party pytest suite, with its source archive, cluster settings and known failures.
+
+    `folder` has the suite's requirements.txt, and the pytest plugin adapter.py.
+    """
 
     name: str
     version: str
     folder: Path
     archive: Callable[[], Path]
     tests: str
-    count: int  # of its tests: a run that collects fewer has not judged the others
+    count: int  # of its tests: a run that collects fewer is incomplete
     settings: Mapping[str, object]
     environment: Callable[[Cluster], dict[str, str]]
     explanations: tuple[Explanation, ...]
@@ -33,7 +36,7 @@ class Suite:
 
 @dataclass(frozen=True, slots=True)
 class GoSuite:
-    """`folder` has a go.mod and a go.sum that pin the package. It runs against three node processes."""
+    """A third-party Go test suite that runs against three node processes. `folder` has the go.mod and go.sum that pin it."""
 
     name: str
     version: str

@@ -1,4 +1,4 @@
-"""Which results of Celery's suite fail its command."""
+"""Tests of comparing the Celery suite's results on quorumlog and Redis with the accepted differences."""
 
 import pytest
 

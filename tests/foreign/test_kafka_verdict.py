@@ -1,4 +1,4 @@
-"""Which of Kafka's tests are selected, and which results fail the job."""
+"""Tests of how Apache Kafka's tests are selected, and of which results fail the run."""
 
 import pytest
 
@@ -11,12 +11,12 @@ ACCEPTED = [Difference(Kind.DECISION, "it is sorted", {"A#one": "was: <1>", "A#t
 ONE, TWO = Result("A#one", "but was: <1>"), Result("A#two", "but was: <2>")
 
 
-def judged(*results):
-    return [verdict.judge(result, ACCEPTED) for result in results]
+def classified(*results):
+    return [verdict.classify(result, ACCEPTED) for result in results]
 
 
 def test_accepted_failures_are_counted_by_kind():
-    outcomes = judged(ONE, TWO, Result("A#three"))
+    outcomes = classified(ONE, TWO, Result("A#three"))
     assert verdict.complaints(outcomes, ACCEPTED, 3) == []
     assert verdict.counts(outcomes, ACCEPTED).split() == ["2", "deliberate", "difference", "1", "passed"]
 
@@ -32,11 +32,11 @@ def test_accepted_failures_are_counted_by_kind():
         ([ONE], "the report has 1 tests"),
     ],
 )
-def test_what_fails_a_run(results, complaint):
-    assert complaint in verdict.complaints(judged(*results), ACCEPTED, 2)[0]
+def test_unexplained_failures_node_bugs_stale_entries_and_missing_tests_fail_a_run(results, complaint):
+    assert complaint in verdict.complaints(classified(*results), ACCEPTED, 2)[0]
 
 
-def test_a_test_that_aims_at_nobody_cannot_be_selected():
+def test_a_test_that_connects_to_an_address_without_a_server_cannot_be_selected():
     tests = ["p.A#one", "p.AB#one", "p.ProducerFailureHandlingTest#testWrongBrokerList"]
     assert selection.select(tests, ["A"]) == ["p.A#one"]
     assert selection.select(tests, ["AB#o*", "*"]) == ["p.AB#one", "p.A#one"]

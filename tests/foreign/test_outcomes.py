@@ -1,4 +1,4 @@
-"""A run of a foreign suite succeeds only if each failure has its explanation, and no test is missing."""
+"""Tests that a third-party suite's run succeeds only if every failure is explained, and no test is missing."""
 
 import json
 

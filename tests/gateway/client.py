@@ -1,4 +1,4 @@
-"""A client of the gateway, for tests."""
+"""An HTTP client for tests of the REST gateway, and a helper that starts a gateway."""
 
 import contextlib
 import json
@@ -18,7 +18,10 @@ def type_of(form):
 
 
 class Rest:
-    """Each method returns the JSON of a response, which must be good or have the `error_code` in `fails`."""
+    """A test client of the REST gateway that asserts success, and returns the response's JSON.
+
+    With `fails`, a method expects that `error_code` instead, and returns the error's message.
+    """
 
     def __init__(self, gateway, **options):
         self.gateway = gateway
@@ -28,12 +31,12 @@ class Rest:
     def send(self, method, path, body=None, *, fails=None, headers=None, **params):
         content = {"content": body} if isinstance(body, bytes | str) else {"json": body}
         response = self.http.request(method, path, params=params, headers=headers, **content)
-        found = json.loads(response.content, parse_float=Decimal) if response.content else None
+        parsed = json.loads(response.content, parse_float=Decimal) if response.content else None
         if fails is None:
             assert response.is_success, response.text
-            return found
-        assert not response.is_success and found["error_code"] == fails, response.text
-        return found["message"]
+            return parsed
+        assert not response.is_success and parsed["error_code"] == fails, response.text
+        return parsed["message"]
 
     def get(self, path, body=None, **more):
         return self.send("GET", path, body, **more)
@@ -42,23 +45,25 @@ class Rest:
         return self.send("POST", path, body, **more)
 
     def produce(self, topic, values, form="json", *, fails=None, **schemas):
-        body = {"records": [{"value": one} for one in values], **schemas}
+        body = {"records": [{"value": value} for value in values], **schemas}
         return self.post(f"/topics/{topic}", body, headers={"Content-Type": type_of(form)}, fails=fails)
 
     def values(self, topic, form="json", **params):
-        return [one["value"] for one in self.get(f"/topics/{topic}/partitions/0/records", format=form, **params)["records"]]
+        return [record["value"] for record in self.get(f"/topics/{topic}/partitions/0/records", format=form, **params)["records"]]
 
     def instance(self, group=None, form="json", **settings):
-        body = {"format": form, "auto.offset.reset": "earliest"} | {name.replace("_", "."): one for name, one in settings.items()}
+        body = {"format": form, "auto.offset.reset": "earliest"} | {
+            name.replace("_", "."): value for name, value in settings.items()
+        }
         return self.post(f"/consumers/{group or uuid.uuid4()}", body)["base_uri"]
 
     def poll(self, instance, count, **params):
-        """Until so many records have arrived."""
-        found, deadline_s = [], time.monotonic() + 60
-        while len(found) < count:
-            assert time.monotonic() < deadline_s, found
-            found += self.get(f"{instance}/records", **params)
-        return found
+        """Poll a consumer instance until at least `count` records have arrived, and return them."""
+        records, deadline_s = [], time.monotonic() + 60
+        while len(records) < count:
+            assert time.monotonic() < deadline_s, records
+            records += self.get(f"{instance}/records", **params)
+        return records
 
 
 @contextlib.contextmanager

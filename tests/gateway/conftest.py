@@ -1,4 +1,4 @@
-"""A gateway in front of a cluster in memory, and a client of it."""
+"""Fixtures with an in-memory cluster, a REST gateway in front of it, and a client of that gateway."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Avro: the branches of numbers, and small inputs that would take much time or memory."""
+"""Tests of the gateway's conversion between Avro and JSON: union branches, floats, and limits on costly inputs."""
 
 import json
 import struct
@@ -36,7 +36,10 @@ def test_a_number_takes_the_branch_that_keeps_it(branches, number, branch):
 
 
 def test_values_are_those_of_the_java_encoder_and_are_stored_again_unchanged():
-    """Java writes a float with the digits of a double, so floats are compared in 32 bits."""
+    """Avro data converts to the same JSON as with Avro's Java library, and converts back to the same bytes.
+
+    Java writes a float with the digits of a double, so floats are compared in 32 bits.
+    """
 
     def narrowed(found):
         is_float = isinstance(found.get("float"), float)

@@ -1,4 +1,7 @@
-"""As whom a request of the gateway acts, and for how long. `test_logins.py` has the same with a real cluster."""
+"""Tests of how the gateway authenticates callers, expires their logins and limits them, with a fake cluster.
+
+`test_logins.py` covers the same with a real cluster.
+"""
 
 import asyncio
 import base64
@@ -18,13 +21,13 @@ from quorumlog.web.gateway.slots import Requests, Slots
 from quorumlog.web.login import LOGINS_AT_ONCE_MAX
 from quorumlog.web.settings import ServerSettings
 from tests.web.conftest import PASSWORD
-from tests.web.logins import NOWHERE, WITH_LOGINS, Logins, is_closed, refused
+from tests.web.logins import NOWHERE, WITH_LOGINS, FakeLogins, is_closed, refused
 
 
 @pytest.fixture
 def logins(monkeypatch):
     monkeypatch.setattr(callers, "TIMEOUT_S", 0)  # a login does not wait for a free slot
-    return Logins(monkeypatch)
+    return FakeLogins(monkeypatch)
 
 
 @pytest.fixture
@@ -41,7 +44,7 @@ def jwt_with(claims):
 
 
 def bearer(logins, user, lifetime_s=600):
-    """Return the header with a new token that the cluster accepts."""
+    """Return an Authorization header with a new bearer token, which the fake cluster maps to `user`."""
     token = jwt_with({"exp": logins.time.time() + lifetime_s, "jti": len(logins.users_of_tokens)})
     logins.users_of_tokens[token] = user
     return f"Bearer {token}"
@@ -150,7 +153,7 @@ def test_each_client_of_an_identity_provider_gets_tokens_with_its_own_secret(log
 @pytest.mark.parametrize(
     "token", ["", "opaque", "a.!.c", jwt_with({}), jwt_with([]), jwt_with({"exp": "NaN"}), jwt_with({"exp": 1})]
 )
-def test_a_token_without_an_end_in_the_future_does_not_reach_the_cluster(gateway, logins, token):
+def test_a_token_without_a_future_expiry_does_not_reach_the_cluster(gateway, logins, token):
     with refused(401):
         call(gateway, f"Bearer {token}")
     assert logins.count == 0
@@ -329,7 +332,7 @@ def test_without_logins_one_client_may_have_all_requests(monkeypatch):
             stack.enter_context(requests.user_slot(None))
 
 
-def test_strangers_together_get_the_requests_of_one_user(monkeypatch):
+def test_unverified_callers_share_the_request_limit_of_one_user(monkeypatch):
     monkeypatch.setattr(slots, "REQUESTS_MAX", 4)
     requests = Requests()
     with requests.unverified_slot(), requests.unverified_slot():

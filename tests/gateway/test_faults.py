@@ -1,4 +1,4 @@
-"""The gateway while nodes are killed and topics are replaced."""
+"""Tests that the REST gateway keeps working when nodes are killed or topics are recreated."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.process
-def test_each_acknowledged_record_is_consumed_at_its_offset_after_a_fail_over():
+def test_each_acknowledged_record_is_consumed_at_its_offset_after_a_failover():
     with LocalCluster(nodes=3) as cluster, serving(Servers(cluster.bootstrap_servers)) as rest, ThreadPoolExecutor(4) as pool:
         topic, one = cluster.create_topic(partitions=1), rest.instance()
         rest.post(f"{one}/subscription", {"topics": [topic]})

@@ -1,4 +1,4 @@
-"""Who may use the gateway, and its limits."""
+"""Tests of the REST gateway's access control (origins, logins, ACLs, TLS) and of its resource limits."""
 
 import socket
 import ssl
@@ -56,7 +56,7 @@ def test_the_public_url_is_in_base_uri_and_in_the_description(cluster):
 
 @pytest.mark.parametrize("check", [access.checked_origin, access.checked_url])
 @pytest.mark.parametrize("given", ["*", "null", "/kafka", "https://a:b@c", "https://a/?b", "http://[:]", "http://a:99999"])
-def test_a_wrong_origin_or_public_url(check, given):
+def test_an_invalid_origin_or_public_url_is_refused(check, given):
     with pytest.raises(InvalidInput, match="such as https"):
         check(given)
 
@@ -85,7 +85,7 @@ def test_the_password_of_a_caller_is_forced_only_on_a_registry_that_was_named():
     assert ServerSettings(replace(servers, registry="https://localhost:1")).servers_of("ann", "c").registry_login == "ann:c"
 
 
-def test_instances_and_streams_have_a_limit_and_return_their_places(cluster, monkeypatch):
+def test_instances_and_streams_are_limited_and_free_their_slots_when_closed(cluster, monkeypatch):
     monkeypatch.setattr(callers, "INSTANCES_MAX", 1)
     monkeypatch.setattr(callers, "READS_MAX", 1)
     topic = cluster.create_topic("limited")

@@ -1,4 +1,4 @@
-"""Event ids and the positions of pages after a failover and a restore."""
+"""Tests of resuming the gateway's event streams and paged reads after a mirror failover or a restore."""
 
 import json
 import re
@@ -22,7 +22,10 @@ def event_after(rest, last):
 
 
 def positions_around_a_loss(old):
-    """The log has one record that will be kept."""
+    """Append two records that will be lost, and return the gateway position before them and two positions among them.
+
+    The topic must already have one record, which survives.
+    """
     transact(old, "orders", "2", "3")
     with serving(Servers(old.bootstrap_servers)) as rest:
         kept, _ = event_after(rest, "0:0")

@@ -1,4 +1,4 @@
-"""A request does not suffer from the records or the load of others."""
+"""Tests that a gateway request is not failed or starved by other requests' invalid records or load."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

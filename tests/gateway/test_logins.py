@@ -1,4 +1,4 @@
-"""Callers with tokens of an identity provider, at a real node."""
+"""Tests of gateway callers that log in with OAuth tokens, against a real node."""
 
 import json
 import time
@@ -27,7 +27,10 @@ KEY = ECKey.generate_key("P-256", auto_kid=True)
 
 
 def token(user, lifetime_s=600, key=KEY):
-    """All users have the same `sub`: only the node knows which claim names them."""
+    """Return a signed JWT with the user in its `name` claim.
+
+    All users share one `sub`, so only the node's configuration can tell them apart.
+    """
     return jwt.encode({"alg": "ES256", "kid": key.kid}, {"sub": "same", "name": user, "exp": int(time.time()) + lifetime_s}, key)
 
 

@@ -1,4 +1,4 @@
-"""docs/features/gateway.md and its reference as a reader follows them, and the description in OpenAPI."""
+"""Tests that the gateway behaves as its documentation pages and its OpenAPI description say."""
 
 import subprocess
 import sys
@@ -38,7 +38,11 @@ def test_curl_produces_and_consumes_by_the_page(cluster, tmp_path):
 @pytest.mark.parametrize("parameters", ["", PARAMETERS], ids=["any names", "names that exist"])
 @pytest.mark.needs("schemathesis")
 def test_schemathesis_finds_no_response_that_is_not_described(rest, cluster, tmp_path, parameters):
-    """Streams do not end, so they are left out. Deleting the instance would leave nothing to test."""
+    """Fuzzing the gateway with Schemathesis finds no server error, and no response outside the OpenAPI description.
+
+    Event streams are excluded because they never end. Deleting the prepared instance is excluded because the other requests need
+    it.
+    """
     if parameters:
         cluster.create_topic("fuzzed")
         rest.instance("g", "binary", name="i")

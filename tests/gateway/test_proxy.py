@@ -1,4 +1,4 @@
-"""REST Proxy v2: metadata, produce in each format, and consumer instances."""
+"""Tests of the gateway's REST Proxy v2 API: metadata, producing in each format, and consumer instances."""
 
 import asyncio
 import base64
@@ -52,7 +52,7 @@ def place(topic, **more):
     return {"topic": topic, "partition": 0, **more}
 
 
-def test_metadata(rest, topic):
+def test_brokers_topics_partitions_and_offsets_are_described(rest, topic):
     (node,) = rest.get("/brokers")["brokers"]
     partition = {"partition": 0, "leader": node, "replicas": [{"broker": node, "leader": True, "in_sync": True}]}
     assert topic in rest.get("/topics//")
@@ -101,7 +101,7 @@ def test_a_bad_request_stores_nothing(rest, topic, form, body, code):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_files_as_windows_saves_them(rest, topic, encoding):
+def test_bodies_with_a_byte_order_mark_or_in_utf_16_are_accepted(rest, topic, encoding):
     body = '{"records": [\r\n{"value": "£"}]}\r\n'.encode(encoding)
     assert type_of("json") in rest.post(f"/topics/{topic}", body, fails=422)
     rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("json")})
@@ -136,7 +136,7 @@ def test_a_new_partition_can_be_used_at_once(rest, cluster, topic):
     }
 
 
-def test_avro_as_its_own_library_reads_it(rest, topic):
+def test_produced_avro_is_readable_by_the_avro_library(rest, topic):
     value = f'{{"id": {BIG}, "price": 12345678901234567890.12, "note": {{"shop.E": "A"}}, "next": {{"id": 1, "note": "A"}}}}'
     body = f'{{"value_schema": {json.dumps(ORDER)}, "records": [{{"value": {value}}}]}}'
     schema_id = rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("avro")})["value_schema_id"]
@@ -172,7 +172,7 @@ def test_avro_as_its_own_library_reads_it(rest, topic):
         ("avro", '"bytes"', "\0\xff", "\0\xff", "€"),
     ],
 )
-def test_the_formats_of_the_registry(rest, cluster, topic, form, schema, value, shown, wrong):
+def test_each_schema_format_is_validated_and_read_back(rest, cluster, topic, form, schema, value, shown, wrong):
     schema_id = rest.produce(topic, [value, None], form, value_schema=schema)["value_schema_id"]
     rest.produce(topic, [wrong], form, value_schema_id=schema_id, fails=42203)
     rest.produce(cluster.create_topic(f"{topic}-other"), [value], form, value_schema_id=schema_id, fails=42205)
@@ -198,7 +198,7 @@ def test_the_first_poll_has_records_and_the_group_continues_behind_them(rest, to
     assert rest.poll(second, 1)[0]["value"] == 2
 
 
-def test_offsets_and_positions(rest, topic):
+def test_an_instance_can_seek_commit_and_fetch_its_offsets(rest, topic):
     rest.produce(topic, range(4))
     one = rest.instance(auto_commit_enable=False)
     rest.post(f"{one}/positions", {"offsets": [place(topic, offset=1)]}, fails=40903)
@@ -266,7 +266,7 @@ def test_an_instance_expires_and_its_last_response_is_delivered_again(rest, topi
 
 
 @pytest.mark.parametrize("setting", [{"format": "xml"}, {"auto.offset.reset": "first"}, {"fetch.min.bytes": -2}, {"name": "a/b"}])
-def test_a_wrong_setting(rest, setting):
+def test_an_invalid_consumer_setting_is_refused(rest, setting):
     rest.post("/consumers/g", setting, fails=42204)
 
 

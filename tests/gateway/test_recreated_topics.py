@@ -1,4 +1,4 @@
-"""Consumer instances whose topic is deleted and created again."""
+"""Tests of the gateway's consumer instances when their topic is deleted and created again."""
 
 import pytest
 
@@ -10,7 +10,10 @@ pytestmark = pytest.mark.slow
 
 
 def reader_of(cluster, rest):
-    """Return a topic, and an instance in the group of that name that has read and confirmed its three records."""
+    """Create a topic with three records and a consumer instance that has read and confirmed them, and return both.
+
+    The instance's group has the topic's name.
+    """
     topic = cluster.create_topic()
     rest.produce(topic, ["old"] * 3)
     instance = rest.instance(topic)

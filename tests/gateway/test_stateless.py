@@ -1,4 +1,4 @@
-"""Raw bodies, CloudEvents, idempotency, pages and server-sent events."""
+"""Tests of the gateway's stateless routes: raw bodies, CloudEvents, idempotency keys, paging and server-sent events."""
 
 import base64
 import json
@@ -64,7 +64,7 @@ def test_a_cloudevent_arrives_as_its_library_expects(rest, topic, mode):
         ({"Idempotency-Key": "a"}, 40910, "quorumlog.dedup.window.ms"),
     ],
 )
-def test_what_cannot_be_stored_as_it_was_meant(rest, topic, headers, code, cause):
+def test_invalid_events_and_unsupported_headers_are_refused_with_their_cause(rest, topic, headers, code, cause):
     assert cause in rest.post(f"/topics/{topic}/records", b"[]", headers=headers, fails=code)
 
 
@@ -192,7 +192,7 @@ def test_an_event_without_data_is_a_tombstone_with_one_content_type(rest, topic,
     assert (one["value"], types) == (None, [("content-type", content_type)])
 
 
-def test_an_event_with_too_many_attributes(rest, topic):
+def test_an_event_with_too_many_attributes_is_refused(rest, topic):
     headers = {"Content-Type": "application/cloudevents+json"}
     assert "201 attributes" in rest.post(f"/topics/{topic}/records", dict.fromkeys(range(201), 1), headers=headers, fails=400)
 
@@ -220,7 +220,7 @@ def test_an_avro_value_has_its_text_key_in_base64(rest, topic):
     assert (one["key"], one["value"]) == ("YW5u", 5)
 
 
-def test_a_request_for_the_wrong_route_gets_the_right_one(rest, topic):
+def test_the_error_for_a_wrong_route_names_the_right_one(rest, topic):
     path = f"/topics/{topic}"
     assert f"GET {path}/partitions/0/records" in rest.get(f"{path}/records", fails=405)
     assert rest.http.get(f"{path}/records").headers["allow"] == "POST"

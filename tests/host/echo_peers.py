@@ -23,7 +23,7 @@ async def echo(stream: PeerStream) -> None:
 async def serving(
     node_id: int, credentials: PeerCredentials | None = None, port: int = 0
 ) -> AsyncIterator[tuple[GrpcPeers, int]]:
-    """A node that echoes, and its port."""
+    """Run a peer server with an `echo` stream on loopback, and yield it with its port."""
     peers = GrpcPeers(cluster_id=CLUSTER, node_id=node_id, credentials=credentials)
     peers.serve_stream("echo", echo)
     bound = await peers.start(LOOPBACK, port)
@@ -37,7 +37,7 @@ async def serving(
 async def pair(
     one: PeerCredentials | None = None, two: PeerCredentials | None = None
 ) -> AsyncIterator[tuple[GrpcPeers, GrpcPeers]]:
-    """Nodes 1 and 2; only 1 knows where the other is. Nothing of them is left running."""
+    """Run peers 1 and 2, of which only 1 knows the other's address, and assert afterwards that no task is left."""
     async with serving(1, one) as (first, _), serving(2, two) as (second, port):
         first.set_address(2, LOOPBACK, port)
         yield first, second
@@ -46,7 +46,7 @@ async def pair(
 
 
 async def check_healthy(peers: Peers) -> None:
-    """Node 2 still serves node 1."""
+    """Assert that a new `echo` stream to node 2 still works."""
     stream = await peers.connect(2, "echo", TIMEOUT_S)
     await stream.send([b"still here"])
     assert await stream.receive() == b"still here"

@@ -23,7 +23,7 @@ OPERATIONS = st.one_of(
 
 
 def perform(disk: Disk, step: tuple[str, str, Any]) -> object:
-    """What a step answers, errors reduced to their kind, and what the whole disk holds afterwards."""
+    """Run one operation on the disk, and return its result (or "refused"), the listings and the file contents."""
     operation, path, argument = step
     result: object = None
     try:

@@ -1,3 +1,5 @@
+"""Tests of `RealDisk`: appends, syncs, I/O errors, the directory lock and the page cache."""
+
 import errno
 import os
 import random
@@ -32,7 +34,7 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RealDisk]:
 
 
 def test_appends_are_read_back_anywhere(disk: RealDisk) -> None:
-    """Buffers of every kind land in order; reads stop at the end of the file."""
+    """Appended bytes, bytearrays and memoryviews are read back in order, and a read stops at the end of the file."""
     file = disk.open("a")
     file.append([b"12", bytearray(b"34"), b"", memoryview(b"x56y")[1:3]])
     assert (file.size(), file.read(0, 100), file.read(2, 3), file.read(6, 5)) == (6, b"123456", b"345", b"")
@@ -45,7 +47,7 @@ def test_appends_are_read_back_anywhere(disk: RealDisk) -> None:
 
 
 def test_more_buffers_than_one_system_call_takes(disk: RealDisk) -> None:
-    """IOV_MAX is no limit for us."""
+    """An append of more buffers than IOV_MAX writes all of them."""
     buffers = [b"%05d" % number for number in range(2500)]
     file = disk.open("a")
     file.append(buffers)
@@ -54,7 +56,7 @@ def test_more_buffers_than_one_system_call_takes(disk: RealDisk) -> None:
 
 
 def test_partial_writes_go_on_where_they_stopped(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A kernel that takes three bytes at a time gets all of them."""
+    """An append writes all its data even if each `writev` call accepts only three bytes."""
     writev = os.writev
 
     def three_bytes(fd: int, buffers: list[Any]) -> int:
@@ -69,7 +71,7 @@ def test_partial_writes_go_on_where_they_stopped(disk: RealDisk, monkeypatch: py
 
 @pytest.mark.parametrize("call", ["writev", "fdatasync", "pread", "ftruncate"])
 def test_errors_name_the_file_and_the_reason(disk: RealDisk, monkeypatch: pytest.MonkeyPatch, call: str) -> None:
-    """Whatever the machine refuses becomes a StorageError."""
+    """An OS error in a write, sync, read or truncation becomes a StorageError with the file's name and the errno."""
     file = disk.open("orders-0")
     file.append([b"12345"])
 
@@ -91,7 +93,7 @@ def test_errors_name_the_file_and_the_reason(disk: RealDisk, monkeypatch: pytest
 
 
 def test_a_failed_sync_is_remembered_by_the_next_process(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Until it is told to forget, whoever opens the directory meanwhile."""
+    """A failed sync stays recorded across reopenings of the data directory, until `forget_failed_sync` is called."""
 
     def broken(_fd: int) -> None:
         raise OSError(errno.EIO, "broken")
@@ -121,7 +123,10 @@ def test_a_failed_sync_is_remembered_by_the_next_process(disk: RealDisk, monkeyp
 def test_the_errors_that_the_failed_process_has_not_seen_do_not_fail_the_next(
     disk: RealDisk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Linux reports an error once for each file, and once for the file system."""
+    """After a failed sync and a restart, leftover sync errors from the old process are ignored, but new ones are raised.
+
+    Linux reports an error once for each file, and once for the file system.
+    """
     unreported = {"a", LOCK_NAME, "file system"}
 
     def report(name: str) -> None:
@@ -184,7 +189,7 @@ def test_an_uncached_read_ends_with_the_file(disk: RealDisk) -> None:
 
 
 def test_a_failed_sync_is_noted_without_new_room_on_the_disk(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The note goes over bytes that are there; a disk that does not take even that hides no error."""
+    """Recording a failed sync needs no new disk space, and the original error is raised even if the recording fails."""
     size = Path(disk.root, LOCK_NAME).stat().st_size
 
     def broken(*_arguments: object) -> int:
@@ -202,7 +207,7 @@ def test_a_failed_sync_is_noted_without_new_room_on_the_disk(disk: RealDisk, mon
 
 
 def test_a_really_full_disk(disk: RealDisk) -> None:
-    """/dev/full, reached through a link, refuses with ENOSPC."""
+    """An append to a symlink to /dev/full raises a StorageError that names ENOSPC."""
     os.symlink("/dev/full", os.path.join(disk.root, "full"))
     with pytest.raises(StorageError, match="ENOSPC"):
         disk.open("full").append([b"1"])
@@ -210,20 +215,20 @@ def test_a_really_full_disk(disk: RealDisk) -> None:
 
 @pytest.mark.parametrize("path", ["/etc/passwd", "../outside", "a/../../b", "a\0b"])
 def test_no_path_leaves_the_root(disk: RealDisk, path: str) -> None:
-    """Every operation refuses a path that is not inside."""
+    """Disk operations reject absolute paths, paths that escape the data directory, and paths with a null byte."""
     for operation in (disk.open, disk.exists, disk.list, disk.make_directory, disk.delete, disk.read_file):
         with pytest.raises(ValueError, match="not inside"):
             operation(path)
 
 
 def test_the_root_cannot_be_deleted(disk: RealDisk) -> None:
-    """An empty path is no way to lose everything."""
+    """Deleting the empty path raises ValueError instead of removing the entire data directory."""
     with pytest.raises(ValueError, match="not for deleting"):
         disk.delete("")
 
 
-def test_what_a_crash_left_of_an_atomic_write_is_not_listed(disk: RealDisk) -> None:
-    """A reader sees old or new content and no half-written neighbour."""
+def test_the_temporary_file_of_an_interrupted_atomic_write_is_not_listed(disk: RealDisk) -> None:
+    """The temporary file of an interrupted atomic write is hidden from listings, and removed by the next write."""
     disk.write_atomic("a", b"old")
     Path(disk.root, "a~").write_bytes(b"ne")
     assert disk.list("") == ["a", LOCK_NAME]
@@ -233,7 +238,7 @@ def test_what_a_crash_left_of_an_atomic_write_is_not_listed(disk: RealDisk) -> N
 
 
 def test_a_failed_atomic_write_leaves_the_old_content(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing is replaced unless the new content is on the medium."""
+    """An atomic write whose fsync fails raises StorageError, and leaves the file's old content in place."""
     disk.write_atomic("a", b"old")
 
     def broken(_fd: int) -> None:
@@ -245,8 +250,8 @@ def test_a_failed_atomic_write_leaves_the_old_content(disk: RealDisk, monkeypatc
     assert disk.read_file("a") == b"old"
 
 
-def test_a_second_opener_is_told_who_has_the_directory(disk: RealDisk) -> None:
-    """One process a directory; giving it up lets the next one in."""
+def test_opening_a_locked_directory_fails_with_the_owners_pid(disk: RealDisk) -> None:
+    """Opening a data directory that is in use fails with the owner's process id, and succeeds after the owner closes it."""
     with pytest.raises(StorageError, match=f"in use by another process \\(pid {os.getpid()}\\)"):
         RealDisk(disk.root)
     disk.close()
@@ -254,7 +259,7 @@ def test_a_second_opener_is_told_who_has_the_directory(disk: RealDisk) -> None:
 
 
 def test_the_death_of_the_process_gives_up_the_directory(tmp_path: Path) -> None:
-    """kill -9 leaves no lock behind."""
+    """The data directory's lock is released when its process is killed with SIGKILL."""
     code = (
         "import sys; from quorumlog.host.disk import RealDisk; disk = RealDisk(sys.argv[1]); print('locked', flush=True); input()"
     )
@@ -270,7 +275,7 @@ def test_the_death_of_the_process_gives_up_the_directory(tmp_path: Path) -> None
 
 
 def test_a_missing_root_is_created_only_on_demand(tmp_path: Path) -> None:
-    """A mistyped data directory is an error, not a new empty node."""
+    """A missing data directory is an error unless `create=True`, so that a typo does not start an empty node."""
     with pytest.raises(StorageError, match="does not exist"):
         RealDisk(tmp_path / "a" / "b")
     RealDisk(tmp_path / "a" / "b", create=True).close()
@@ -279,8 +284,10 @@ def test_a_missing_root_is_created_only_on_demand(tmp_path: Path) -> None:
 
 @settings(max_examples=40, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], deadline=None)
 @given(st.lists(STEPS, max_size=12))
-def test_the_simulated_disk_is_its_twin(tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, str, Any]]) -> None:
-    """Real and simulated disk give the same answers to any conversation without crashes."""
+def test_the_simulated_disk_behaves_like_the_real_one(
+    tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, str, Any]]
+) -> None:
+    """`RealDisk` and `SimDisk` give the same results for any sequence of operations without crashes."""
     real, sim = RealDisk(tmp_path_factory.mktemp("twin")), SimDisk(random.Random(0))
     sim.write_atomic(LOCK_NAME, b"")
     try:
@@ -291,7 +298,7 @@ def test_the_simulated_disk_is_its_twin(tmp_path_factory: pytest.TempPathFactory
 
 
 def test_a_child_does_not_inherit_the_lock(disk: RealDisk) -> None:
-    """A program that the node starts does not keep the directory after the node's death."""
+    """A child process does not inherit the data directory's lock, so it cannot keep the lock after the node exits."""
     with subprocess.Popen(["sleep", "10"], close_fds=False) as child:
         disk.close()
         RealDisk(disk.root).close()
@@ -299,7 +306,9 @@ def test_a_child_does_not_inherit_the_lock(disk: RealDisk) -> None:
 
 
 @pytest.mark.parametrize(("dirty", "expected"), [(0, ["all"] * 3), (1 << 30, ["one"] * 20 + ["one"] * 3 + ["all"])])
-def test_only_a_large_round_saves_much_of_other_programs(disk: RealDisk, monkeypatch, dirty, expected) -> None:
+def test_with_many_dirty_pages_only_a_large_sync_covers_the_entire_file_system(
+    disk: RealDisk, monkeypatch, dirty, expected
+) -> None:
     synced = []
     disk._file_system.can_sync = True
     monkeypatch.setattr(disk._file_system, "sync", lambda: synced.append("all"))
@@ -329,7 +338,10 @@ def test_a_write_back_has_small_pieces_and_a_new_segment_does_not_begin_one(disk
 
 
 def test_many_are_synced_together(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where the file system can, one call for all; few files, and what lies elsewhere, are synced one by one."""
+    """`sync_all` uses one file system sync for many files, and separate syncs for few files or other devices.
+
+    It also syncs each file separately if the file system cannot be synced in one call.
+    """
     synced: list[str] = []
     whole = disk._file_system
     monkeypatch.setattr(whole, "sync", lambda: synced.append("all"))
@@ -352,7 +364,7 @@ def test_many_are_synced_together(disk: RealDisk, monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_sync_of_all_that_fails_is_remembered(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As that of one file is."""
+    """A failed sync of the entire file system is recorded, just as a failed sync of one file is."""
 
     def broken() -> None:
         raise OSError(errno.EIO, "broken")
@@ -423,7 +435,7 @@ def test_a_short_range_is_cold_only_if_the_kernel_says_so(disk: RealDisk, monkey
 
 @pytest.mark.parametrize("kind", ["real", "simulated", "in memory"])
 def test_a_write_in_place_replaces_and_extends(disk: RealDisk, kind: str) -> None:
-    """Only a file that exists can be opened for it, also twice."""
+    """`write_at` overwrites and extends a file, and `open_in_place` opens only existing files, also twice at once."""
     chosen = {"real": disk, "simulated": SimDisk(random.Random(0)), "in memory": MemoryDisk(Medium())}[kind]
     chosen.make_directory("d")
     for path in ("a", "d", "none/a"):
@@ -451,7 +463,7 @@ def test_a_short_write_in_place_is_continued(disk: RealDisk, monkeypatch: pytest
 
 @pytest.mark.parametrize("file_count", [1, 3])
 def test_two_threads_both_get_the_error_of_a_sync(disk: RealDisk, monkeypatch: pytest.MonkeyPatch, file_count: int) -> None:
-    """The kernel reports it once. The second thread must not succeed while the first is still returning."""
+    """When two threads sync the same files, both get the I/O error, although the kernel reports it only once."""
     errors, is_failing, second_is_over = [OSError(errno.EIO, "lost")], threading.Event(), threading.Event()
 
     def sync(*_: int) -> None:
@@ -473,7 +485,7 @@ def test_two_threads_both_get_the_error_of_a_sync(disk: RealDisk, monkeypatch: p
     assert disk.has_failed_sync()
 
 
-def test_an_open_file_notices_what_happens_at_its_path(disk: RealDisk) -> None:
+def test_size_at_path_detects_truncation_replacement_and_deletion(disk: RealDisk) -> None:
     for implementation in (disk, MemoryDisk(Medium()), SimDisk(random.Random(1))):
         with closing(implementation.open("a")) as file:
             file.append([b"123"])

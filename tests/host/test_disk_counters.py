@@ -1,4 +1,4 @@
-"""The counters of a disk and a process, from a copy of /proc and /sys."""
+"""Tests of reading a disk's and a process's I/O counters from a fake /proc and /sys."""
 
 import os
 

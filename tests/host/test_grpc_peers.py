@@ -1,4 +1,4 @@
-"""Peers over real sockets on loopback."""
+"""Tests of `GrpcPeers`, the streams and calls between nodes, over real loopback sockets."""
 
 import asyncio
 import os
@@ -32,7 +32,7 @@ def authority() -> Authority:
 
 
 def test_messages_cross_in_order_both_ways() -> None:
-    """A stream carries whole messages, empty and large ones too."""
+    """A peer stream carries messages intact in both directions, including empty and very large ones."""
 
     async def main() -> None:
         async with pair() as (first, _second):
@@ -48,7 +48,7 @@ def test_messages_cross_in_order_both_ways() -> None:
 
 
 def test_mutual_tls_proves_both_names(authority: Authority) -> None:
-    """With the cluster's certificates streams and calls work and the handler knows who asks."""
+    """Streams and calls work with mutual TLS, and a call's handler receives the caller's node id."""
 
     async def main() -> None:
         async with pair(authority.credentials("node-1", CLUSTER), authority.credentials("node-2", CLUSTER)) as (first, second):
@@ -62,7 +62,7 @@ def test_mutual_tls_proves_both_names(authority: Authority) -> None:
 
 
 def test_a_handler_that_returns_ends_the_stream_after_its_last_message() -> None:
-    """What the serving side sent before its end is received, then PeerGone."""
+    """When a stream's handler returns, the client receives all messages that it sent, and then PeerGone."""
 
     async def main() -> None:
         async with pair() as (first, second):
@@ -78,7 +78,7 @@ def test_a_handler_that_returns_ends_the_stream_after_its_last_message() -> None
 
 
 def test_closing_delivers_what_was_sent_and_ends_the_other_side() -> None:
-    """The handler receives all messages, then PeerGone."""
+    """When a client closes a stream, the handler receives all messages sent before, and then ends."""
 
     async def main() -> None:
         received: list[bytes] = []
@@ -107,7 +107,7 @@ def test_closing_delivers_what_was_sent_and_ends_the_other_side() -> None:
 
 
 def test_a_slow_receiver_holds_the_sender_back() -> None:
-    """Flow control: a sender cannot run ahead by more than the transport's window."""
+    """Flow control blocks a stream's sender when the receiver does not read."""
 
     async def main() -> None:
         async def never_receive(_stream: PeerStream) -> None:
@@ -129,7 +129,7 @@ def test_a_slow_receiver_holds_the_sender_back() -> None:
 
 
 def test_each_message_reaches_a_callback_until_the_end() -> None:
-    """Those that arrived before, and more than a window holds."""
+    """`receive_each` passes every message to its callback, including early ones and more than one window of data."""
 
     async def main() -> None:
         messages = [b"early", *(bytes([number]) * 1_000_000 for number in range(10)), b"", b"last"]
@@ -147,8 +147,9 @@ def test_each_message_reaches_a_callback_until_the_end() -> None:
 
 
 def test_the_error_of_a_callback_reaches_its_task() -> None:
-    """A failed write must stop the node, not only the connection. No later message is handled, and the error is not hidden by
-    the end of the stream.
+    """An exception in a `receive_each` callback is raised to the caller, before any later message is handled.
+
+    The end of the stream must not hide it: a failed write must stop the node, not only the connection.
     """
 
     async def answer(stream: PeerStream) -> None:
@@ -197,7 +198,7 @@ def test_the_error_of_a_callback_is_logged_if_its_task_is_cancelled(caplog: pyte
 
 
 def test_closing_releases_a_waiting_send_and_receive() -> None:
-    """They raise PeerGone, and no CancelledError that nobody asked for."""
+    """Closing a stream makes a blocked `send` and `receive` raise PeerGone, not CancelledError."""
 
     async def main() -> None:
         async def never_receive(_stream: PeerStream) -> None:
@@ -220,7 +221,7 @@ def test_closing_releases_a_waiting_send_and_receive() -> None:
 
 
 def test_stop_releases_a_call_under_way() -> None:
-    """Whoever waits for an answer hears PeerGone when its own node stops."""
+    """A pending call raises PeerGone when the calling node stops."""
 
     async def main() -> None:
         async def sleep(_source: int, _request: bytes) -> bytes:
@@ -239,7 +240,7 @@ def test_stop_releases_a_call_under_way() -> None:
 
 
 def test_a_connection_that_succeeds_during_stop_is_closed() -> None:
-    """No stream comes to life behind the back of stop."""
+    """A connection attempt that overlaps `stop` raises PeerGone, and leaves no open stream."""
 
     async def main() -> None:
         async with pair() as (first, _second):
@@ -254,7 +255,7 @@ def test_a_connection_that_succeeds_during_stop_is_closed() -> None:
 
 
 def test_a_receive_that_timed_out_loses_nothing() -> None:
-    """Cancelling a receive leaves the stream whole."""
+    """A stream still delivers the next message after a `receive` was cancelled by a timeout."""
 
     async def main() -> None:
         async with pair() as (first, _second):
@@ -268,7 +269,7 @@ def test_a_receive_that_timed_out_loses_nothing() -> None:
 
 
 def test_stop_ends_streams_of_both_sides_and_late_handlers() -> None:
-    """A handler that ignores the end is cancelled after the grace."""
+    """`stop` ends a node's streams at both ends, and cancels handlers that outlast the grace period."""
 
     async def main() -> None:
         cancelled = asyncio.Event()
@@ -293,7 +294,7 @@ def test_stop_ends_streams_of_both_sides_and_late_handlers() -> None:
 
 
 def test_failures_of_handlers_reach_the_caller_as_peer_gone(caplog: pytest.LogCaptureFixture) -> None:
-    """A bug behind a stream or call is logged where it is, and ends only that stream or call."""
+    """An exception in a handler is logged by the server, and ends only that stream or call, with PeerGone."""
 
     async def main() -> None:
         async def broken(*_arguments: object) -> bytes:
@@ -312,8 +313,8 @@ def test_failures_of_handlers_reach_the_caller_as_peer_gone(caplog: pytest.LogCa
     assert caplog.text.count("RuntimeError: a bug") == 2
 
 
-def test_nobody_there_and_nothing_known_are_peer_gone() -> None:
-    """Refused, unknown, unserved and late are all answered in time with the node's name."""
+def test_unknown_unreachable_and_slow_peers_raise_peer_gone() -> None:
+    """An unknown address, an unknown method, a timeout and a refused connection each raise PeerGone with the cause."""
 
     async def main() -> None:
         async def sleep(_source: int, _request: bytes) -> bytes:
@@ -337,7 +338,7 @@ def test_nobody_there_and_nothing_known_are_peer_gone() -> None:
 
 
 def test_a_peer_that_is_back_is_reached_at_once() -> None:
-    """After a restart the first stream and the first or second call succeed, without backoff."""
+    """A restarted peer is reachable at once, with no backoff from the earlier failed attempts."""
 
     async def main() -> None:
         async with serving(1) as (first, _):
@@ -358,7 +359,7 @@ def test_a_peer_that_is_back_is_reached_at_once() -> None:
 
 
 def test_is_refused_only_where_nothing_listens() -> None:
-    """A listening, a silent or an unknown peer is not refused; a dead one is."""
+    """`is_refused` is true for a peer whose port is closed, and false for a listening, unresponsive or unknown peer."""
 
     async def main() -> None:
         async with pair() as (first, second):
@@ -380,7 +381,7 @@ def test_is_refused_only_where_nothing_listens() -> None:
 
 
 def test_two_nodes_cannot_listen_on_one_port() -> None:
-    """A port that is taken is a clear error, not a shared one."""
+    """Starting a peer server on a port that is in use raises an OSError that names the address."""
 
     async def main() -> None:
         async with serving(1) as (_first, port):
@@ -395,7 +396,7 @@ def test_two_nodes_cannot_listen_on_one_port() -> None:
 
 
 def test_without_certificates_nothing_leaves_loopback() -> None:
-    """Neither serving nor connecting works beyond this machine."""
+    """A node without certificates refuses to listen on, or connect to, any address other than loopback."""
 
     async def main() -> None:
         peers = GrpcPeers(cluster_id=CLUSTER, node_id=1)
@@ -422,7 +423,7 @@ def test_without_certificates_nothing_leaves_loopback() -> None:
     ],
 )
 def test_a_wrong_hello_is_refused(authority: Authority, hello: tuple[tuple[str, str | bytes], ...], reason: str) -> None:
-    """Streams and calls alike, before any message is read; others are served on."""
+    """Streams and calls with invalid handshake metadata are denied, and the node keeps serving valid peers."""
 
     async def main() -> None:
         credentials = authority.credentials("node-1", CLUSTER)
@@ -441,8 +442,8 @@ def test_a_wrong_hello_is_refused(authority: Authority, hello: tuple[tuple[str, 
     run(main())
 
 
-def test_strangers_certificates_are_refused(authority: Authority) -> None:
-    """A certificate of another authority, of another cluster, or none at all does not get in."""
+def test_certificates_of_another_ca_or_cluster_are_refused(authority: Authority) -> None:
+    """A peer is rejected if its certificate is from another CA or for another cluster, or if it has none."""
 
     async def main() -> None:
         good = authority.credentials("node-1", CLUSTER)
@@ -467,7 +468,7 @@ def test_strangers_certificates_are_refused(authority: Authority) -> None:
 
 
 def test_new_certificates_count_for_new_connections(authority: Authority) -> None:
-    """Of another authority, too: the old one is not believed any more, and a stream that exists goes on."""
+    """After certificates are renewed with a new CA, new connections need that CA, and existing streams continue."""
 
     async def main() -> None:
         old = {node: authority.credentials(f"node-{node}", CLUSTER) for node in (1, 2)}
@@ -486,8 +487,8 @@ def test_new_certificates_count_for_new_connections(authority: Authority) -> Non
     run(main())
 
 
-def test_a_clients_certificate_is_none_of_a_node(authority: Authority) -> None:
-    """The same authority signs the certificates of clients. Their names are no nodes' names, whatever the hello says."""
+def test_a_client_certificate_cannot_be_used_as_a_node_certificate(authority: Authority) -> None:
+    """A client's certificate from the cluster's own CA is rejected on the peer port, whatever node id it claims."""
 
     async def main() -> None:
         good = authority.credentials("node-1", CLUSTER)
@@ -502,8 +503,8 @@ def test_a_clients_certificate_is_none_of_a_node(authority: Authority) -> None:
     run(main())
 
 
-def test_an_impostor_that_listens_is_not_believed(authority: Authority) -> None:
-    """Whoever took node 2's address must prove to be node 2."""
+def test_a_server_with_another_nodes_certificate_is_rejected(authority: Authority) -> None:
+    """Connecting to a peer fails if the server at its address has the certificate of a different node."""
 
     async def main() -> None:
         async with pair(authority.credentials("node-1", CLUSTER), authority.credentials("node-2", CLUSTER)) as (first, _second):
@@ -515,13 +516,13 @@ def test_an_impostor_that_listens_is_not_believed(authority: Authority) -> None:
 
 
 def test_a_node_with_a_wrong_certificate_does_not_start(authority: Authority) -> None:
-    """The mistake is named before anything is served."""
+    """Creating `GrpcPeers` with another node's certificate raises an error that names both identities."""
     with pytest.raises(PeerRefused, match="for 'node-2' of cluster 'c1', not for 'node-1' of cluster 'c1'"):
         GrpcPeers(cluster_id=CLUSTER, node_id=1, credentials=authority.credentials("node-2", CLUSTER))
 
 
 def test_an_oversized_message_ends_only_its_stream() -> None:
-    """A peer that sends more than is allowed is cut off; nothing of that size is kept."""
+    """A message above the size limit fails its stream with RESOURCE_EXHAUSTED, and the node keeps serving peers."""
 
     async def main() -> None:
         async with pair() as (first, _second):
@@ -539,7 +540,7 @@ def test_an_oversized_message_ends_only_its_stream() -> None:
 
 
 def test_rubbish_on_the_port_harms_nobody() -> None:
-    """Bytes that are no HTTP/2 are hung up on."""
+    """A node closes a peer connection that sends random bytes instead of HTTP/2, and keeps serving other peers."""
 
     async def main() -> None:
         async with pair() as (first, _second):
@@ -577,7 +578,7 @@ run(main())
 
 @asynccontextmanager
 async def child_process(*arguments: str) -> AsyncIterator[tuple[int, int]]:
-    """Node 2 in a process of its own: its pid and port."""
+    """Run the peer server of node 2 in a child process, and yield its process id and port."""
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", CHILD, *arguments, stdout=subprocess.PIPE)
     assert process.stdout is not None
     try:
@@ -589,7 +590,7 @@ async def child_process(*arguments: str) -> AsyncIterator[tuple[int, int]]:
 
 
 def test_kill_9_of_a_serving_peer_is_seen_at_once() -> None:
-    """Both receive and a later send raise PeerGone without waiting for pings, and the port refuses."""
+    """When a serving peer is killed, `receive` and `send` raise PeerGone without a ping timeout, and its port refuses."""
 
     async def main() -> None:
         async with serving(1) as (first, _), child_process() as (pid, port):
@@ -610,7 +611,7 @@ def test_kill_9_of_a_serving_peer_is_seen_at_once() -> None:
 
 
 def test_kill_9_of_a_connected_peer_is_seen_by_the_server_at_once() -> None:
-    """The handler's receive raises PeerGone without waiting for pings."""
+    """When a connected peer is killed, the server's handler gets PeerGone without waiting for a ping timeout."""
 
     async def main() -> None:
         came, reason = asyncio.Event(), asyncio.Future[str]()
@@ -634,7 +635,7 @@ def test_kill_9_of_a_connected_peer_is_seen_by_the_server_at_once() -> None:
 
 @pytest.mark.slow
 def test_a_silent_peer_is_given_up_after_three_seconds() -> None:
-    """A stopped process keeps its connections, but no ping is answered."""
+    """A stream to a peer that is frozen with SIGSTOP raises PeerGone after three seconds without a ping response."""
 
     async def main() -> None:
         async with serving(1) as (first, _), child_process() as (pid, port):
@@ -653,7 +654,7 @@ def test_a_silent_peer_is_given_up_after_three_seconds() -> None:
 
 @contextmanager
 def silent_port() -> Iterator[int]:
-    """A port whose queue of connections is full, so that an attempt gets no answer at all."""
+    """Yield a loopback port whose accept queue is full, so that connection attempts get no response."""
     with ExitStack() as stack:
         listener = stack.enter_context(socket.socket())
         listener.bind((LOOPBACK, 0))

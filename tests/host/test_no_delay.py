@@ -1,4 +1,4 @@
-"""Servers send small responses at once, also on asyncio's own loop, which runs where uvloop is not available."""
+"""Tests that servers set TCP_NODELAY on accepted connections, even on asyncio's own loop, the fallback for uvloop."""
 
 import asyncio
 import socket

@@ -1,4 +1,4 @@
-"""Servers that differ, refuse or fail."""
+"""Tests of the object store client against S3 servers that lack features, deny requests or fail."""
 
 import os
 import socket
@@ -28,7 +28,7 @@ SLOW_DOWN, NOT_IMPLEMENTED, DENIED = refusal(503, "SlowDown"), refusal(501, "Not
 
 @pytest.fixture(autouse=True)
 def waits(monkeypatch):
-    """The pauses of the retries, on virtual time."""
+    """A list of the object store's retry delays, which are recorded instead of slept."""
 
     async def sleep(seconds):
         waited.append(seconds)
@@ -223,7 +223,7 @@ def test_a_command_outlasts_minutes_of_failures_and_says_so(s3, waits, response)
     )
 
 
-def test_retries_end(s3):
+def test_retries_stop_after_900_seconds(s3):
     s3.intercept = lambda _: SLOW_DOWN
     with pytest.raises(ObjectStoreError, match=r"SlowDown.*retried for 900 s"):
         run(RetryingObjects(s3.open(), print).get("key"))
@@ -322,7 +322,7 @@ CALLS = {
 
 
 def outcome_of(call):
-    """Return the class of the call's error, or else its result."""
+    """Run an object store call, and return its result, or the class of its ObjectStoreError."""
     try:
         return run(call)
     except ObjectStoreError as error:

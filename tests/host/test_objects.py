@@ -1,4 +1,4 @@
-"""What is special about each kind of object store. tests/stores has their common contract."""
+"""Tests of the behaviour specific to each kind of object store. tests/stores has their common contract."""
 
 import asyncio
 import errno
@@ -65,7 +65,7 @@ def test_damage_behind_the_page_cache_does_not_replace_a_file(tmp_path, monkeypa
     assert [one.read_bytes() for one in tmp_path.iterdir()] == [b"old"]
 
 
-def test_a_file_system_that_does_not_copy_is_asked_once(tmp_path, monkeypatch):
+def test_a_directory_store_stops_copying_once_copy_file_range_is_unavailable(tmp_path, monkeypatch):
     store = open_object_store(str(tmp_path))
     run(store.put("a", b"x"))
     with monkeypatch.context() as patch:
@@ -141,7 +141,7 @@ def test_prefixes_overlap_if_one_contains_the_other():
         ("az://a/b?endpoint=http://127.0.0.1:1&account_name=c", {"sas_key": "sv=1&sig=hunter2"}),
     ],
 )
-def test_the_other_clouds_can_be_opened(url, credentials):
+def test_gcs_and_azure_stores_can_be_opened(url, credentials):
     assert open_object_store(url, credentials).url == url.partition("?")[0]
 
 
@@ -193,7 +193,7 @@ def test_a_failed_put_in_memory_may_take_effect(faults, at_once, later):
     run(scenario())
 
 
-def test_a_stale_listing_shows_the_past():
+def test_a_stale_listing_omits_recent_puts_and_deletes():
     now = [0.0]
     store = MemoryObjects(now=lambda: now[0])
     run(store.put("old", b"x"))
@@ -205,7 +205,7 @@ def test_a_stale_listing_shows_the_past():
     assert [one.key for one in run(store.list())] == ["new"]
 
 
-def test_a_directory_that_hangs_keeps_only_the_data_of_its_threads(tmp_path, monkeypatch):
+def test_a_hanging_directory_store_holds_at_most_one_payload_per_thread(tmp_path, monkeypatch):
     class Data(bytearray):
         pass
 

@@ -1,4 +1,4 @@
-"""What host/ does on systems that lack a function of Linux. tests/platforms tries the whole product there."""
+"""Tests of host/ on systems that lack a Linux feature. tests/platforms runs the complete product there."""
 
 import errno
 import os
@@ -44,7 +44,7 @@ def test_each_sync_of_macos_empties_the_cache_of_the_drive(monkeypatch, tmp_path
     assert commands == [FULL_SYNC] * 4
 
 
-def test_only_a_client_accepts_a_weaker_sync_and_nobody_a_failed_one(monkeypatch):
+def test_only_sync_file_falls_back_to_fsync_and_never_after_an_io_error(monkeypatch):
     synced = []
     monkeypatch.setattr(os, "fsync", synced.append)
     like_macos(monkeypatch, failing(errno.ENOTSUP))
@@ -57,7 +57,7 @@ def test_only_a_client_accepts_a_weaker_sync_and_nobody_a_failed_one(monkeypatch
     assert synced == [7]
 
 
-def test_without_fdatasync_fsync_serves(monkeypatch):
+def test_sync_data_uses_fsync_if_fdatasync_is_missing(monkeypatch):
     synced = []
     monkeypatch.delattr(os, "fdatasync")
     monkeypatch.setattr(os, "fsync", synced.append)
@@ -79,7 +79,7 @@ def test_a_missing_package_of_the_nodes_is_named(monkeypatch):
     assert "needs the package rocksdict" in support.why_node_unsupported()
 
 
-def test_a_call_comes_without_the_signal_of_a_timer(monkeypatch):
+def test_call_later_works_without_setitimer(monkeypatch):
     monkeypatch.delattr(signal, "setitimer")
     before = signal.getsignal(signal.SIGABRT)
     cancel = call_later(0.01, failing(errno.ETIMEDOUT))
@@ -101,7 +101,7 @@ def test_only_a_small_limit_on_open_files_is_raised(monkeypatch, before, after):
     assert wanted == after
 
 
-def test_a_drive_of_windows_is_no_scheme():
+def test_a_windows_drive_letter_is_not_a_url_scheme():
     assert [is_url(text) for text in ("C:/backups", "s3://backups")] == [False, True]
 
 

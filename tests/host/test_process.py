@@ -9,8 +9,8 @@ from quorumlog.host.clock import SystemClock
 from quorumlog.host.loop import run
 
 
-def test_the_clock_is_monotonic_and_knows_the_year() -> None:
-    """Seconds for deadlines, Unix milliseconds for timestamps."""
+def test_the_system_clock_gives_monotonic_and_wall_time() -> None:
+    """The system clock returns monotonic seconds for deadlines and Unix milliseconds for timestamps."""
     clock = SystemClock()
     first, second = clock.now(), clock.now()
     assert 0 <= second - first < 10
@@ -28,12 +28,12 @@ def test_run_uses_uvloop_and_returns_the_result() -> None:
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc")
 def test_glibc_accepts_our_settings() -> None:
-    """Every value is within glibc's limits (it refuses a larger mmap threshold)."""
+    """The malloc settings are within the limits of glibc, which refuses a larger mmap threshold."""
     assert malloc.tune_malloc()
 
 
 def test_another_c_library_is_left_alone(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    """On musl nothing happens, and the log says so."""
+    """With a C library other than glibc, `tune_malloc` changes nothing and logs the reason."""
     monkeypatch.setattr(platform, "libc_ver", lambda: ("", ""))
     with caplog.at_level("INFO"):
         assert not malloc.tune_malloc()

@@ -1,4 +1,4 @@
-"""A file that is renamed when it is full."""
+"""Tests of `RotatedFile`, a log file that is renamed when it reaches its size limit."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from quorumlog.host.rotated_file import RotatedFile
 
 
 def test_old_files_are_renamed_and_the_oldest_deleted(tmp_path: Path) -> None:
-    """No line is divided, and none is lost but those of deleted files."""
+    """Rotation never splits a line, and loses only the lines of the oldest file, which it deletes."""
     path = tmp_path / "audit.log"
     file = RotatedFile(str(path), bytes_max=10, old_files=2)
     for number in range(8):
@@ -18,7 +18,7 @@ def test_old_files_are_renamed_and_the_oldest_deleted(tmp_path: Path) -> None:
 
 
 def test_a_file_that_cannot_be_written_is_seen_at_once(tmp_path: Path) -> None:
-    """The node does not start without the audit log that it should have."""
+    """An unwritable path fails in the constructor, so that a node cannot start without its audit log."""
     with pytest.raises(OSError, match="nowhere"):
         RotatedFile(str(tmp_path / "nowhere" / "audit.log"), bytes_max=10, old_files=2)
 

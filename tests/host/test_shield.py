@@ -1,4 +1,4 @@
-"""Shielded work outlives its caller, and its error reaches only a caller that still waits."""
+"""Tests that shielded work outlives its caller, and that its error reaches only callers that still wait."""
 
 import asyncio
 import gc

@@ -49,7 +49,7 @@ def apply_to_dict(twin: dict[bytes, bytes], operations: list[tuple[str, bytes, b
 
 @settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], deadline=None)
 @given(st.lists(st.lists(OPERATIONS, max_size=6), max_size=6), KEYS, KEYS)
-def test_answers_like_a_dictionary(
+def test_the_store_behaves_like_a_dictionary(
     store: RocksStore, batches: list[list[tuple[str, bytes, bytes]]], low: bytes, high: bytes
 ) -> None:
     """Reads after any writes agree with a plain dictionary."""
@@ -64,7 +64,7 @@ def test_answers_like_a_dictionary(
 
 
 def test_a_long_scan_crosses_pages(store: RocksStore) -> None:
-    """Neither the number of pairs nor their size is limited by a page."""
+    """A scan returns all pairs even if their number or size exceeds one page."""
     pairs = [(b"k%05d" % number, b"v" * (number % 7)) for number in range(5000)]
     large = [(b"l%d" % number, bytes(700_000)) for number in range(5)]
     store.write(put(*pairs, *large))
@@ -72,7 +72,7 @@ def test_a_long_scan_crosses_pages(store: RocksStore) -> None:
 
 
 def test_writes_go_on_during_a_scan(store: RocksStore) -> None:
-    """A scan that is half done survives deletions and a closed store releases its directory although one was begun."""
+    """An unfinished scan survives deletions, and does not keep the directory locked after the store closes."""
     store.write(put(*[(b"k%03d" % number, b"") for number in range(500)]))
     scan = store.scan(b"k", b"l")
     assert next(scan)[0] == b"k000"
@@ -85,7 +85,7 @@ def test_writes_go_on_during_a_scan(store: RocksStore) -> None:
 
 
 def test_a_sync_without_writes_costs_nothing(store: RocksStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only what was written since the last sync is synced."""
+    """A sync flushes the write-ahead log only if there was a write since the previous sync."""
     flushes = count_flushes(store, monkeypatch)
     store.sync()
     assert flushes == []
@@ -96,7 +96,7 @@ def test_a_sync_without_writes_costs_nothing(store: RocksStore, monkeypatch: pyt
 
 
 def test_concurrent_syncs_share_one_flush(store: RocksStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Eight threads that wait together need at most the flush under way and one more."""
+    """Eight threads that call `sync` during a running flush share a single additional flush."""
     entered, release = threading.Event(), threading.Event()
     flushes = count_flushes(store, monkeypatch, entered, release)
     store.write(put((b"a", b"1")))
@@ -114,7 +114,7 @@ def test_concurrent_syncs_share_one_flush(store: RocksStore, monkeypatch: pytest
 
 
 def test_after_a_failed_sync_nothing_succeeds(store: RocksStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A second try could lie, so there is none (fsyncgate)."""
+    """After a failed sync, all syncs and writes fail, because a retry could falsely report success (fsyncgate)."""
 
     class Broken:
         def __init__(self, database: object) -> None:
@@ -135,7 +135,7 @@ def test_after_a_failed_sync_nothing_succeeds(store: RocksStore, monkeypatch: py
 
 
 def test_a_store_in_use_and_a_closed_one_are_clear_errors(store: RocksStore) -> None:
-    """Two openers at once, or a read after the end, are StorageErrors."""
+    """Opening a store that is already open, or reading a closed store, raises StorageError."""
     with pytest.raises(StorageError, match="cannot open the store"):
         RocksStore(store.path)
     store.close()
@@ -160,7 +160,7 @@ while True:
 
 
 def test_kill_9_loses_no_write_and_splits_no_batch(tmp_path: Path) -> None:
-    """All that was written before the kill is there, unsynced, and batches are whole."""
+    """After SIGKILL, the store has every completed write, even without a sync, and no partial batch."""
     path = str(tmp_path / "store")
     with subprocess.Popen([sys.executable, "-c", WRITER, path], stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
@@ -197,7 +197,10 @@ def count_flushes(
     entered: threading.Event | None = None,
     release: threading.Event | None = None,
 ) -> list[bool]:
-    """Record every flush of the log; the first one reports `entered` and waits for `release`."""
+    """Return a list that records each flush of the store's write-ahead log.
+
+    The first flush sets `entered` and waits for `release`.
+    """
     flushes: list[bool] = []
     database = store._db
 
@@ -222,7 +225,7 @@ SYNCED_COUNT = 60
 
 @pytest.fixture(scope="module")
 def synced(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A store as a crash leaves it: two tables, a log, every write synced but the last one."""
+    """The directory of a crashed store with two tables and a log, in which all writes but the last are synced."""
     path = tmp_path_factory.mktemp("witness") / "store"
     store = RocksStore(str(path))
     for number in range(SYNCED_COUNT):
@@ -239,8 +242,11 @@ def synced(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return crashed
 
 
-def reopened(store: Path, name: str, *, cut_to: int) -> list[tuple[bytes, bytes]]:
-    """What a copy holds whose last file of that kind was cut. Raises StorageError if it is refused."""
+def read_truncated_copy(store: Path, name: str, *, cut_to: int) -> list[tuple[bytes, bytes]]:
+    """Copy the store, truncate its newest file that matches `name`, and return the copy's key-value pairs.
+
+    Raises StorageError if the copy cannot be opened.
+    """
     copy = Path(tempfile.mkdtemp(dir=store.parent)) / "store"
     shutil.copytree(store, copy)
     with max(copy.glob(name)).open("r+b") as file:
@@ -253,22 +259,25 @@ def size_of(store: Path, name: str) -> int:
 
 
 def test_what_was_never_synced_may_be_missing(synced: Path) -> None:
-    """The end of the log, as a power cut tears it: the store opens with all that was synced."""
+    """If a power cut tears the unsynced end of the log, the store opens with all synced writes."""
     size = size_of(synced, "*.log")
-    assert len(reopened(synced, "*.log", cut_to=size)) == SYNCED_COUNT + 1
-    assert len(reopened(synced, "*.log", cut_to=size - 5)) == SYNCED_COUNT
+    assert len(read_truncated_copy(synced, "*.log", cut_to=size)) == SYNCED_COUNT + 1
+    assert len(read_truncated_copy(synced, "*.log", cut_to=size - 5)) == SYNCED_COUNT
 
 
 @pytest.mark.parametrize("share", [0.0, 0.3, 0.6, 0.9])
 @pytest.mark.parametrize("name", ["*.log", "MANIFEST-*", "*.sst"])
 def test_a_store_that_lost_what_was_synced_is_refused(synced: Path, name: str, share: float) -> None:
-    """RocksDB alone takes a log or a manifest that was cut for a torn one, and forgets without a word."""
+    """A store whose log, manifest or table has lost synced bytes is refused.
+
+    RocksDB alone treats a truncated log or manifest as a torn write, and silently drops data.
+    """
     with pytest.raises(StorageError):
-        reopened(synced, name, cut_to=int(size_of(synced, name) * share))
+        read_truncated_copy(synced, name, cut_to=int(size_of(synced, name) * share))
 
 
 def with_zeros(store: Path, name: str, start: int, end: int) -> Path:
-    """A copy in which these bytes of the last file of that kind never reached the disk."""
+    """Return a copy of the store with zeros from `start` to `end` in the newest file that matches `name`."""
     copy = shutil.copytree(store, Path(tempfile.mkdtemp(dir=store.parent)) / "store")
     with max(copy.glob(name)).open("r+b") as file:
         file.seek(start)
@@ -277,7 +286,7 @@ def with_zeros(store: Path, name: str, start: int, end: int) -> Path:
 
 
 def test_any_unsynced_page_of_the_log_may_be_torn_and_no_synced_one(tmp_path):
-    """The store opens with the writes before the page, and without any behind it."""
+    """If an unsynced log page is torn, the store keeps only the earlier writes. A torn synced page is an error."""
     path, page = tmp_path / "store", 4096
     store = RocksStore(str(path))
     pairs = [(b"k%02d" % number, b"v" * 1000) for number in range(80)]
@@ -300,7 +309,10 @@ def test_any_unsynced_page_of_the_log_may_be_torn_and_no_synced_one(tmp_path):
 
 @pytest.mark.parametrize("is_synced", [False, True])
 def test_a_hole_in_the_log_is_not_skipped_if_a_record_begins_at_the_next_block(tmp_path, is_synced):
-    """RocksDB itself skips zeros up to the end of a block of 32 KiB, and reports nothing."""
+    """Recovery stops at a run of zeros in the log, and reports damage if those bytes were synced.
+
+    RocksDB itself skips zeros up to the end of a block of 32 KiB, and reports nothing.
+    """
     path = tmp_path / "store"
     store = RocksStore(str(path))
     pairs = [(b"k%04d" % number, b"v" * 37) for number in range(700)]
@@ -320,7 +332,10 @@ def test_a_hole_in_the_log_is_not_skipped_if_a_record_begins_at_the_next_block(t
 
 @pytest.mark.parametrize(("kept", "expected"), [(10, 20), (9, 9), (1, 1)])
 def test_the_next_log_is_recovered_only_if_the_previous_one_is_whole(tmp_path, kept, expected):
-    """RocksDB begins another log without syncing the previous one, which may then lose its end."""
+    """If a log file has lost its end, recovery ignores the next log file.
+
+    RocksDB begins another log without syncing the previous one, which may then lose its end.
+    """
     path = tmp_path / "store"
     store = RocksStore(str(path))
     pairs = [(b"k%04d" % number, b"v" * 37) for number in range(20)]
@@ -355,28 +370,28 @@ def test_a_store_that_cannot_name_its_manifest_is_refused(synced):
 
 
 def test_a_store_without_its_manifest_is_refused(synced: Path, tmp_path: Path) -> None:
-    """RocksDB alone would begin an empty one."""
+    """A store without its CURRENT file is reported as damaged. RocksDB alone would create an empty store."""
     shutil.copytree(synced, tmp_path / "store")
     (tmp_path / "store" / "CURRENT").unlink()
     with pytest.raises(StorageError, match="damaged"):
         RocksStore(str(tmp_path / "store"))
 
 
-def test_what_was_written_at_the_close_is_witnessed_too(tmp_path: Path) -> None:
-    """The tables that a clean stop writes are in the manifest's last bytes."""
+def test_a_manifest_truncated_after_a_clean_close_is_refused(tmp_path: Path) -> None:
+    """The loss of the manifest's last bytes, which list the tables written at a clean close, is detected."""
     path = tmp_path / "store"
     store = RocksStore(str(path))
     store.write(put((b"k", b"v")))
     store.close()
     size = size_of(path, "MANIFEST-*")
-    assert reopened(path, "MANIFEST-*", cut_to=size) == [(b"k", b"v")]
+    assert read_truncated_copy(path, "MANIFEST-*", cut_to=size) == [(b"k", b"v")]
     with pytest.raises(StorageError):
-        reopened(path, "MANIFEST-*", cut_to=size - 1)
+        read_truncated_copy(path, "MANIFEST-*", cut_to=size - 1)
 
 
 @pytest.mark.parametrize("witness", [b"", bytes(32), b"QLW1" + bytes(range(28))])
-def test_a_witness_that_cannot_be_read_asks_for_nothing(synced: Path, tmp_path: Path, witness: bytes) -> None:
-    """It was being written when the power failed, or its own bytes have rotted: the store is as good as before."""
+def test_an_unreadable_witness_file_is_ignored(synced: Path, tmp_path: Path, witness: bytes) -> None:
+    """A store opens with all its data if only its SYNCED file is torn or corrupt."""
     shutil.copytree(synced, tmp_path / "store")
     (tmp_path / "store" / "SYNCED").write_bytes(witness)
     store = RocksStore(str(tmp_path / "store"))
@@ -384,8 +399,11 @@ def test_a_witness_that_cannot_be_read_asks_for_nothing(synced: Path, tmp_path: 
     store.close()
 
 
-def test_what_a_dead_process_had_not_synced_is_in_a_new_table_once_the_store_is_open(tmp_path: Path) -> None:
-    """Its log may be in memory only, after a failed sync: no later sync of that file would save it."""
+def test_opening_a_store_moves_unsynced_writes_to_a_new_table(tmp_path: Path) -> None:
+    """Opening a store rewrites the unsynced writes of a crashed process into a new table.
+
+    After a failed sync, the old log may exist only in memory, and no later sync of that file would save it.
+    """
     code = (
         "import os, sys\n"
         "from quorumlog.host.ports import WriteBatch\n"
@@ -411,7 +429,10 @@ def test_what_a_dead_process_had_not_synced_is_in_a_new_table_once_the_store_is_
 
 
 def test_a_table_whose_bytes_rot_is_never_read_wrongly(tmp_path: Path) -> None:
-    """What a partition derives from its log rests on it: RocksDB's checksums tell, and the node stops."""
+    """A flipped bit in a table is harmless or raises StorageError, and never yields wrong data.
+
+    The state that a partition derives from its log relies on these checksums of RocksDB.
+    """
     path = tmp_path / "store"
     store = RocksStore(str(path))
     store.write(put(*((b"k%04d" % number, b"value of %d" % number * 5) for number in range(500))))
@@ -428,7 +449,10 @@ def test_a_table_whose_bytes_rot_is_never_read_wrongly(tmp_path: Path) -> None:
 
 
 def test_damage_that_a_background_compaction_finds_is_reported_as_damage(tmp_path: Path) -> None:
-    """RocksDB reports it at the next write and at the close. Only for StoreDamaged do the node and `doctor` advise a rebuild."""
+    """Corruption that a compaction finds raises StoreDamaged at the next write, sync and close.
+
+    The node and `doctor` advise a rebuild only for StoreDamaged.
+    """
     batch = put(*((b"k%04d" % number, os.urandom(200)) for number in range(500)))
     for _ in range(3):
         with closing(RocksStore(str(tmp_path))) as store:
@@ -453,7 +477,7 @@ def test_damage_that_a_background_compaction_finds_is_reported_as_damage(tmp_pat
 
 
 def read_once(store: Path) -> list[tuple[bytes, bytes]]:
-    """All that it holds. Raises StorageError if it is refused."""
+    """Open the store, return its key-value pairs, and close it. Raises StorageError if the store is damaged."""
     opened = RocksStore(str(store))
     try:
         return content(opened)

@@ -1,4 +1,4 @@
-"""A search for keys that are not in the page cache is prepared by reading their tables."""
+"""Tests of prefetching the RocksDB tables of a key range into the page cache."""
 
 import os
 from pathlib import Path

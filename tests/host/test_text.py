@@ -1,4 +1,4 @@
-"""Text files as people save them give the same lines as clean ones, or an error with the file, the line and the cause."""
+"""Tests of reading text files with various encodings and line endings, and of the errors for invalid files."""
 
 import io
 import os

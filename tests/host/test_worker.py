@@ -1,4 +1,4 @@
-"""Blocking work beside the event loop."""
+"""Tests of `ThreadWorker`, which runs blocking work outside the event loop."""
 
 import asyncio
 import threading
@@ -8,8 +8,8 @@ import pytest
 from quorumlog.host.worker import ThreadWorker
 
 
-def test_work_is_done_in_order_by_one_thread() -> None:
-    """And its results reach who asked for them."""
+def test_a_worker_runs_all_jobs_in_one_thread() -> None:
+    """A worker runs all jobs in one thread, returns their results, and ends the thread when it is closed."""
 
     async def script() -> None:
         worker = ThreadWorker("worker")
@@ -22,8 +22,8 @@ def test_work_is_done_in_order_by_one_thread() -> None:
     asyncio.run(script())
 
 
-def test_an_error_reaches_who_asked() -> None:
-    """Also one that is no Exception; the next work is done."""
+def test_the_error_of_a_job_is_raised_in_the_caller() -> None:
+    """A job's error, even SystemExit, is raised in the caller, and the worker runs the next job."""
 
     def fail(error: BaseException) -> None:
         raise error
@@ -39,8 +39,8 @@ def test_an_error_reaches_who_asked() -> None:
     asyncio.run(script())
 
 
-def test_nobody_need_wait_for_the_result() -> None:
-    """Neither a cancelled task nor a loop that is closed disturbs the worker."""
+def test_a_worker_survives_a_caller_that_stops_waiting() -> None:
+    """A worker keeps running after a caller is cancelled and the caller's event loop is closed."""
     gate = threading.Event()
     worker = ThreadWorker("worker")
 
@@ -59,5 +59,5 @@ def test_nobody_need_wait_for_the_result() -> None:
 
 
 def test_a_worker_without_work_can_be_closed() -> None:
-    """It never had a thread."""
+    """Closing a worker that has never started its thread raises no error."""
     ThreadWorker("worker").close()

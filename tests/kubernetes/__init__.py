@@ -1,4 +1,4 @@
-"""The Helm chart on a real Kubernetes: `make weekly JOB=kubernetes`, or `python -m tests.kubernetes [STEP...]`.
+"""Tests of the Helm chart on a real Kubernetes: `make weekly JOB=kubernetes`, or `python -m tests.kubernetes [STEP...]`.
 
     KUBECONFIG            an administrator's access to a Kubernetes for tests. The job uses a namespace of its own.
     QUORUMLOG_IMAGE       the image of this working tree, which that Kubernetes has or can pull

@@ -1,4 +1,4 @@
-"""The clients of the long job. The text of this file runs in the admin's pod, and prints lines of JSON."""
+"""Clients for the Kubernetes tests. The source of this file runs in the admin pod, and prints JSON lines."""
 
 import itertools
 import json
@@ -23,7 +23,7 @@ def has_input(timeout_s):
 
 
 def produce(topic):
-    """Send numbers until the input ends, and print the outcome of each."""
+    """Produce consecutive numbers to the topic until stdin closes, and print each delivery result."""
 
     def report(error, record):
         print(json.dumps([int(record.value()), error and str(error), record.latency()]))
@@ -36,7 +36,7 @@ def produce(topic):
 
 
 def work(queue):
-    """Take one job, finish it when the input ends, and print the errors of the acknowledgment."""
+    """Take one job from the queue, acknowledge it when stdin closes, and print the acknowledgment's errors."""
     consumer = confluent_kafka.ShareConsumer(properties() | {"group.id": queue, "share.acknowledgement.mode": "explicit"})
     consumer.subscribe([queue])
     [job] = next(filter(None, (consumer.poll(1) for _ in range(90))))

@@ -1,4 +1,4 @@
-"""What both long jobs do around their steps."""
+"""The setup, step runner and cleanup that the two Kubernetes test jobs share."""
 
 import os
 import sys
@@ -8,12 +8,12 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from tests import kubernetes
-from tests.kubernetes.namespace import Installed, Namespace
+from tests.kubernetes.namespace import InstalledRelease, Namespace
 
-Step = Callable[[Installed], None]
+Step = Callable[[InstalledRelease], None]
 
 
-def take(step: Step, release: Installed) -> None:
+def run_step(step: Step, release: InstalledRelease) -> None:
     began = time.monotonic()
     step(release)
     release.settle()

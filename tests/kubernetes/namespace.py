@@ -1,4 +1,4 @@
-"""A namespace of the long job, and a release of the chart in it."""
+"""Helpers that manage a Kubernetes test namespace and a Helm release in it."""
 
 import base64
 import json
@@ -22,14 +22,14 @@ VOLUMES = 16
 TIMEOUT_S = 600
 
 
-class Failed(AssertionError):
-    """A command has failed."""
+class CommandFailed(AssertionError):
+    """The error raised when an external command exits with a nonzero status."""
 
 
 def run(*words: str, text: str = "") -> str:
     done = subprocess.run(words, input=text, capture_output=True, text=True, check=False, timeout=2 * TIMEOUT_S)
     if done.returncode:
-        raise Failed(f"{shlex.join(words)[:300]}\n{done.stdout}{done.stderr}")
+        raise CommandFailed(f"{shlex.join(words)[:300]}\n{done.stdout}{done.stderr}")
     return done.stdout
 
 
@@ -43,11 +43,14 @@ def released_chart(directory: Path) -> Path:
 
 def wait_for(what: str, is_true: Callable[[], object], timeout_s: float = 240) -> None:
     """Wait at a pace that suits kubectl, and try again after a failed command."""
-    wait_until(is_true, what, timeout_s=timeout_s, pause_s=3, retry_on=Failed)
+    wait_until(is_true, what, timeout_s=timeout_s, pause_s=3, retry_on=CommandFailed)
 
 
 class Namespace:
-    """It enforces Pod Security `restricted`. `values` adapt the chart to this Kubernetes."""
+    """A temporary Kubernetes namespace that enforces Pod Security `restricted`.
+
+    `values` holds the Helm values that adapt the chart to this Kubernetes.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.name, self.directory = f"trial-{secrets.token_hex(3)}", directory
@@ -72,7 +75,7 @@ class Namespace:
             self._create_volumes()
         wait_for("the CA of Kubernetes", lambda: self.get("configmap kube-root-ca.crt"))
         if not self.get("configmap kube-root-ca.crt")["data"]["ca.crt"]:
-            self._name_the_api_server()
+            self._configure_api_server()
 
     def delete(self) -> None:
         for release in run("helm", "-n", self.name, "list", "--short").split():
@@ -85,8 +88,8 @@ class Namespace:
         options = ["--all-containers", "--prefix", "--ignore-errors", "--tail=30", "--selector=quorumlog/cluster"]
         subprocess.run(["kubectl", "-n", self.name, "logs", *options], check=False, timeout=TIMEOUT_S)
 
-    def _name_the_api_server(self) -> None:
-        """A minimal Kubernetes does not tell its pods how to reach it."""
+    def _configure_api_server(self) -> None:
+        """Add the API server's address and CA to the Helm values, since a minimal Kubernetes gives pods neither."""
         cluster = json.loads(self.kubectl("config view --minify --flatten -o json"))["clusters"][0]["cluster"]
         ca = base64.b64decode(cluster["certificate-authority-data"]).decode()
         self.kubectl("create configmap api-server", f"--from-literal=ca.crt={ca}")
@@ -108,8 +111,8 @@ class Namespace:
             self.kubectl("create -f -", text=json.dumps(volume))
 
 
-class Installed:
-    """A release whose name contains `quorumlog`, and so is the name of its StatefulSet."""
+class InstalledRelease:
+    """A Helm release of the chart. Its name must contain `quorumlog`, so that its StatefulSet has the same name."""
 
     def __init__(self, namespace: Namespace, name: str, **values: Any) -> None:
         self.namespace, self.name, self.values = namespace, name, namespace.values | values
@@ -125,7 +128,7 @@ class Installed:
     def time_out(self, option: str) -> None:
         """Apply a change that cannot complete, and let Helm give up. On a slow machine, `prepare` needs a longer timeout."""
         for timeout_s in (30, 90, 270):
-            with pytest.raises(Failed, match=r"(pre|post)-upgrade") as failure:
+            with pytest.raises(CommandFailed, match=r"(pre|post)-upgrade") as failure:
                 self.helm("upgrade", str(CHART), "--reset-then-reuse-values", option, f"--timeout={timeout_s}s")
             if "post-upgrade" in str(failure.value):
                 return
@@ -138,12 +141,12 @@ class Installed:
         return json.loads(self.command(f"{command} --output json"))
 
     def call(self, *words: str, pod: str = "admin") -> Any:
-        """A function of clients.py."""
+        """Run a function of clients.py in a pod, and return its parsed JSON output."""
         return json.loads(run(*self._client(*words, pod=pod)))
 
     @contextmanager
     def running(self, *words: str) -> Iterator[Callable[[], list[Any]]]:
-        """The same for one that runs during the block. Yields a function that returns its output so far."""
+        """Run a function of clients.py in the admin pod during the block. Yield a function that returns its output so far."""
         path = self.namespace.directory / words[0]
         with path.open("w") as output, subprocess.Popen(self._client(*words), stdin=subprocess.PIPE, stdout=output) as client:
             try:
@@ -163,18 +166,22 @@ class Installed:
         return self.namespace.get(f"pods -l quorumlog/cluster={self.name},app.kubernetes.io/component={component}")["items"]
 
     def containers(self) -> set[str]:
-        """Each restart changes them."""
-        return {one["containerID"] for pod in self.pods() for one in pod["status"]["containerStatuses"]}
+        """Return the container ids of the node pods. The ids change at each restart."""
+        return {status["containerID"] for pod in self.pods() for status in pod["status"]["containerStatuses"]}
 
     def level(self) -> int:
-        return next(one["level"] for one in self.json("features describe")["features"] if one["feature"] == "quorumlog.version")
+        return next(
+            feature["level"]
+            for feature in self.json("features describe")["features"]
+            if feature["feature"] == "quorumlog.version"
+        )
 
     def voters(self) -> list[int]:
-        return [one["id"] for one in self.json("quorum describe") if one["role"] in ("leader", "voter")]
+        return [member["id"] for member in self.json("quorum describe") if member["role"] in ("leader", "voter")]
 
     def settle(self) -> None:
         """Wait until exactly the release's nodes are ready, in service and in sync."""
         count = self.values.get("replicas", 3)
         self.kubectl(f"rollout status statefulset/{self.name} --timeout={TIMEOUT_S}s")
         wait_for("health", lambda: self.command(f"cluster health --wait 60 --nodes {count}"))
-        wait_for("service", lambda: [one["service"] for one in self.json("nodes list")] == ["in service"] * count)
+        wait_for("service", lambda: [node["service"] for node in self.json("nodes list")] == ["in service"] * count)

@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 import pytest
 
-from tests.kubernetes.job import run_job, take
-from tests.kubernetes.namespace import CHART, Failed, Installed, Namespace, released_chart, run, wait_for
+from tests.kubernetes.job import run_job, run_step
+from tests.kubernetes.namespace import CHART, CommandFailed, InstalledRelease, Namespace, released_chart, run, wait_for
 from tests.runbook.pages import read_procedures
 
 ORDERS = [str(number) for number in range(200)]
@@ -19,7 +19,7 @@ BUCKET = {
 }
 
 
-def follow(release: Installed, heading: str) -> None:
+def follow(release: InstalledRelease, heading: str) -> None:
     """Run each command of a section, with this trial's namespace, values, bucket and storage ids."""
     values = release.namespace.directory / "values.yaml"
     values.write_text(json.dumps(release.values))
@@ -35,12 +35,12 @@ def follow(release: Installed, heading: str) -> None:
             placeholders[f"STORAGE-ID-{formatted[1]}"] = formatted[2]
 
 
-def change(release: Installed, *options: str) -> None:
+def change(release: InstalledRelease, *options: str) -> None:
     release.helm("upgrade", str(CHART), "--reset-then-reuse-values", "--timeout=10m", *options)
 
 
-def upgrade_the_released_chart(release: Installed) -> None:
-    """With --reuse-values, which gives the new chart none of its new defaults."""
+def upgrade_the_released_chart(release: InstalledRelease) -> None:
+    """Install the last released chart, add data, and upgrade with --reuse-values, which omits the new defaults."""
     old, new = (f"--set=image={os.environ[name]},tools.image=" for name in ("QUORUMLOG_OLD_IMAGE", "QUORUMLOG_IMAGE"))
     release.helm("install", str(released_chart(release.namespace.directory)), "--values=-", old, "--timeout=10m")
     release.settle()
@@ -52,25 +52,28 @@ def upgrade_the_released_chart(release: Installed) -> None:
     assert (release.secret("ca", "tls.crt"), release.secret("admin", "password")) == before
 
 
-def time_out(release: Installed) -> None:
-    """A scale-up outlasts Helm. The next change does not undo it, and the earlier forceRestart is spent."""
+def time_out(release: InstalledRelease) -> None:
+    """Let Helm time out during a scale-up, and check that the next change does not silently undo the scale-up.
+
+    Also check that the earlier forceRestart no longer applies.
+    """
     claims = release.namespace.get("pvc")["items"]
     release.kubectl(f"create quota volumes --hard=persistentvolumeclaims={len(claims)}")
     release.time_out("--set=replicas=4")
-    with pytest.raises(Failed, match="would undo replicas=4"):
+    with pytest.raises(CommandFailed, match="would undo replicas=4"):
         change(release, "--set=tls.days=91")
-    with pytest.raises(Failed, match="pre-upgrade"):
+    with pytest.raises(CommandFailed, match="pre-upgrade"):
         change(release, "--set=replicas=4,settings.num_partitions=7")
     assert "'true' is spent" in release.kubectl("logs job/quorumlog-prepare")
-    with pytest.raises(Failed, match="would undo replicas=4") as refusal:
+    with pytest.raises(CommandFailed, match="would undo replicas=4") as refusal:
         change(release)
     assert release.namespace.get("statefulset quorumlog")["spec"]["replicas"] == 4
     change(release, "--set", re.search(r"undoUnfinished=\d+", str(refusal.value))[0])
     release.kubectl("delete quota volumes")
 
 
-def rotate_passwords(release: Installed) -> None:
-    """As the chart's page says. No node restarts."""
+def rotate_passwords(release: InstalledRelease) -> None:
+    """Change the admin's and the agent's passwords as documented, and check that no node restarts."""
     before = release.containers()
     release.command("users create admin --replace --yes", text="the-next-password\n")
     for user in ("admin", "agent"):
@@ -81,37 +84,37 @@ def rotate_passwords(release: Installed) -> None:
     assert release.containers() == before
 
 
-def lose_the_password(release: Installed) -> None:
+def lose_the_password(release: InstalledRelease) -> None:
     release.kubectl("delete secret quorumlog-admin")
     [deployed] = json.loads(release.helm("history", "--max=1", "--output=json"))
-    with pytest.raises(Failed, match="quorumlog-prepare"):
+    with pytest.raises(CommandFailed, match="quorumlog-prepare"):
         release.helm("rollback", str(deployed["revision"]), "--timeout=10m")
     follow(release, "Helm is blocked")
     follow(release, "Lost password")
 
 
-def lose_the_secrets(release: Installed) -> None:
+def lose_the_secrets(release: InstalledRelease) -> None:
     release.kubectl("delete secrets -l quorumlog/cluster=quorumlog")
     follow(release, "Lost Secrets")
 
 
-def lose_the_quorum(release: Installed) -> None:
+def lose_the_quorum(release: InstalledRelease) -> None:
     _lose_volumes(release, 1, 3)
     wait_for("the refusal", lambda: "the volume is empty" in release.kubectl("logs quorumlog-1 -c initialize"))
     follow(release, "Lost quorum")
 
 
-def lose_all_volumes(release: Installed) -> None:
+def lose_all_volumes(release: InstalledRelease) -> None:
     release.command("cluster flush")
     _lose_volumes(release, 1, 2, 3)
     follow(release, "Restore from the bucket")
 
 
-def _lose_volumes(release: Installed, *nodes: int) -> None:
+def _lose_volumes(release: InstalledRelease, *nodes: int) -> None:
     release.kubectl("delete --grace-period=1", *(f"{kind}quorumlog-{node}" for kind in ("pvc/data-", "pod/") for node in nodes))
 
 
-def check_data_and_access(release: Installed) -> None:
+def check_data_and_access(release: InstalledRelease) -> None:
     assert sorted(release.command("consume orders --until-end --format {value}").split()) == sorted(ORDERS)
     assert "shop" in release.command("users list")
     assert release.namespace.get("configmap quorumlog-ca-cert")["data"] == {"ca.crt": release.secret("ca", "tls.crt")}
@@ -124,16 +127,19 @@ STEPS = (time_out, lose_the_secrets, lose_the_quorum, rotate_passwords, lose_the
 
 
 def trial(namespace: Namespace, chosen: Collection[str]) -> None:
-    """The bucket is a volume, so all pods run on one machine."""
+    """Run the chosen runbook steps, and check the data and users after each step.
+
+    The bucket is a volume, so all pods run on one machine.
+    """
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     spec["storageClassName"] = namespace.values["storage"].get("className")
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "bucket"}, "spec": spec}
     namespace.kubectl("create -f -", text=json.dumps(claim))
     machine = next(node for node in namespace.get("nodes")["items"] if not node["spec"].get("taints"))
     selector = {"kubernetes.io/hostname": machine["metadata"]["labels"]["kubernetes.io/hostname"]}
-    release = Installed(namespace, "quorumlog", image=os.environ["QUORUMLOG_IMAGE"], nodeSelector=selector, **BUCKET)
+    release = InstalledRelease(namespace, "quorumlog", image=os.environ["QUORUMLOG_IMAGE"], nodeSelector=selector, **BUCKET)
     for step in (upgrade_the_released_chart, *(step for step in STEPS if step.__name__ in chosen)):
-        take(step, release)
+        run_step(step, release)
         check_data_and_access(release)
     print("all records and users have survived each mishap")
 

@@ -19,7 +19,7 @@ class Killed(BaseException):
 
 
 def write(directory, form, end, *, at_once=1, maintenance=None):
-    """Offsets up to `end`, each of them in both tables."""
+    """Commit one row for each offset below `end` to both the main table and the table of rejected records."""
     with closing(LakeStore(str(directory))) as store:
         lake = ParquetLake(store) if form == "parquet" else IcebergLake(store.url, store, None, "quorumlog", may_create=True)
         table = lake.table("orders")
@@ -43,7 +43,10 @@ def offsets(directory, form):
 
 
 def before_each_step(patch, action):
-    """The steps are all changes of files and of the catalogue, but for the files that only a later step makes visible."""
+    """Patch the store and the catalog to call `action` before each change.
+
+    Files that only a later change makes visible are exempt.
+    """
 
     def watched(method):
         def call(*arguments):

@@ -1,4 +1,4 @@
-"""A cluster in memory, and a scene for each kind of table."""
+"""Fixtures of the lake tests: an in-memory cluster, and a `LakeHarness` for each table format."""
 
 import pytest
 
@@ -9,8 +9,8 @@ from tests.upgrade.released import RELEASES, install
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(nodes=1) as one:
-        yield one
+    with Cluster(nodes=1) as running_cluster:
+        yield running_cluster
 
 
 @pytest.fixture(params=["parquet", pytest.param("iceberg", marks=pytest.mark.slow)])
@@ -30,6 +30,8 @@ def iceberg(cluster, tmp_path):
 
 @pytest.fixture(scope="session")
 def run_released(tmp_path_factory):
-    """Captures the topic of a scene with the first release that could."""
-    program = install(next(one for one in RELEASES if one.commit.startswith("996e0cd2")), tmp_path_factory.mktemp("released"))
+    """A function that captures a harness's topic with the first release that had the lake sink."""
+    program = install(
+        next(release for release in RELEASES if release.commit.startswith("996e0cd2")), tmp_path_factory.mktemp("released")
+    )
     return lambda scene, *others, status=0: program.run(*scene.words("run", "--until-current", *others), status=status)

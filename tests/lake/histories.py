@@ -1,4 +1,4 @@
-"""Histories of topics, and what each engine must find in the column `v` of their views."""
+"""Sequences of change events, each with the values or the error expected from the table's current-state view."""
 
 import itertools
 import json
@@ -20,7 +20,7 @@ def change(op, key=None, v=None, *, partition=0, lsn=None, **others):
 
 
 def struct(**fields):
-    return {"type": "struct", "fields": [one | {"field": name} for name, one in fields.items()]}
+    return {"type": "struct", "fields": [schema | {"field": name} for name, schema in fields.items()]}
 
 
 def typed_key(key, form="int32"):
@@ -71,7 +71,10 @@ HISTORIES = {  # the records, and the values or a part of the error
 
 
 def check(scene, name, rows, error):
-    """`rows` runs a query in a session with the view, whose name replaces `{}`. It raises `error`."""
+    """Produce and capture the named history, and check that the current-state view gives the expected result.
+
+    `rows` runs a query in which `{}` stands for the view. `error` is the exception type of a failed query.
+    """
     records, expected = HISTORIES[name]
     scene.topic, producer = scene.cluster.create_topic(partitions=2), scene.producer()
     for record in [*records, COMMIT]:

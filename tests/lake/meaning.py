@@ -1,34 +1,37 @@
-"""Reads a row by the rules of docs/reference/capture.md, without the capture's code. The names of fields must not contain `_`."""
+"""An independent oracle that compares table rows with record values by the rules of docs/reference/capture.md.
+
+Field names must not contain `_`.
+"""
 
 import json
 from decimal import Decimal
 
 
-def says(cell, value):
-    """Whether a row, or a part of it, has exactly the value that a consumer gets."""
+def represents(cell, value):
+    """Return whether a table row, or a cell of it, represents exactly the value that a consumer decodes."""
     match cell, value:
         case dict(), dict():
-            filled = {name: one for name, one in cell.items() if one is not None and not name.startswith("_")}
+            filled = {name: item for name, item in cell.items() if item is not None and not name.startswith("_")}
             fields = {name: name.partition("_")[0] for name in filled}
-            is_complete = set(fields.values()) == {name for name, one in value.items() if one is not None}
-            return is_complete and all(says(one, value[fields[name]]) for name, one in filled.items())
+            is_complete = set(fields.values()) == {name for name, item in value.items() if item is not None}
+            return is_complete and all(represents(item, value[fields[name]]) for name, item in filled.items())
         case list(), dict():  # a map
-            return len(cell) == len(value) and all(says(one, value[key]) for key, one in cell)
+            return len(cell) == len(value) and all(represents(item, value[key]) for key, item in cell)
         case list(), list():
-            return len(cell) == len(value) and all(map(says, cell, value))
+            return len(cell) == len(value) and all(map(represents, cell, value))
         case str(), _ if cell != value:
-            return _as_json(json.loads(cell, parse_float=Decimal), value)
+            return _matches_json(json.loads(cell, parse_float=Decimal), value)
     return _same(cell, value)
 
 
-def _as_json(found, value):
+def _matches_json(found, value):
     match found, value:
         case dict(), _ if len(found) == 1 and (min(found) == "bytes" or min(found)[0].isupper()):  # a branch of a union
-            return _as_json(*found.values(), value)
+            return _matches_json(*found.values(), value)
         case dict(), dict():
-            return found.keys() == value.keys() and all(_as_json(one, value[name]) for name, one in found.items())
+            return found.keys() == value.keys() and all(_matches_json(item, value[name]) for name, item in found.items())
         case list(), list():
-            return len(found) == len(value) and all(map(_as_json, found, value))
+            return len(found) == len(value) and all(map(_matches_json, found, value))
     return _same(found, value.decode("latin-1") if isinstance(value, bytes) else value)
 
 

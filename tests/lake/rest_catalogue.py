@@ -1,4 +1,4 @@
-"""The calls of Iceberg's REST protocol that a capture uses, in front of a SQL catalogue."""
+"""A minimal Iceberg REST catalog server, backed by a SQL catalog, with only the calls that a capture uses."""
 
 import json
 import threading
@@ -23,7 +23,9 @@ def respond(catalogue, method, path, body):
         case _, ["namespaces", space]:
             return {"namespace": [space], "properties": catalogue.load_namespace_properties(space)}
         case "GET", ["namespaces", space, "tables"]:
-            return {"identifiers": [{"namespace": [space], "name": one[-1]} for one in catalogue.list_tables(space)]}
+            return {
+                "identifiers": [{"namespace": [space], "name": identifier[-1]} for identifier in catalogue.list_tables(space)]
+            }
         case "POST", ["namespaces", space, "tables"]:
             schema = Schema.model_validate(body["schema"])
             table = catalogue.create_table((space, body["name"]), schema, body["location"], properties=body["properties"])
@@ -37,19 +39,19 @@ def respond(catalogue, method, path, body):
 
 @contextmanager
 def served(catalogue):
-    """Its URL."""
+    """Serve the catalog over Iceberg's REST protocol on loopback, and yield the server's URL."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
             try:
-                status, found = 200, respond(catalogue, self.command, self.path.partition("?")[0].split("/")[2:], body)
+                status, response = 200, respond(catalogue, self.command, self.path.partition("?")[0].split("/")[2:], body)
             except (*MISSING, *CONFLICTS) as error:
                 status = 404 if isinstance(error, MISSING) else 409
-                found = {"error": {"message": str(error), "type": type(error).__name__, "code": status}}
+                response = {"error": {"message": str(error), "type": type(error).__name__, "code": status}}
             self.send_response(204 if (self.command, status) == ("HEAD", 200) else status)
             self.end_headers()
-            self.wfile.write(b"" if self.command == "HEAD" else json.dumps(found).encode())
+            self.wfile.write(b"" if self.command == "HEAD" else json.dumps(response).encode())
 
         def do_POST(self):
             self.do_GET()

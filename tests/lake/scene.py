@@ -1,4 +1,4 @@
-"""A capture and its tables as a user sees them."""
+"""A harness that runs the lake commands and queries the resulting tables as a user would."""
 
 import json
 from functools import cache
@@ -15,7 +15,7 @@ from quorumlog.connect.lake.state import table_name
 
 @cache
 def shared_database():
-    """Return the DuckDB of this process, whose start takes longer than most queries. It remembers no files."""
+    """Return a shared DuckDB connection without a file cache. Starting DuckDB takes longer than most queries."""
     return duckdb.connect(config={"autoinstall_known_extensions": False, "enable_external_file_cache": False})
 
 
@@ -33,7 +33,7 @@ def query(directory: Path, form: str, table: str, sql: str):
 
 
 class LakeHarness:
-    """One topic, and one directory."""
+    """A harness that produces to a new topic, captures the topic into a directory, and queries the tables."""
 
     def __init__(self, cluster, directory, form):
         self.cluster, self.directory, self.form = cluster, directory, form
@@ -82,7 +82,7 @@ class LakeHarness:
         return catalogue.load_table(("quorumlog", table_name(self.topic) + ending))
 
     def view(self, engine):
-        """The statement that creates the view of the current state."""
+        """Return the SQL statement that creates the table's current-state view in the given engine."""
         folder = f"{self.topic}/_capture" if self.form == "parquet" else f"quorumlog/{table_name(self.topic)}.views"
         return (self.directory / folder / f"current.{engine}.sql").read_text()
 

@@ -10,7 +10,7 @@ from quorumlog.admin.schemas.registry import Registry
 
 
 def registered(scene, text, kind):
-    """What a serializer writes before the data."""
+    """Register the schema, and return the prefix (magic byte and schema id) that a serializer writes before the data."""
     registry, subject = Registry([scene.cluster.schema_registry_url]), f"{scene.topic}-value"
     registry.send("PUT", "config", subject, body={"compatibility": "NONE"})
     found = registry.send("POST", "subjects", subject, "versions", body={"schema": text, "schemaType": kind})

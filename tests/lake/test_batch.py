@@ -1,4 +1,4 @@
-"""Whatever JSON comes in whatever order: each record is one row with its values."""
+"""Tests that `PendingRows` turns each JSON record into one row with the same values, in any order of records."""
 
 import json
 from decimal import Decimal
@@ -14,7 +14,7 @@ from quorumlog.connect.lake.declared import declared
 from quorumlog.connect.lake.decoding import FieldDecoder
 from quorumlog.connect.lake.errors import StoreFailure
 from tests.lake.histories import decimal, digits, struct
-from tests.lake.meaning import says
+from tests.lake.meaning import represents
 from tests.sorting import examples
 
 SCALARS = st.sampled_from([None, True, 0, -7, 2**63, 10**30, 0.5, 1e-30, 2**53 + 1, 0.1 + 0.2, "\ud800", "", "1"])
@@ -41,7 +41,7 @@ def test_each_record_is_stored_exactly(commits):
         kind, (rows, rejected) = batch.kind, (table.to_pylist() for table in batch.tables())
         assert ([row["_offset"] for row in rows], rejected) == (list(range(len(texts))), [])
         for row, text in zip(rows, texts, strict=True):
-            assert says(row, json.loads(text, parse_float=Decimal)), (row, text)
+            assert represents(row, json.loads(text, parse_float=Decimal)), (row, text)
 
 
 def test_a_record_of_format_0_has_no_time():

@@ -1,4 +1,4 @@
-"""What a capture reads, and when it stops."""
+"""Tests of which records a lake capture writes, and of the conditions that stop it."""
 
 import json
 import socket
@@ -27,8 +27,11 @@ def admin(cluster):
         yield one
 
 
-def follow(scene, admin, steps, **options):
-    """Runs a capture. Each step is a number of rows that it has read, and what happens then. The last one stops it."""
+def capture_with_steps(scene, admin, steps, **options):
+    """Run a capture, perform the steps while it runs, and stop it after the last step.
+
+    A step is a pair of a row count and a function to call once that many rows are read.
+    """
     stop, steps = threading.Event(), list(steps)
 
     def show(progress):
@@ -87,7 +90,7 @@ def test_rows_of_a_new_topic_with_the_same_name_are_not_committed(parquet, admin
 
     parquet.send({"n": 1})
     with pytest.raises(LakeError, match="created again"):
-        follow(parquet, admin, [(1, replace_topic)])
+        capture_with_steps(parquet, admin, [(1, replace_topic)])
     assert parquet.rows() == []
 
 
@@ -111,13 +114,15 @@ def test_a_running_capture_finds_new_partitions(parquet, admin, monkeypatch):
 
     monkeypatch.setattr("quorumlog.connect.lake.sink.CHECK_S", 0)
     parquet.send({"n": 1})
-    follow(parquet, admin, [(1, grow), (2, lambda: None)])
+    capture_with_steps(parquet, admin, [(1, grow), (2, lambda: None)])
     assert parquet.rows("_partition, n") == [{"_partition": 0, "n": 1}, {"_partition": 1, "n": 2}]
 
 
-def test_a_capture_that_loses_a_commit_continues_behind_the_other(parquet, admin):
+def test_after_a_commit_conflict_a_capture_resumes_from_the_winners_offset(parquet, admin):
     parquet.send({"n": 1})
-    last = follow(parquet, admin, [(1, parquet.capture), (1, lambda: parquet.send({"n": 2})), (2, lambda: None)], commit_s=0)
+    last = capture_with_steps(
+        parquet, admin, [(1, parquet.capture), (1, lambda: parquet.send({"n": 2})), (2, lambda: None)], commit_s=0
+    )
     assert (parquet.column("n"), last.rows) == ([1, 2], 1)
 
 
@@ -133,7 +138,7 @@ def test_a_commit_whose_response_is_lost_is_not_repeated(parquet, admin, monkeyp
     assert (parquet.capture()["rejected"], parquet.column("n")) == (1, [1])
 
 
-def test_a_compacted_topic(parquet, admin):
+def test_a_capture_of_a_compacted_topic_skips_gaps_and_keeps_tombstones(parquet, admin):
     parquet.topic = parquet.cluster.create_topic(partitions=1, configs={"cleanup.policy": "compact"})
     parquet.capture()
     for key, value in [(b"a", {"n": 0}), (b"b", {"n": 1}), (b"a", {"n": 2}), (b"b", None)]:
@@ -148,7 +153,7 @@ def test_the_command_names_what_to_install(parquet, monkeypatch):
     assert "pip install 'PATH[lake]'" in parquet.refusal()
 
 
-def test_several_topics_in_one_run(parquet):
+def test_one_run_captures_several_topics(parquet):
     other = LakeHarness(parquet.cluster, parquet.directory, "parquet")
     parquet.send(*({"n": number} for number in range(50)))
     other.send(*({"m": number} for number in range(60)))
@@ -175,7 +180,7 @@ def test_a_capture_outlives_a_leader(tmp_path):
             cluster.start(leader)
 
         scene.send({"n": 1})
-        follow(scene, admin, [(1, fail_over), (2, lambda: scene.send({"n": 3})), (3, lambda: None)], commit_s=0)
+        capture_with_steps(scene, admin, [(1, fail_over), (2, lambda: scene.send({"n": 3})), (3, lambda: None)], commit_s=0)
         scene.send({"n": 4})
         scene.capture()
     assert scene.column("n") == [1, 2, 3, 4]
@@ -199,14 +204,14 @@ def test_a_metric_counts_rejected_records(parquet):
 
 
 def hide_topic_ids(patch, admin):
-    """As Apache Kafka before 2.8."""
+    """Make the admin client describe topics without ids, as Apache Kafka before 2.8 does."""
     real = type(admin.topics).describe
     patch.setattr(type(admin.topics), "describe", lambda *arguments: replace(real(*arguments), id=NO_TOPIC_ID))
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
 @pytest.mark.parametrize("gains_id", [False, True])
-def test_a_cluster_without_topic_ids(parquet, admin, monkeypatch, is_replaced, gains_id):
+def test_a_recreated_topic_is_detected_without_topic_ids(parquet, admin, monkeypatch, is_replaced, gains_id):
     hide_topic_ids(monkeypatch, admin)
     parquet.send({"n": 1})
     parquet.capture()
@@ -223,7 +228,7 @@ def test_a_cluster_without_topic_ids(parquet, admin, monkeypatch, is_replaced, g
     assert (sorted(parquet.column("n")), parquet.capture()["commits"]) == ([1, 2, 3], 0)
 
 
-def test_a_topic_without_an_id_is_replaced_during_a_run(parquet, admin, monkeypatch):
+def test_a_capture_stops_if_a_topic_without_an_id_is_recreated_during_the_run(parquet, admin, monkeypatch):
     def replace_topic():
         admin.topics.delete(parquet.topic)
         parquet.cluster.create_topic(parquet.topic, partitions=1)
@@ -232,5 +237,5 @@ def test_a_topic_without_an_id_is_replaced_during_a_run(parquet, admin, monkeypa
     hide_topic_ids(monkeypatch, admin)
     parquet.send({"n": 1})
     with pytest.raises(LakeError, match="created again"):
-        follow(parquet, admin, [(1, replace_topic)])
+        capture_with_steps(parquet, admin, [(1, replace_topic)])
     assert parquet.rows() == []

@@ -1,4 +1,4 @@
-"""Exactly once: a writer dies at each step of a commit, or another writer works before each step."""
+"""Tests that lake commits are exactly-once if the writer crashes, or a second writer interferes, at any step."""
 
 import itertools
 import threading
@@ -18,7 +18,7 @@ FORMS = ["parquet", pytest.param("iceberg", marks=pytest.mark.slow)]
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("fault", ["death", "rival"])
 @pytest.mark.slow
-def test_a_fault_before_each_step(tmp_path, form, fault):
+def test_rows_are_written_once_despite_a_crash_or_second_writer_at_any_step(tmp_path, form, fault):
     for chosen in itertools.count():
         directory, steps = tmp_path / str(chosen), itertools.count()
 
@@ -73,7 +73,7 @@ def test_other_programs_may_maintain_an_iceberg_table(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_commit_that_is_in_effect_and_reported_as_refused(tmp_path, monkeypatch):
+def test_an_applied_commit_that_is_reported_as_refused_is_not_duplicated(tmp_path, monkeypatch):
     def sent_twice(*arguments, real=SqlCatalog.commit_table):
         real(*arguments)
         return real(*arguments)

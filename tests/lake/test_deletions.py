@@ -1,4 +1,4 @@
-"""A key leaves the current state even if compaction has removed its tombstone before the sink could read it."""
+"""Tests that a deleted key leaves the current-state view even if compaction removed its tombstone unread."""
 
 import pytest
 from hypothesis import given
@@ -18,7 +18,7 @@ def admin(cluster):
         yield client
 
 
-def begin(scene, admin, retention_ms=1, form=b'{"name": "%b"}'):
+def fill_compacted_topic(scene, admin, retention_ms=1, form=b'{"name": "%b"}'):
     admin.configs.alter(Resource.topic(scene.topic), {"cleanup.policy": "compact", "delete.retention.ms": retention_ms})
     write(scene.cluster, scene.topic, [(name, form % name) for name in (b"ann", b"bob", b"cy")])
 
@@ -36,7 +36,7 @@ def delete_bob(scene, admin, form=b'{"name": "%b"}'):
     write_and_compact(scene, admin, [(b"bob", None), (b"cy", None), (b"cy", form % b"cy 2")], [b"ann", b"cy"])
 
 
-def remarks_of_run(scene):
+def stderr_of_run(scene):
     result = scene.call("run", "--until-end")
     assert result.exit_code == 0, result.output
     return result.stderr
@@ -49,21 +49,21 @@ def names(scene):
 @pytest.mark.slow
 @pytest.mark.parametrize("form", [b'{"name": "%b"}', b'{"op": "c", "source": {"lsn": 1}, "ts_ms": 1, "after": {"name": "%b"}}'])
 def test_a_missed_deletion_is_added_once_and_the_key_can_return(scene, admin, form):
-    begin(scene, admin, form=form)
-    assert "comparing" not in remarks_of_run(scene)
+    fill_compacted_topic(scene, admin, form=form)
+    assert "comparing" not in stderr_of_run(scene)
     delete_bob(scene, admin, form)
-    assert "1 missed deletion added" in remarks_of_run(scene)
+    assert "1 missed deletion added" in stderr_of_run(scene)
     assert (names(scene), scene.column("_offset")) == (["ann", "cy 2"], [0, 1, 2, 3, 5])
     assert scene.column("_headers[1].name")[3] == INFERRED
     write(scene.cluster, scene.topic, [(b"bob", form % b"bob 2")])
-    assert "comparing" not in remarks_of_run(scene)
+    assert "comparing" not in stderr_of_run(scene)
     assert names(scene) == ["ann", "bob 2", "cy 2"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("left", [[b"bob"], []])
 def test_deletions_at_both_ends_of_the_log_are_added(parquet, admin, left):
-    begin(parquet, admin)
+    fill_compacted_topic(parquet, admin)
     parquet.capture()
     write_and_compact(parquet, admin, [(key, None) for key in (b"ann", b"bob", b"cy") if key not in left], left)
     parquet.capture()
@@ -73,7 +73,7 @@ def test_deletions_at_both_ends_of_the_log_are_added(parquet, admin, left):
 @pytest.mark.slow
 @pytest.mark.parametrize("change", [{"delete.retention.ms": 86_400_000}, {"cleanup.policy": "delete"}])
 def test_a_setting_that_is_changed_too_late_hides_no_deletion(parquet, admin, change):
-    begin(parquet, admin)
+    fill_compacted_topic(parquet, admin)
     parquet.capture()
     delete_bob(parquet, admin)
     admin.configs.alter(Resource.topic(parquet.topic), change)
@@ -85,7 +85,7 @@ def test_an_interrupted_comparison_is_repeated(parquet, admin, monkeypatch):
     def stop(_comparison):
         raise ComparisonStopped
 
-    begin(parquet, admin)
+    fill_compacted_topic(parquet, admin)
     parquet.capture()
     delete_bob(parquet, admin)
     with monkeypatch.context() as patch:
@@ -98,12 +98,12 @@ def test_an_interrupted_comparison_is_repeated(parquet, admin, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("is_late", [False, True])
 def test_overwritten_and_expired_records_are_no_deletions(parquet, admin, is_late):
-    begin(parquet, admin, 1 if is_late else 86_400_000)
+    fill_compacted_topic(parquet, admin, 1 if is_late else 86_400_000)
     parquet.capture()
     write_and_compact(parquet, admin, [(b"cy", b'{"name": "cy 2"}')] * 3, [b"ann", b"bob", b"cy"])
     admin.configs.alter(Resource.topic(parquet.topic), {"cleanup.policy": "compact,delete"})
     admin.topics.delete_records({TopicPartition(parquet.topic, 0): 1})
-    remarks = remarks_of_run(parquet)
+    remarks = stderr_of_run(parquet)
     assert ("comparing" in remarks, "retention has removed 1 key" in remarks) == (is_late, is_late)
     assert names(parquet) == ["ann", "bob", "cy 2"]
 
@@ -116,7 +116,7 @@ def version_0_4(tmp_path_factory):
 
 @pytest.mark.slow
 def test_a_deletion_that_version_0_4_has_missed_is_added(scene, admin, version_0_4):
-    begin(scene, admin)
+    fill_compacted_topic(scene, admin)
     scene.capture()
     delete_bob(scene, admin)
     version_0_4.run(*scene.words("run", "--until-end"))

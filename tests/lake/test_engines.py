@@ -1,4 +1,7 @@
-"""Iceberg's Java library is the oracle: Spark uses and maintains tables while captures run. DuckDB and pyiceberg must agree."""
+"""Tests in which Spark reads and maintains Iceberg tables while captures run.
+
+Iceberg's Java library is the oracle. DuckDB and pyiceberg must agree with it.
+"""
 
 import itertools
 import json
@@ -52,7 +55,7 @@ def scene(cluster, directory):
 
 @contextmanager
 def running(*words):
-    """Yields a function that kills the process and starts another one. None may end by itself."""
+    """Run a command during the block, and yield a function that kills and restarts it. Fail if it exits by itself."""
 
     def kill():
         processes[-1].kill()
@@ -90,8 +93,8 @@ def wait_for_commits(scene, count):
     wait_until(lambda: scene.table().metadata.last_sequence_number >= goal, timeout_s=180, pause_s=0.2)
 
 
-def insist(spark, sql):
-    """A statement fails if the capture has merged its files meanwhile."""
+def run_with_retries(spark, sql):
+    """Run a Spark statement, and retry it if it conflicts with the capture's merging of files."""
     for _ in range(10):
         try:
             return spark.run(sql)
@@ -102,7 +105,7 @@ def insist(spark, sql):
     return spark.run(sql)
 
 
-def agreed(spark, table):
+def read_with_all_engines(spark, table):
     rows = spark.rows(sql := f"SELECT * FROM {table.name()[-1]} ORDER BY _offset")
     assert in_duckdb(table, sql) == rows
     flat = [one.name for one in table.schema().fields if one.field_type.is_primitive]  # Spark has another reader for these alone
@@ -126,9 +129,9 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
         sent.append(number)
 
     def delete(mode, rest):
-        insist(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.mode' = '{mode}')")
+        run_with_retries(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.mode' = '{mode}')")
         (end,) = spark.rows(f"SELECT max(n) AS n FROM {name} WHERE _kafka_partition = 0")[0].values()
-        insist(spark, f"DELETE FROM {name} WHERE n % 10 = {rest} AND n <= {end}")
+        run_with_retries(spark, f"DELETE FROM {name} WHERE n % 10 = {rest} AND n <= {end}")
         deleted.update(range(rest, end + 1, 10))
 
     url, name, sent, deleted = None, table_name(scene.topic), [], set()
@@ -144,16 +147,16 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
         delete("merge-on-read", 2)
         restart()
         wait_for_commits(scene, 14)
-        insist(spark, f"CALL system.rewrite_manifests('{name}')")
-        insist(spark, f"CALL system.rewrite_data_files(table => '{name}', options => map('rewrite-all', 'true'))")
+        run_with_retries(spark, f"CALL system.rewrite_manifests('{name}')")
+        run_with_retries(spark, f"CALL system.rewrite_data_files(table => '{name}', options => map('rewrite-all', 'true'))")
         before = scene.table().current_snapshot().snapshot_id
-        insist(spark, f"DELETE FROM {name}")
+        run_with_retries(spark, f"DELETE FROM {name}")
         wait_for_commits(scene, 2)
-        insist(spark, f"CALL system.rollback_to_snapshot('{name}', {before})")
+        run_with_retries(spark, f"CALL system.rollback_to_snapshot('{name}', {before})")
         restart()
         wait_for_commits(scene, 2)
-        insist(spark, f"CALL system.expire_snapshots('{name}', TIMESTAMP '2200-01-01 00:00:00', 3)")
-        insist(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.granularity' = 'partition')")
+        run_with_retries(spark, f"CALL system.expire_snapshots('{name}', TIMESTAMP '2200-01-01 00:00:00', 3)")
+        run_with_retries(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.granularity' = 'partition')")
         delete("merge-on-read", 3)
         wait_for_commits(scene, 14)
     send(len(sent))
@@ -164,8 +167,10 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
     scene.capture(*options, "--keep-snapshots", "1")
     assert len(scene.table().snapshots()) <= 2
     kept = [one for one in sent if one not in deleted]
-    assert [row["n"] for row in agreed(spark, scene.table())] == kept
-    assert [row["_value"] for row in agreed(spark, scene.table("__rejected"))] == [b"bad %d" % one for one in sent[::50]]
+    assert [row["n"] for row in read_with_all_engines(spark, scene.table())] == kept
+    assert [row["_value"] for row in read_with_all_engines(spark, scene.table("__rejected"))] == [
+        b"bad %d" % one for one in sent[::50]
+    ]
     assert [row["n"] for row in spark.rows(f"SELECT n FROM {name} WHERE n >= 100 ORDER BY n")] == [
         one for one in kept if one >= 100
     ]
@@ -192,7 +197,7 @@ def test_all_engines_read_each_type_also_after_a_merge_with_files_of_spark(spark
             spark.use(scene.directory)
             spark.run(f"DELETE FROM {table_name(scene.topic)} WHERE _offset = 0")
     assert not any(Path(one.file.file_path).name.startswith("00000-") for one in scene.table().scan().plan_files())
-    rows = [list(row.values())[-len(fields) :] for row in agreed(spark, scene.table())]
+    rows = [list(row.values())[-len(fields) :] for row in read_with_all_engines(spark, scene.table())]
     assert rows == [["08:00:00.000000", *(one for _, one in list(fields.values())[1:5]), [("a", [0.1])], b"\xff"]] * 39
 
 
@@ -203,11 +208,11 @@ def test_spark_uses_a_released_table_after_its_migration(spark, scene, run_relea
     with pytest.raises(SparkError, match="reserved"):
         spark.rows(f"SELECT * FROM {table_name(scene.topic)}")
     assert scene.call("migrate").exit_code == 0
-    assert [len(agreed(spark, scene.table(ending))) for ending in ("", "__rejected")] == [2, 1]
+    assert [len(read_with_all_engines(spark, scene.table(ending))) for ending in ("", "__rejected")] == [2, 1]
     spark.run(f"DELETE FROM {table_name(scene.topic)} WHERE n = 0")
     scene.send({"n": 2, "_pos": 3})
     scene.capture()
-    assert [(row["_kafka_partition"], row["_pos_2"]) for row in agreed(spark, scene.table())] == [(0, 2), (0, 3)]
+    assert [(row["_kafka_partition"], row["_pos_2"]) for row in read_with_all_engines(spark, scene.table())] == [(0, 2), (0, 3)]
 
 
 @pytest.mark.parametrize("name", histories.HISTORIES)
@@ -274,8 +279,11 @@ def test_the_current_state_equals_postgres(spark, scene, tmp_path):
     assert in_duckdb(scene.table(), scene.view("duckdb") + sql) == expected
 
 
-def test_glue(iceberg, monkeypatch, tmp_path):
-    """Against moto, whose environment also provides boto3."""
+def test_a_capture_writes_through_a_glue_catalog(iceberg, monkeypatch, tmp_path):
+    """A capture writes an Iceberg table through an AWS Glue catalog, mocked by moto.
+
+    The environment of moto also provides boto3.
+    """
 
     def is_listening():
         with socket.socket() as probe:

@@ -1,4 +1,4 @@
-"""Random schemas change in ways that the registry accepts, and each row says what a consumer reads.
+"""Tests that each row matches what a consumer decodes while random schemas evolve compatibly.
 
 The consumer decodes with Apache Avro's library, and with the descriptors of protoc. The capture uses neither.
 """
@@ -22,7 +22,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.records.positions import spans
 from quorumlog.admin.records.reading import Reader
 from quorumlog.admin.schemas.registry import Registry
-from tests.lake.meaning import says
+from tests.lake.meaning import represents
 from tests.lake.scene import LakeHarness
 
 SAMPLES = {
@@ -43,12 +43,14 @@ SAME_ON_THE_WIRE = (["int32", "int64", "uint32", "uint64", "bool"], ["string", "
 
 
 class Avro:
+    """A generator of random, compatible versions of an Avro schema."""
+
     def __init__(self, chance, _directory):
         self.chance, self.numbers = chance, itertools.count()
         self.schema = self.record(3)
 
     def version(self):
-        """The text of the next schema, data of it, and a function that decodes data."""
+        """Evolve the schema, and return its text, encoded sample records, and a function that decodes them."""
         self.schema = self.changed(self.schema, may_branch=False)
         parsed, found = avro.schema.parse(text := json.dumps(self.schema)), []
         for _ in range(6):
@@ -104,7 +106,7 @@ class Avro:
 
 
 class Protobuf:
-    """Two messages, whose fields have the same names and other types."""
+    """A generator of random Protobuf schema versions with two messages whose fields share names but not types."""
 
     def __init__(self, chance, directory):
         self.chance, self.directory, self.messages = chance, directory, {"Shipped": [], "Cancelled": []}
@@ -139,7 +141,10 @@ def early_merges(monkeypatch):
 
 
 def stored_rows(scene):
-    """File by file: pyiceberg reads some null lists as empty, and DuckDB 2.0.1 fails on nested types that differ."""
+    """Return the table's rows in offset order, read directly from each Parquet file.
+
+    pyiceberg reads some null lists as empty, and DuckDB 2.0.1 fails on nested types that differ.
+    """
     if scene.form == "parquet":
         files = scene.directory.glob(f"{scene.topic}/*.parquet")
     else:
@@ -170,20 +175,20 @@ def check(cluster, directory, language, seed):
     assert scene.rejected() == []
     for row, record in zip(stored_rows(scene), records, strict=True):
         value, message = decoders[record.value()[:5]](record.value()[5:])
-        assert says(row, value) and row.get("_message") == message, (row, value)
-        assert record.key() is None or says(row.get("_key_fields") or {}, value), (row, value)
+        assert represents(row, value) and row.get("_message") == message, (row, value)
+        assert record.key() is None or represents(row.get("_key_fields") or {}, value), (row, value)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("language", [Avro, Protobuf])
 @pytest.mark.parametrize("seed", range(3))
-def test_each_row_says_what_its_record_said(cluster, tmp_path, language, seed):
+def test_each_row_matches_its_record_as_the_schema_evolves(cluster, tmp_path, language, seed):
     check(cluster, tmp_path, language, seed)
 
 
 @pytest.mark.nightly
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("language", [Avro, Protobuf])
-def test_new_seeds(cluster, tmp_path, language):
+def test_each_row_matches_its_record_with_random_seeds(cluster, tmp_path, language):
     for seed in random.sample(range(10**9), 30):
         check(cluster, tmp_path, language, seed)

@@ -1,4 +1,4 @@
-"""The short cut through Arrow's reader gives what the long way gives, or nothing."""
+"""Tests that the fast path through Arrow's JSON reader either declines or matches the general path."""
 
 import itertools
 from decimal import Decimal
@@ -23,13 +23,13 @@ def check(values):
         assert columns == columns_of(KIND, list(map(loads, values))), values
 
 
-def test_ordinary_records_take_the_short_cut():
+def test_ordinary_records_take_the_fast_path():
     columns = flat_columns(KIND, [GOOD, b'{"d":null}', b"{}"])
     assert columns[3].to_pylist() == [Decimal("0.1"), None, None]
 
 
 @pytest.mark.parametrize("name", [b"s", b"n", b"b", b"d", b"w", rb"\u0064", b"other"])
-def test_any_value_of_a_field(name):
+def test_the_fast_path_declines_or_matches_the_general_path_for_any_token(name):
     for token, before in itertools.product(TOKENS, (b"", rb'"x\"d": 1, ')):
         value = b'{%b"%b": %b}' % (before, name, token)
         check([value, GOOD])

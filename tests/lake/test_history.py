@@ -1,4 +1,4 @@
-"""A capture notices when its topic no longer has the history of its offsets."""
+"""Tests that a capture detects when records before its stored offsets were lost or replaced."""
 
 import json
 import zlib
@@ -9,7 +9,7 @@ from quorumlog.connect.lake.errors import LakeError
 from quorumlog.connect.lake.state import read_state
 from quorumlog.testing import Cluster
 from tests.lake.scene import LakeHarness
-from tests.support.losing import Fragile, promote, send, transact
+from tests.support.losing import LossyTopic, promote, send, transact
 
 FIELDS_OF_996E0CD2 = "topic topic_id number offsets epochs kind rows rejected skipped committed_ms staged"
 
@@ -26,7 +26,7 @@ def last_commit(scene):
 @pytest.mark.parametrize("commit", [True, False])
 def test_a_truncation_is_noticed_behind_a_marker(tmp_path, commit):
     with Cluster(nodes=3) as cluster:
-        scene, topic = LakeHarness(cluster, tmp_path, "parquet"), Fragile(cluster, "orders")
+        scene, topic = LakeHarness(cluster, tmp_path, "parquet"), LossyTopic(cluster, "orders")
         scene.topic = topic.name
         transact(cluster, "orders", *rows(0))
         topic.stop_follower()

@@ -1,4 +1,4 @@
-"""Merges, expiry and rollbacks of Iceberg tables neither lose rows nor repeat them."""
+"""Tests that file merges, snapshot expiry and rollbacks of Iceberg tables neither lose nor duplicate rows."""
 
 import itertools
 import os
@@ -44,7 +44,10 @@ def read(table, snapshot_id=None):
 
 
 def once_before(patch, is_chosen, action):
-    """Before the first commit that has a chosen update. Returns a list that is empty afterwards."""
+    """Call `action` once, before the first catalog commit with an update that satisfies `is_chosen`.
+
+    Returns a list that becomes empty when the action runs.
+    """
 
     def commit(catalogue, table, requirements, updates, real=SqlCatalog.commit_table):
         if waiting and any(map(is_chosen, updates)):
@@ -121,7 +124,7 @@ def test_only_the_files_of_kept_snapshots_remain(tmp_path):
 @pytest.mark.parametrize(
     "setting", ["gc.enabled=false", "history.expire.min-snapshots-to-keep=5", "history.expire.max-snapshot-age-ms=3600000"]
 )
-def test_properties_keep_snapshots(tmp_path, setting):
+def test_table_properties_can_prevent_snapshot_expiry(tmp_path, setting):
     write(tmp_path, "iceberg", 1)
     orders(tmp_path).transaction().set_properties(dict([setting.split("=")])).commit_transaction()
     write(tmp_path, "iceberg", 2, maintenance=EAGER)
@@ -141,7 +144,7 @@ def test_without_maintenance_only_manifests_are_merged(iceberg, monkeypatch):
 @pytest.mark.parametrize("fault", ["death", "rival"])
 @pytest.mark.timeout(300)
 @pytest.mark.usefixtures("deletes_at_once")
-def test_a_fault_before_each_step_of_maintenance(tmp_path, fault):
+def test_rows_survive_a_crash_or_second_writer_at_any_step_of_maintenance(tmp_path, fault):
     write(directory := tmp_path / "lake", "iceberg", 2)
     shutil.copytree(directory, tmp_path / "start")
     for chosen in itertools.count():
@@ -166,7 +169,7 @@ def test_a_fault_before_each_step_of_maintenance(tmp_path, fault):
 
 
 @pytest.mark.parametrize("operation", ["append", "replace"])
-def test_a_concurrent_deletion_stays(tmp_path, monkeypatch, operation):
+def test_a_commit_does_not_undo_a_concurrent_deletion(tmp_path, monkeypatch, operation):
     write(tmp_path, "iceberg", 2)
     waiting = once_before(monkeypatch, adds(operation), lambda: orders(tmp_path).delete("_offset = 0"))
     write(tmp_path, "iceberg", 5)
@@ -174,7 +177,7 @@ def test_a_concurrent_deletion_stays(tmp_path, monkeypatch, operation):
 
 
 @pytest.mark.usefixtures("deletes_at_once")
-def test_a_concurrent_tag_stays(tmp_path, monkeypatch):
+def test_expiry_keeps_a_snapshot_that_is_tagged_concurrently(tmp_path, monkeypatch):
     write(tmp_path, "iceberg", 1)
     first = orders(tmp_path).current_snapshot().snapshot_id
     tag = orders(tmp_path).manage_snapshots().create_tag(first, "audit").commit

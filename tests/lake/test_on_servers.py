@@ -1,4 +1,4 @@
-"""Captures as processes that are killed, with a REST catalogue, and with a server of S3."""
+"""Tests of lake captures with a REST catalog, with an S3 server, and as processes that are killed."""
 
 import json
 import random
@@ -27,7 +27,7 @@ SUMS = """SELECT Country, count(*) AS lines, sum(Quantity) AS pieces, sum(Quanti
     sum(epoch_us(InvoiceDate)) AS times, count(DISTINCT InvoiceNo) AS invoices FROM t GROUP BY 1 ORDER BY 1"""
 
 
-def test_a_rest_catalogue(cluster, tmp_path):
+def test_a_capture_writes_through_a_rest_catalog(cluster, tmp_path):
     scene = LakeHarness(cluster, tmp_path, "iceberg")
     with served(load_catalog("quorumlog", uri=f"sqlite:///{tmp_path}/catalog.db")) as url:
         for values in ([{"n": 1}, b"x"], [{"n": 2, "more": "a"}]):
@@ -39,7 +39,7 @@ def test_a_rest_catalogue(cluster, tmp_path):
 
 
 @pytest.mark.needs("seaweedfs")
-def test_a_server_of_s3(cluster, tmp_path, monkeypatch):
+def test_a_capture_writes_both_formats_to_an_s3_server(cluster, tmp_path, monkeypatch):
     for name, value in environment().items():
         monkeypatch.setenv(name, value)
     with seaweed_server() as server, closing(LakeStore(url := server.url("lake"))) as store:
@@ -62,7 +62,7 @@ def test_a_server_of_s3(cluster, tmp_path, monkeypatch):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("form", [pytest.param("parquet", marks=pytest.mark.nightly), "iceberg"])
 def test_the_real_order_lines_have_the_same_sums_after_ten_kills(tmp_path, form, real_events):
-    """Two captures run at a time. After each few commits one of them is killed, at any step."""
+    """The table's sums match the source data although two concurrent captures are killed ten times at random."""
     with LocalCluster(nodes=1) as cluster:
         scene = LakeHarness(cluster, tmp_path, form)
         scene.topic = cluster.create_topic(partitions=3)

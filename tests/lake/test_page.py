@@ -1,4 +1,4 @@
-"""docs/features/capture.md and its reference, as a reader follows them."""
+"""Tests that the examples in docs/features/capture.md and its reference print the documented output."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""Tables that the released code has written continue as they are, until they are migrated."""
+"""Tests that tables written by an earlier release keep their layout until they are migrated."""
 
 import json
 import threading
@@ -18,7 +18,7 @@ MONEY = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "para
 EVENT = {"schema": {"type": "struct", "fields": [MONEY]}, "payload": {"total": "BOI="}}
 
 
-def test_names_and_types_stay_and_both_versions_take_turns(scene, run_released):
+def test_old_and_new_releases_can_alternate_without_changing_columns(scene, run_released):
     for number, run in enumerate([run_released, type(scene).capture, run_released]):
         scene.send({"_deleted": number, "opens": "08:00:00"}, EVENT, b"x", key=b'{"id": 1}')
         run(scene, "--column", "opens=time")
@@ -32,7 +32,7 @@ def test_names_and_types_stay_and_both_versions_take_turns(scene, run_released):
     assert scene.column("opens")[-1] == time(9)
 
 
-def test_a_migration_beside_a_running_capture(iceberg, run_released):
+def test_a_table_can_be_migrated_while_a_capture_runs(iceberg, run_released):
     def migrate(progress):
         if progress.read and not results:
             results.append(json.loads(iceberg.call("migrate", "--output", "json").stdout))

@@ -1,4 +1,4 @@
-"""Each value arrives exactly, or its record is rejected with its bytes and the reason."""
+"""Tests that a capture stores each value exactly, or rejects the record and keeps its bytes and the reason."""
 
 import json
 from contextlib import closing
@@ -80,7 +80,7 @@ def test_names_that_collide_keep_their_columns(scene):
     assert [one for one in second.values() if one is not None] == [12, 1, 11, 13]
 
 
-def test_the_parts_of_a_record(scene):
+def test_keys_headers_timestamps_and_tombstones_are_captured(scene):
     scene.topic = scene.cluster.create_topic(partitions=1, configs={"message.timestamp.after.max.ms": str(2**63 - 1)})
     scene.send({"n": 1}, key=b"\xff", headers=[("a", b"1"), ("a", None), ("a", b"")], timestamp=1_700_000_000_123)
     scene.send(None, key=b"")
@@ -106,7 +106,7 @@ def test_declared_columns_and_raw_values(parquet, tmp_path):
     assert parquet.column("value")[1] == b'{"at": "2026-01-01T00:00:00"}'
 
 
-def test_avro(scene):
+def test_avro_types_are_captured_exactly(scene):
     line = {
         "type": "record",
         "name": "Line",
@@ -138,7 +138,7 @@ def test_avro(scene):
     assert set(scene.column("_schema")) == {str(int.from_bytes(data[1:5]))}
 
 
-def test_avro_evolves(scene):
+def test_an_evolving_avro_schema_adds_columns(scene):
     scene.send(
         *avro(scene, {"n": "int", "gone": "string", "m": {"type": "map", "values": "int"}}, {"n": 1, "gone": "a", "m": {}})
     )
@@ -156,7 +156,7 @@ message Order { uint64 u = 1; sint64 s = 2; google.protobuf.Timestamp sent = 3; 
   enum State { NEW = 0; PAID = 1; } }"""
 
 
-def test_protobuf(scene):
+def test_protobuf_types_are_captured_exactly(scene):
     head = registered(scene, PROTO, "PROTOBUF") + b"\0"
     order = GetMessageClass(ProtobufSchema(PROTO, ()).file.message_types_by_name["Order"])
     given = {"u": 2**64 - 1, "s": -(2**63), "sent": "1970-01-01T00:00:01.000002003Z", "many": [2**63], "note": "", "state": 1}
@@ -170,7 +170,7 @@ def test_protobuf(scene):
     assert "fields that Order lacks" in scene.rejected()[0]["_reason"]
 
 
-def test_json_schema(scene):
+def test_a_json_schema_determines_the_column_types(scene):
     properties = {
         "price": {"$ref": "#/$defs/price"},
         "day": {"type": ["string", "null"], "format": "date"},
@@ -228,7 +228,7 @@ def test_a_later_field_renames_no_column():
     assert len({name.lower() for name in column_names(fields)}) == 5
 
 
-def test_a_header_whose_name_is_not_utf_8(parquet):
+def test_a_record_whose_header_name_is_not_utf_8_is_rejected(parquet):
     parquet.send({"n": 1}, headers=[("a", b"1")])
     with closing(KafkaProducer(bootstrap_servers=parquet.cluster.bootstrap_servers, enable_idempotence=False)) as producer:
         producer.send(parquet.topic, b'{"n": 2}', headers=[(NotUtf8("a"), b"2")]).get(60)
@@ -258,7 +258,7 @@ def test_extreme_values_do_not_stop_a_capture(scene):
 
 
 def test_a_null_list_differs_from_an_empty_one_in_the_files(scene):
-    """pyiceberg's own reader does not keep them apart."""
+    """The Parquet files distinguish a null list from an empty list, although pyiceberg's reader does not."""
     scene.send({"lines": [{"n": 1}]}, {"lines": []}, {"lines": None})
     scene.capture()
     (file,) = scene.directory.rglob("*.parquet")
@@ -272,7 +272,7 @@ def test_small_doubles_share_one_column_with_earlier_numbers(parquet):
     assert parquet.column("x") == numbers
 
 
-def test_what_can_have_no_column_stays_json(parquet):
+def test_too_wide_or_too_deep_values_are_stored_as_json(parquet):
     wide, deep = {f"c{number}": 1 for number in range(1001)}, json.loads('{"a":' * 50 + "1" + "}" * 50)
     parquet.send({"n": 0}, {"n": 1, **wide}, {"n": 2, **deep}, b"[1]")
     parquet.capture()
@@ -281,7 +281,7 @@ def test_what_can_have_no_column_stays_json(parquet):
 
 
 @pytest.mark.parametrize("path", ["lines[].price", "lines.price"])
-def test_a_declared_column_in_a_list(parquet, path):
+def test_a_column_type_can_be_declared_inside_a_list(parquet, path):
     for lines in ("none", [{"price": 5}], [{"price": 2.55}]):
         parquet.send({"lines": lines})
         parquet.capture("--column", f"{path}=decimal(2)")
@@ -314,7 +314,7 @@ def test_a_union_that_grows_keeps_its_column(parquet):
     assert (parquet.column("pay.c"), parquet.column("pay_json")) == ([1, 2, None], [None, '{"C":{"c":2}}', '{"B":{"b":3}}'])
 
 
-def test_nanoseconds_in_lists_and_maps(scene):
+def test_timestamps_in_lists_and_maps_keep_their_nanoseconds(scene):
     text = """syntax = "proto3"; import "google/protobuf/timestamp.proto";
     message Job { repeated google.protobuf.Timestamp tries = 1; map<string, google.protobuf.Timestamp> ends = 2; }"""
     job = GetMessageClass(ProtobufSchema(text, ()).file.message_types_by_name["Job"])
@@ -325,7 +325,7 @@ def test_nanoseconds_in_lists_and_maps(scene):
     assert list(row.values()) == [2, [3, None], 4, [("a", 5)], "Job"]
 
 
-def test_events_with_the_schema_of_connect(scene):
+def test_a_kafka_connect_schema_determines_the_column_types(scene):
     money = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
     day = {"type": "int32", "name": "io.debezium.time.Date"}
     fields = {
@@ -343,7 +343,7 @@ def test_events_with_the_schema_of_connect(scene):
     assert scene.column("payload") == [{name: one[2] for name, one in fields.items()} | {"never_long": 2**31 - 1}]
 
 
-def test_other_spellings_of_avro(parquet):
+def test_unusual_spellings_of_avro_types_are_accepted(parquet):
     fields = {"n": [{"type": "null"}, "long"], "raw": logical("bytes", "decimal")}
     parquet.send(*avro(parquet, fields, {"n": 1, "raw": b"a"}))
     parquet.capture()

@@ -1,4 +1,4 @@
-"""The view of the current state, in DuckDB. test_engines.py has it in Spark."""
+"""Tests of a captured table's current-state view in DuckDB. test_engines.py tests the view in Spark."""
 
 import duckdb
 import pytest
@@ -8,7 +8,7 @@ from tests.lake.histories import HISTORIES, INT, change, check, typed
 from tests.sorting import slow_except
 
 
-def test_the_latest_row_of_each_key(scene):
+def test_the_view_shows_the_latest_row_of_each_key(scene):
     scene.topic = scene.cluster.create_topic(partitions=2)
     records = [("a", 1, 0, 9), ("a", 2, 0, 1), ("b", 3, 0, 2), ("b", None, 0, 3), ("c", 4, 0, 4), ("c", 5, 1, 5), (None, 6, 0, 6)]
     for key, number, partition, timestamp in records:

@@ -71,7 +71,7 @@ def _run(arguments: argparse.Namespace) -> int:
 
 
 def _listen(address: str) -> socket.socket:
-    """`host:port`, perhaps after `PROTOCOL://`."""
+    """Return a socket that listens on `host:port`. A leading `PROTOCOL://` is ignored."""
     host, _, port = address.rpartition("/")[2].rpartition(":")
     return socket.create_server((host, int(port)))
 

@@ -1,4 +1,4 @@
-"""Local clusters of processes, with a fake node in the nodes' place: what is started, found, signalled and left behind."""
+"""Tests of how a local cluster starts, finds, signals and stops its processes, using a fake node program."""
 
 import json
 import os
@@ -52,7 +52,7 @@ def wait_until_none(directory: Path) -> None:
 
 
 def test_cluster_json_holds_exactly_the_promised_fields(processes: LocalProcesses, base_port: int) -> None:
-    """The file that others build on: ports by the rule, living pids, and every field by its name."""
+    """cluster.json lists the bootstrap servers and each node's id, live pid, addresses and paths, and nothing else."""
     processes.up(node_count=2, base_port=base_port)
     held = json.loads(processes.cluster_file.read_text())
     assert held["bootstrap_servers"] == f"127.0.0.1:{base_port},127.0.0.1:{base_port + 1}"
@@ -72,7 +72,7 @@ def test_cluster_json_holds_exactly_the_promised_fields(processes: LocalProcesse
 
 
 def test_down_stops_cleanly_and_leaves_nothing(processes: LocalProcesses, base_port: int) -> None:
-    """A stopped cluster has no process, no cluster.json, and nodes that had their clean stop, the paused one too."""
+    """`down` stops all nodes cleanly, including a paused node, and removes cluster.json."""
     processes.up(node_count=2, base_port=base_port)
     processes.signal(2, signal.SIGSTOP)
     processes.down()
@@ -82,14 +82,14 @@ def test_down_stops_cleanly_and_leaves_nothing(processes: LocalProcesses, base_p
 
 
 def test_down_kills_a_node_that_does_not_stop(processes: LocalProcesses, base_port: int) -> None:
-    """A clean stop has a limit."""
+    """`down` kills a node that ignores SIGTERM once the timeout has passed."""
     processes.up(node_count=1, base_port=base_port, settings={"fake_ignore_term": "1"})
     processes.down(timeout_s=0.2)
     assert processes_naming(processes.directory) == []
 
 
-def test_kill_start_pause_resume(processes: LocalProcesses, base_port: int) -> None:
-    """Each fault shows in the status, and a new start shows in cluster.json."""
+def test_the_status_follows_kill_start_pause_and_resume(processes: LocalProcesses, base_port: int) -> None:
+    """The status shows killed, paused and resumed nodes, and cluster.json gets the pid of a restarted node."""
     processes.up(node_count=2, base_port=base_port)
     first_pid = processes.pid(1)
     processes.signal(1, signal.SIGKILL)
@@ -103,7 +103,7 @@ def test_kill_start_pause_resume(processes: LocalProcesses, base_port: int) -> N
 
 
 def test_another_process_sees_and_drives_the_same_cluster(processes: LocalProcesses, base_port: int) -> None:
-    """Nothing depends on being the one who started the nodes."""
+    """A second `LocalProcesses` on the same directory can control nodes that it did not start."""
     processes.up(node_count=2, base_port=base_port)
     stranger = LocalProcesses(processes.directory, die_with_parent=True, node_command=FAKE_NODE)
     stranger.signal(2, signal.SIGKILL)
@@ -114,8 +114,8 @@ def test_another_process_sees_and_drives_the_same_cluster(processes: LocalProces
     stranger.kill_all()
 
 
-def test_refusals_name_the_thing(processes: LocalProcesses, base_port: int) -> None:
-    """What cannot be done is said in words: no cluster, no such node, runs already, does not run, other size."""
+def test_an_invalid_operation_names_its_cause(processes: LocalProcesses, base_port: int) -> None:
+    """An invalid operation raises an error that names the cause, such as an unknown or already running node."""
     with pytest.raises(LocalClusterError, match="no cluster in"):
         processes.status()
     processes.up(node_count=1, base_port=base_port)
@@ -133,7 +133,7 @@ def test_refusals_name_the_thing(processes: LocalProcesses, base_port: int) -> N
 
 
 def test_restart_keeps_data_ports_and_identity(processes: LocalProcesses, base_port: int) -> None:
-    """The same directory comes up again without being told how."""
+    """`up` without arguments restarts a stopped cluster with its previous layout."""
     processes.up(node_count=2, base_port=base_port)
     before = processes.layout
     processes.down()
@@ -143,7 +143,7 @@ def test_restart_keeps_data_ports_and_identity(processes: LocalProcesses, base_p
 
 
 def test_a_node_that_exits_early_ends_the_start(processes: LocalProcesses, base_port: int) -> None:
-    """The error ends in the node's own words, and the other nodes are gone."""
+    """If a node exits during startup, `up` fails with that node's output and leaves no process running."""
     with pytest.raises(LocalClusterError, match="exited with status 3") as failure:
         processes.up(node_count=2, base_port=base_port, settings={"fake_exit": "3"})
     assert "fake node fails as told" in str(failure.value)
@@ -153,7 +153,7 @@ def test_a_node_that_exits_early_ends_the_start(processes: LocalProcesses, base_
 def test_a_node_that_never_gets_ready_ends_the_start(
     processes: LocalProcesses, base_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Waiting is bounded, and the reason is the one that the node gave."""
+    """If a node is not ready before the timeout, `up` fails with the reason that the node reports."""
 
     def first_answer(address: str) -> str:
         wait_until(lambda: "does not answer" not in unready_reason(address), f"{address} answers", pause_s=0.01)
@@ -168,7 +168,7 @@ def test_a_node_that_never_gets_ready_ends_the_start(
 def test_a_node_that_copies_for_long_is_left_running(
     processes: LocalProcesses, base_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Killed for its slowness, it would have to begin again."""
+    """A node that is still catching up at the timeout is not killed, because it would have to start over."""
     monkeypatch.setattr(local_cluster, "unready_reason", lambda _address: "catching up: 1 replica here is not in sync yet")
     with pytest.raises(StillCopying, match="node 1 is catching up"):
         processes.up(node_count=1, base_port=base_port, timeout_s=0)
@@ -177,7 +177,7 @@ def test_a_node_that_copies_for_long_is_left_running(
 
 
 def test_a_foreign_data_directory_is_refused(processes: LocalProcesses, base_port: int) -> None:
-    """What the format step says reaches the user."""
+    """`up` fails with the error of the format step if a data directory belongs to another node."""
     data_dir = processes.directory / "node-1"
     data_dir.mkdir(parents=True)
     (data_dir / "meta.json").write_text('{"cluster_id": "another", "node_id": "9"}')
@@ -186,7 +186,7 @@ def test_a_foreign_data_directory_is_refused(processes: LocalProcesses, base_por
 
 
 def test_taken_ports_are_refused_before_anything_starts(processes: LocalProcesses, base_port: int) -> None:
-    """The owner of a port is not disturbed, and the user hears which one it is."""
+    """If a port is in use, `up` names the affected node and listener, and creates nothing."""
     import socket
 
     with socket.create_server(("127.0.0.1", base_port + 201)), pytest.raises(LocalClusterError, match="node 2, HTTP"):
@@ -195,7 +195,10 @@ def test_taken_ports_are_refused_before_anything_starts(processes: LocalProcesse
 
 
 def test_nodes_outlive_the_thread_that_started_them(processes: LocalProcesses, base_port: int) -> None:
-    """The kernel's death signal follows the thread that forked; ours must be one that stays."""
+    """Nodes keep running after the thread that called `up` ends.
+
+    The kernel sends the parent-death signal when the forking thread ends, so a long-lived thread must fork.
+    """
     thread = threading.Thread(target=lambda: processes.up(node_count=1, base_port=base_port))
     thread.start()
     thread.join()
@@ -205,7 +208,7 @@ def test_nodes_outlive_the_thread_that_started_them(processes: LocalProcesses, b
 
 @pytest.mark.parametrize("ending", ["os.kill(os.getpid(), 9)", "os._exit(0)", "raise SystemExit(3)"])
 def test_nodes_die_with_their_owner(tmp_path: Path, base_port: int, ending: str) -> None:
-    """However the owner ends, kill -9 included, the kernel ends its nodes."""
+    """The nodes die when the process that started them ends in any way, including SIGKILL."""
     script = f"""
 import os
 from pathlib import Path
@@ -235,7 +238,7 @@ LocalProcesses(Path({str(tmp_path)!r}), die_with_parent=False, node_command={FAK
 
 
 def test_a_process_that_only_mentions_the_config_is_no_node(tmp_path: Path) -> None:
-    """A pager on the config file, or a stranger that got an old pid, is never signalled."""
+    """A process such as `tail` on a node's config file is not mistaken for the node."""
     config = tmp_path / "node-1.toml"
     config.touch()
     config.write_text("node_id = 1\n")
@@ -247,7 +250,10 @@ def test_a_process_that_only_mentions_the_config_is_no_node(tmp_path: Path) -> N
 
 
 def test_settings_in_the_environment_reach_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Inside the image they are those of its own node: its id, addresses and certificates would be those of all."""
+    """Local nodes do not inherit QUORUMLOG_* environment variables.
+
+    In the container image, these would give all nodes the same id, addresses and certificates.
+    """
     monkeypatch.setenv("QUORUMLOG_NODE_ID", "7")
     monkeypatch.setenv("QUORUMLOG_CERTS_DIR", "/certs")
     assert "PATH" in environment()
@@ -257,12 +263,15 @@ def test_settings_in_the_environment_reach_no_node(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.parametrize(("node_count", "voters"), [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (9, 5)])
 def test_voters_are_one_three_or_five(node_count: int, voters: int) -> None:
-    """More voters would only slow the quorum down; an even number tolerates no more failures, and nodes refuse it."""
+    """A local cluster has the largest odd number of voters that its nodes allow, up to five.
+
+    More voters would only slow the quorum down; an even number tolerates no more failures, and nodes refuse it.
+    """
     assert len(ClusterLayout("c", node_count, 19092).voter_ids) == voters
 
 
 def test_config_of_a_node_is_toml_with_its_addresses(tmp_path: Path) -> None:
-    """What is written can be read back, odd characters in the path included."""
+    """A node's generated config is valid TOML with its addresses, even if the path has special characters."""
     import tomllib
 
     layout = ClusterLayout("cluster-a", 3, 19092)
@@ -275,13 +284,13 @@ def test_config_of_a_node_is_toml_with_its_addresses(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("node_count", "base_port"), [(0, 19092), (101, 19092), (3, 65_400)])
 def test_impossible_layouts_are_refused(node_count: int, base_port: int) -> None:
-    """No start with ports or counts that cannot be."""
+    """A layout with a node count or ports out of range is refused."""
     with pytest.raises(LocalClusterError):
         plan_layout(None, node_count, base_port, {})
 
 
 def test_reserved_ports_are_disjoint() -> None:
-    """Two test runs at once never get the same block, and a released block can be had again."""
+    """Simultaneous port reservations never get the same block of ports."""
     reserved = [ReservedPorts(node_count=3) for _ in range(5)]
     assert len({ports.base_port for ports in reserved}) == 5
     for ports in reserved:

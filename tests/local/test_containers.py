@@ -1,4 +1,4 @@
-"""The host and containers use one cluster at the same time. 127.0.0.2 takes the place of Docker's bridge."""
+"""Tests of a local cluster that serves both the host and containers. 127.0.0.2 stands in for Docker's bridge."""
 
 from contextlib import ExitStack
 

@@ -1,4 +1,4 @@
-"""The nodes of a machine: what the file says, and how they are kept running, with a fake node in the nodes' place."""
+"""Tests of the host file and of the supervisor that keeps a machine's nodes running, using a fake node program."""
 
 import json
 import os
@@ -37,7 +37,7 @@ WITHIN_S = 60.0
 
 
 def test_nodes_of_one_machine_have_their_own_ports_and_directories() -> None:
-    """Without `voters`, the whole cluster is here, and an odd number of its nodes votes."""
+    """Each node of a host gets its own ports and directory. Without `voters`, an odd number of these nodes vote."""
     nodes = plan_nodes(parse_host_file(HERE | {"rack": "r", "base_port": 9092}))
     assert [node.settings["kafka_listen"] for node in nodes] == [f"PLAINTEXT://127.0.0.1:{port}" for port in range(9092, 9096)]
     assert [node.settings["data_dir"] for node in nodes] == [f"/data/node-{number}" for number in range(1, 5)]
@@ -47,7 +47,7 @@ def test_nodes_of_one_machine_have_their_own_ports_and_directories() -> None:
 
 
 def test_nodes_of_a_cluster_on_several_machines_use_tls() -> None:
-    """Settings of all nodes, then those of one, replace what the file makes itself."""
+    """Nodes of a multi-host cluster get TLS listeners, and per-node settings override shared and generated ones."""
     settings = {"settings": {"session_timeout_ms": 5000}, "nodes": {"12": {"session_timeout_ms": 6000, "data_dir": "/disk2"}}}
     file = parse_host_file(THERE | {"base_port": 9092} | settings)
     first, second = plan_nodes(file)
@@ -92,7 +92,7 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
 
 @given(st.sets(st.integers(0, 99), min_size=1), st.integers(1, 99))
 def test_no_two_nodes_share_a_core(available: set[int], count: int) -> None:
-    """Each has as many as the others; with fewer cores than nodes, the mistake is named."""
+    """Pinned nodes get disjoint sets of cores of equal size. Having fewer cores than nodes is an error."""
     if count > len(available):
         with pytest.raises(LocalClusterError, match="pin_cores"):
             core_sets(available, count)
@@ -104,7 +104,7 @@ def test_no_two_nodes_share_a_core(available: set[int], count: int) -> None:
 
 
 def test_the_pause_grows_with_short_runs_and_has_a_bound() -> None:
-    """A long run makes it short again."""
+    """The restart backoff doubles after each short run up to a maximum, and resets after a long run."""
     restarts = Restarts()
     pauses = [restarts.pause_s(ran_s=1) for _ in range(2000)]
     assert pauses[:4] == [PAUSE_S, 2 * PAUSE_S, 4 * PAUSE_S, 8 * PAUSE_S]
@@ -128,8 +128,7 @@ class Stopped(Exception):
 
 @pytest.mark.process
 def test_a_node_that_ends_starts_again(nodes: list[HostedNode], tmp_path: Path) -> None:
-    """Both are formatted and started on their core, the address says that they are ready, one is killed and returns; then none is
-    left."""
+    """The supervisor starts two pinned nodes, restarts a node that is killed, and leaves no process after it stops."""
     core = min(os.sched_getaffinity(0))
     lines: list[str] = []
     port = int(nodes[0].http.rpartition(":")[2]) + 50
@@ -139,7 +138,7 @@ def test_a_node_that_ends_starts_again(nodes: list[HostedNode], tmp_path: Path) 
     deadline = time.monotonic() + WITHIN_S
 
     def running() -> dict[int, psutil.Process]:
-        """By node id; each child's command line ends with its configuration file."""
+        """Return the running node processes by node id, identified by the config file on their command line."""
         found: dict[psutil.Process, list[str]] = {}
         for one in psutil.Process().children():
             with suppress(psutil.NoSuchProcess):  # also a zombie, which a killed child can become at any time
@@ -174,7 +173,7 @@ def test_a_node_that_ends_starts_again(nodes: list[HostedNode], tmp_path: Path) 
 
 
 def test_a_slow_client_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It sends a byte now and then. The next client gets a response, and the service can stop."""
+    """The readiness server disconnects a client that sends its request too slowly, and serves the next client."""
     monkeypatch.setattr(readiness_module, "CLIENT_TIMEOUT_S", 0.2)
     ports = ReservedPorts(node_count=1)
     readiness = ReadinessServer([], ("127.0.0.1", ports.base_port + 50), print)
@@ -191,7 +190,7 @@ def test_a_slow_client_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_files_with_settings_are_private(tmp_path: Path) -> None:
-    """`delegation_token_secret` is one of them."""
+    """Only the owner can read the nodes' config files, which may contain `delegation_token_secret`."""
     file = parse_host_file(HERE | {"data_dir": str(tmp_path / "data")})
     nodes = plan_nodes(file)
     write_settings(file, nodes)

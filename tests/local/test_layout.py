@@ -1,4 +1,4 @@
-"""A port that another program uses is refused on every system."""
+"""Tests that a port in use is refused even on systems that allow overlapping addresses."""
 
 import errno
 import socket
@@ -11,7 +11,7 @@ from quorumlog.local import layout
 @pytest.mark.parametrize(("theirs", "ours"), [("0.0.0.0", "127.0.0.1"), ("127.0.0.1", "0.0.0.0")])
 def test_a_port_is_not_shared_with_an_overlapping_address(monkeypatch: pytest.MonkeyPatch, theirs: str, ours: str) -> None:
     def bind(_socket: socket.socket, address: tuple[str, int]) -> None:
-        """Like macOS and Windows, it refuses only an equal address."""
+        """Refuse to bind only if exactly the same address is in use, as macOS and Windows do."""
         if address == (theirs, 19092):
             raise OSError(errno.EADDRINUSE, "in use")
 

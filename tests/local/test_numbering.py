@@ -1,4 +1,4 @@
-"""A host with `nodes`: its ids, ports and voters, and what happens when the machine or its number changes."""
+"""Tests of the node ids, ports and voters that a host derives from `nodes`, also after the machine changes."""
 
 import json
 import threading
@@ -26,7 +26,7 @@ def values(tmp_path):
 
 @pytest.fixture
 def host(run, values, tmp_path, monkeypatch):
-    """Runs the command on a machine with three cores."""
+    """A function that runs `quorumlog host` as if the machine had three cores."""
     monkeypatch.setattr(command, "read_resources", lambda: Resources(3, 64 << 30))
     monkeypatch.setattr(command, "usable_cores", lambda: {0, 1, 2})
 
@@ -38,7 +38,7 @@ def host(run, values, tmp_path, monkeypatch):
 
 
 def started(values, cores):
-    """The nodes, after the service has written their files."""
+    """Plan a host's nodes for the given number of cores, write their config files, and return the nodes."""
     file = parse_host_file(values)
     nodes = plan_nodes(file, Resources(cores, 64 << 30))
     command.write_settings(file, nodes)
@@ -110,7 +110,7 @@ def test_pinned_nodes_start_on_a_smaller_machine(host, values):
 
 
 def test_a_number_of_another_machine_is_refused(host, run, tmp_path):
-    """The certificate shows it, or the first node."""
+    """A host refuses to start if its certificate or its first node shows that another machine has its number."""
     certs = tmp_path / "certs"
     assert "no ca.key to sign it" in str(host(certs_dir=str(certs)).exception)
     run("certs", "--dir", certs, "--cluster-id", "c", "--hosts", ",".join(HOSTS[1:]))
@@ -121,7 +121,7 @@ def test_a_number_of_another_machine_is_refused(host, run, tmp_path):
     assert result.exit_code == 1 and "another machine is host 2 (node id 201 is in use)" in str(result.exception)
 
 
-def test_one_certificate_is_enough_and_others_are_preferred(values, tmp_path):
+def test_a_host_certificate_suffices_but_node_and_listener_certificates_are_preferred(values, tmp_path):
     file = parse_host_file(values | {"nodes": 2, "hosts": [], "certs_dir": str(tmp_path)})
     command.prepare_certificates(file, plan_nodes(file))
     assert {path.stem for path in tmp_path.iterdir()} == {"ca", "host-1"}

@@ -1,4 +1,4 @@
-"""A process is found, and its end is noticed, on every system and with every build of Python."""
+"""Tests of finding a process and waiting for its exit on different systems and Python builds."""
 
 import errno
 import os
@@ -15,7 +15,7 @@ from quorumlog.local.processes import find_process, send_signal, wait_gone
 
 
 def test_waiting_without_pidfd_open(monkeypatch: pytest.MonkeyPatch) -> None:
-    """For a process that runs, for a zombie, and for one that was reaped."""
+    """Without `os.pidfd_open`, `wait_gone` still handles running, zombie and reaped processes."""
     monkeypatch.delattr("os.pidfd_open", raising=False)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
         assert not wait_gone(process.pid, 0.01)
@@ -34,7 +34,10 @@ def test_waiting_if_the_kernel_refuses_pidfd_open(monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_refused_signal_is_an_error_only_if_the_process_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    """macOS refuses a signal to a group whose only process is exiting, and is not a zombie yet."""
+    """`send_signal` ignores a PermissionError if the process exits soon afterwards.
+
+    macOS refuses a signal to a group whose only process is exiting, and is not a zombie yet.
+    """
     monkeypatch.setattr("os.killpg", Mock(side_effect=PermissionError))
     with subprocess.Popen(["sleep", "0.1"]) as exiting:
         send_signal(exiting.pid, signal.SIGKILL)
@@ -47,7 +50,10 @@ def test_a_refused_signal_is_an_error_only_if_the_process_stays(monkeypatch: pyt
 def test_a_path_in_other_case_matches_only_the_same_file(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, name: str, is_found: bool
 ) -> None:
-    """The link stands for a file system that ignores case."""
+    """`find_process` matches a path in different letter case only if it names the same file.
+
+    A symlink imitates a case-insensitive file system.
+    """
     (tmp_path / "data").touch()
     if ignores_case(tmp_path):
         is_found = True

@@ -1,4 +1,4 @@
-"""The cores and the memory of a process, from files as Linux writes them."""
+"""Tests of reading a process's CPU and memory limits from Linux cgroup files."""
 
 import os
 from types import SimpleNamespace
@@ -29,7 +29,7 @@ PERIOD = {"cpu/cpu.cfs_period_us": 100_000}
         (V1, IN_V1, PERIOD | {"cpu/cpu.cfs_quota_us": -1, "memory/a/memory.limit_in_bytes": 9223372036854771712}, 16, 64),
     ],
 )
-def test_the_least_limit_counts(tmp_path, monkeypatch, mounts, groups, files, cores, memory_gib):
+def test_the_smallest_cgroup_or_machine_limit_applies(tmp_path, monkeypatch, mounts, groups, files, cores, memory_gib):
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(16)), raising=False)
     monkeypatch.setattr(psutil, "virtual_memory", lambda: SimpleNamespace(total=64 * GIB))
     if mounts:

@@ -1,4 +1,4 @@
-"""Temporary directories go with the process that made them, also when it is killed."""
+"""Tests that a scratch directory is removed when its process ends, even by SIGKILL."""
 
 import subprocess
 import sys
@@ -20,7 +20,7 @@ sys.stdin.read()
 
 
 def test_a_process_that_is_killed_leaves_no_directory() -> None:
-    """SIGKILL lets nobody clean up after himself."""
+    """A scratch directory is removed even if its process dies from SIGKILL and cannot clean up."""
     with subprocess.Popen([sys.executable, "-c", SCRIPT], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         path = Path(process.stdout.readline().strip())
@@ -30,8 +30,8 @@ def test_a_process_that_is_killed_leaves_no_directory() -> None:
 
 
 @pytest.mark.parametrize("kept", [True, False])
-def test_the_owner_decides(kept: bool) -> None:
-    """Twice is no mistake: clean-up after a failure may repeat itself."""
+def test_a_scratch_directory_is_kept_or_removed_on_request(kept: bool) -> None:
+    """`keep` preserves a scratch directory and `remove` deletes it. Both are safe to call twice."""
     scratch = ScratchDirectory("quorumlog-test-")
     (scratch.path / "deep").mkdir()
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""A controller under test, with a clock that the test moves."""
+"""The fixture that creates controllers for the metadata tests."""
 
 from collections.abc import Callable
 from itertools import count
@@ -15,7 +15,7 @@ ControllerOf = Callable[..., Controller]
 
 @pytest.fixture
 def controller_of() -> ControllerOf:
-    """Make a controller on an image, at time 0; topic ids are 0x1000, 0x1001, ..."""
+    """A factory that creates a controller from an image at time 0, with new topic ids counting from 0x1000."""
 
     def make(image: Image, **config: Any) -> Controller:
         ids = count(0x1000)

@@ -1,4 +1,4 @@
-"""Short ways to write "given this image" in the metadata tests."""
+"""Builders of metadata images, broker records and partition states for tests."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -21,7 +21,7 @@ def uuid(number: int) -> UUID:
 def broker_record(
     node_id: int, epoch: int, *, fenced: bool = False, rack: str | None = None, host: str | None = None, disk: int = 0
 ) -> BrokerRecord:
-    """Node n with incarnation n*100+epoch, and storage n (or `disk`)."""
+    """Build a broker record with incarnation id `node_id * 100 + epoch`, and storage id `disk` or else `node_id`."""
     return BrokerRecord(
         node_id=node_id,
         broker_epoch=epoch,
@@ -47,7 +47,7 @@ def state(
     leader_epoch: int = 0,
     partition_epoch: int = 0,
 ) -> PartitionState:
-    """A partition led by its first replica, all in sync, unless said otherwise."""
+    """Build a partition state. By default the first replica leads, and all replicas are in sync."""
     isr = tuple(sorted(replicas)) if isr is None else isr
     return PartitionState(
         topic_id=topic_id,
@@ -69,7 +69,10 @@ def image_of(
     topic_configs: dict[str, str] | None = None,
     broker_configs: dict[str, str] | None = None,
 ) -> Image:
-    """Live brokers with epochs 1, 2, ..., and one topic "events" with these partitions; min_isr is the cluster's default."""
+    """Build a metadata image with the given brokers, and a topic "events" with the given partitions.
+
+    Brokers given by id are live, with epochs 1, 2, ... `min_isr` sets the cluster default.
+    """
     records: list[Record] = []
     for epoch, broker in enumerate(brokers, start=1):
         records.append(broker_record(broker, epoch) if isinstance(broker, int) else broker)
@@ -79,7 +82,7 @@ def image_of(
     if partitions:
         records.append(TopicRecord("events", TOPIC_ID))
         records += [ConfigRecord(ResourceKind.TOPIC, "events", key, value) for key, value in (topic_configs or {}).items()]
-        records += [PartitionRecord(held) for held in partitions]
+        records += [PartitionRecord(partition) for partition in partitions]
     return replay_all(Image(cluster_id="test"), records, index=1)
 
 
@@ -89,6 +92,6 @@ def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
 
 
 def wide(replicas: int = 3, *, min_isr: int = 2, level: int = SERVICES) -> Image:
-    """Each of three brokers leads every third partition."""
+    """Build an image with `COUNT` partitions whose leaders rotate over three brokers."""
     states = [state(tuple((number + step) % 3 + 1 for step in range(replicas)), partition=number) for number in range(COUNT)]
     return replace(image_of(partitions=states, min_isr=min_isr), level=level)

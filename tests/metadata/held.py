@@ -1,8 +1,8 @@
-"""Stands in for the leaders of partitions, in tests of a controller that has none."""
+"""Stubs that report no feature data in any topic, for controller tests that have no partition leaders."""
 
 
 class NoData(dict):
-    """Says of every topic that no feature has data in it."""
+    """A stub mapping that reports, for every topic, that no feature has data in the topic."""
 
     def __bool__(self):
         return True
@@ -12,7 +12,7 @@ class NoData(dict):
 
 
 class NoLeaders:
-    """For `ActiveController`."""
+    """A stub of the partition leaders for `ActiveController`, which reports no feature data in any topic."""
 
     async def read(self, topics):
         return {topic: set() for topic in topics}

@@ -18,7 +18,7 @@ def controller_of(level=3):
 
 
 def alter(controller, settings, name="west", kind=ResourceKind.MIRROR):
-    """Returns the refusal."""
+    """Set settings of a mirror or another resource, and return the error message, or None on success."""
     changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in settings.items())
     reply = controller.decide(AlterConfigs((ResourceChanges(kind, name, changes),)), 0.0, NO_DATA).reply
     return reply.resources[0].error_message

@@ -22,7 +22,7 @@ LEAVES: dict[Any, st.SearchStrategy[Any]] = {
 
 
 def any_of(hint: Any) -> st.SearchStrategy[Any]:
-    """Values of a dataclass, a union of them, or anything that their fields hold."""
+    """Return a Hypothesis strategy for a type hint: a message class, a union, or the type of a message field."""
     if get_origin(hint) in (Union, types.UnionType):
         return st.one_of([any_of(part) for part in get_args(hint)])
     if get_origin(hint) is tuple:

@@ -1,4 +1,4 @@
-"""Rules, credentials, quotas and tokens in the metadata: given this image and this request, these records and this reply."""
+"""Tests of the controller's handling of ACLs, SCRAM credentials, quotas and delegation tokens."""
 
 from dataclasses import replace
 from typing import Any
@@ -58,7 +58,7 @@ def codes(decision: ControllerResult) -> list[ErrorCode]:
 
 
 def test_a_rule_is_created_once() -> None:
-    """An equal rule is the same rule: creating it again succeeds and changes nothing."""
+    """Creating an ACL that already exists succeeds and writes no record."""
     decision = decide(given(AclRecord(READ_ORDERS, True)), CreateAcls((READ_ORDERS, WRITE_ALL)))
     assert decision.records == (AclRecord(WRITE_ALL, True),)
     assert codes(decision) == [ErrorCode.none, ErrorCode.none]
@@ -79,7 +79,7 @@ def test_a_rule_is_created_once() -> None:
     ],
 )
 def test_a_rule_that_could_never_apply_is_refused(wrong: dict[str, Any]) -> None:
-    """Each field is checked, and a wrong rule does not stop the others."""
+    """An ACL with an invalid field is refused, and the other ACLs of the request are still created."""
     fields = {name: getattr(READ_ORDERS, name) for name in Acl.__slots__} | wrong
     decision = decide(given(), CreateAcls((Acl(**fields), WRITE_ALL)))
     assert codes(decision) == [ErrorCode.invalid_request, ErrorCode.none]
@@ -100,15 +100,15 @@ def test_a_rule_that_could_never_apply_is_refused(wrong: dict[str, Any]) -> None
     ],
 )
 def test_a_filter_deletes_what_it_selects(wanted: AclFilter, found: tuple[Acl, ...]) -> None:
-    """The reply has the deleted rules, and a second filter finds them gone."""
+    """DeleteAcls deletes and returns the ACLs that match a filter. A repeated filter then matches nothing."""
     image = given(*(AclRecord(acl, True) for acl in (READ_ORDERS, WRITE_ALL, READ_ORD)))
     decision = decide(image, DeleteAcls((wanted, wanted)))
     assert decision.reply == DeleteAclsReply((DeletedAcls(tuple(sorted(found))), DeletedAcls(())))
     assert decision.records == tuple(AclRecord(acl, False) for acl in sorted(found))
 
 
-def test_a_user_is_changed_whole_or_not_at_all() -> None:
-    """Too few iterations for one mechanism: the other one stays as it was, too; other users are not concerned."""
+def test_the_credential_changes_of_a_user_are_atomic() -> None:
+    """One invalid credential fails all changes for that user, but not the changes for other users."""
     weak = ScramCredential(b"salt", b"stored", b"server", 100)
     changes = (
         CredentialChange("a", SHA_256, SECRET),
@@ -123,14 +123,14 @@ def test_a_user_is_changed_whole_or_not_at_all() -> None:
 
 
 def test_a_credential_is_changed_once_in_a_request() -> None:
-    """A deletion and an upsertion of the same credential contradict each other."""
+    """A request that both deletes and upserts the same credential is refused."""
     image = given(CredentialRecord("a", SHA_256, SECRET))
     decision = decide(image, AlterCredentials((CredentialChange("a", SHA_256, None), CredentialChange("a", SHA_256, SECRET))))
     assert codes(decision) == [ErrorCode.duplicate_resource] * 2 and not decision.records
 
 
 def test_the_tokens_of_a_user_end_with_its_last_credential() -> None:
-    """Tokens of others stay, and so do those of a user that can still log in."""
+    """Deleting a user's last credential also deletes that user's delegation tokens, and no other tokens."""
     sha_512 = ScramMechanism.SCRAM_SHA_512
     both = (CredentialRecord("a", SHA_256, SECRET), CredentialRecord("a", sha_512, SECRET))
     image = given(*both, TokenRecord("t", TOKEN), TokenRecord("u", replace(TOKEN, owner="User:b")))
@@ -141,7 +141,7 @@ def test_the_tokens_of_a_user_end_with_its_last_credential() -> None:
 
 
 def test_quotas_of_an_entity_are_changed_together() -> None:
-    """A wrong value refuses all changes of its entity. Repeated values need no record."""
+    """One invalid quota fails all changes in the same entry. An unchanged quota writes no record."""
     alice, anybody = QuotaEntity(user="alice"), QuotaEntity(ip="")
     rate, wrong = QuotaChange("producer_byte_rate", 10.0), QuotaChange("consumer_byte_rate", 0.0)
     image = given(QuotaRecord(anybody, "connection_creation_rate", 5.0))
@@ -163,19 +163,19 @@ def test_quotas_of_an_entity_are_changed_together() -> None:
     ],
 )
 def test_a_quota_needs_an_entity_that_can_have_it(entity: QuotaEntity, key: str) -> None:
-    """Addresses have other limits than users and clients."""
+    """A quota is refused if its entity is invalid, or if its key does not apply to that type of entity."""
     assert codes(decide(given(), AlterQuotas((QuotaChanges(entity, (QuotaChange(key, 1.0),)),)))) == [ErrorCode.invalid_request]
 
 
-def test_the_last_limit_takes_its_entity_along() -> None:
-    """An entity without limits is not listed any more."""
+def test_deleting_the_last_quota_removes_the_entity() -> None:
+    """An entity is removed from the image when its last quota is deleted."""
     alice = QuotaEntity(user="alice")
     image = given(QuotaRecord(alice, "producer_byte_rate", 10.0), QuotaRecord(alice, "producer_byte_rate", None))
     assert not image.access.quotas
 
 
-def test_tokens_come_and_go() -> None:
-    """A token that exists already, or not any more, needs no record."""
+def test_storing_and_deleting_tokens_is_idempotent() -> None:
+    """Storing or deleting a delegation token writes a record only if the state changes."""
     assert decide(given(), PutToken("t", TOKEN)).records == (TokenRecord("t", TOKEN),)
     image = given(TokenRecord("t", TOKEN))
     assert not decide(image, PutToken("t", TOKEN)).records
@@ -183,7 +183,7 @@ def test_tokens_come_and_go() -> None:
 
 
 def test_one_user_cannot_take_all_tokens(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Others can still create some; its own can be renewed."""
+    """A user at the token limit can renew tokens but not create more. Other users are unaffected."""
     monkeypatch.setattr("quorumlog.metadata.access.tokens.OWNER_TOKENS_MAX", 2)
     image = given(TokenRecord("t", TOKEN), TokenRecord("u", TOKEN))
     with pytest.raises(ClusterError, match="has 2 delegation tokens"):

@@ -1,4 +1,4 @@
-"""Plans for drawn clusters: they end, keep the promises about hosts, racks and replicas, and do not undo themselves."""
+"""Tests that the balance planner converges and keeps replicas on separate hosts and racks."""
 
 import random
 from collections import Counter
@@ -24,21 +24,21 @@ STEPS_MAX = 2_000
 
 
 @dataclass(frozen=True)
-class Cluster:
+class ClusterWithLoads:
     image: Image
     loads: Loads
 
-    def planned(self, weights: tuple[float, ...], threshold: float) -> tuple["Cluster", list[PlannedMove], Planner]:
+    def planned(self, weights: tuple[float, ...], threshold: float) -> tuple["ClusterWithLoads", list[PlannedMove], Planner]:
         planner = Planner(self.image, self.loads, weights)
         moves: list[PlannedMove] = []
         while (move := planner.next(threshold)) is not None:
             moves.append(move)
             assert len(moves) < STEPS_MAX
-        return Cluster(moved(self.image, moves), self.loads), moves, planner
+        return ClusterWithLoads(moved(self.image, moves), self.loads), moves, planner
 
 
 def moved(image: Image, moves: list[PlannedMove]) -> Image:
-    """The image after all moves have ended."""
+    """Return the image that results when all the planned moves are complete."""
     partitions = dict(image.topics["events"].partitions)
     for move in moves:
         assert partitions[move.partition].replicas == move.replicas
@@ -48,12 +48,12 @@ def moved(image: Image, moves: list[PlannedMove]) -> Image:
     )
 
 
-def drawn(rng: random.Random) -> Cluster:
-    """Nodes on hosts in racks, of any sizes, some of them new; partitions placed as ever, or anyhow; very different sizes."""
+def random_cluster(rng: random.Random) -> ClusterWithLoads:
+    """Generate a cluster with random racks, hosts, replica placement and partition loads."""
     nodes = rng.randint(2, 9)
     racks = rng.choice((None, "ab", "abc", "abcd"))
     hosts = rng.choice((0, 1, 2, 4))  # in each rack
-    brokers: list[int | BrokerRecord] = [drawn_broker(rng, node, racks, hosts) for node in range(1, nodes + 1)]
+    brokers: list[int | BrokerRecord] = [random_broker(rng, node, racks, hosts) for node in range(1, nodes + 1)]
     first = image_of(brokers[: rng.randint(2, nodes)])
     count, factor = rng.randint(1, 60), rng.randint(1, min(3, len(first.brokers)))
     placed = Placer(first).place((), count, factor)
@@ -63,10 +63,10 @@ def drawn(rng: random.Random) -> Cluster:
     loads = {
         (TOPIC_ID, number): PartitionLoad(int(10 ** rng.uniform(0, 9)), int(10 ** rng.uniform(0, 6))) for number in range(count)
     }
-    return Cluster(image, loads if rng.random() < 0.9 else {})
+    return ClusterWithLoads(image, loads if rng.random() < 0.9 else {})
 
 
-def drawn_broker(rng: random.Random, node: int, racks: str | None, hosts: int) -> BrokerRecord:
+def random_broker(rng: random.Random, node: int, racks: str | None, hosts: int) -> BrokerRecord:
     rack = None if racks is None else rng.choice(racks)
     return broker_record(node, node, rack=rack, host=f"{rack}{rng.randint(1, hosts)}" if hosts else None)
 
@@ -80,7 +80,7 @@ def host_count(image: Image, replicas: Iterable[int]) -> int:
 
 
 def unevenness(loads: tuple[NodeLoad, ...], weights: tuple[float, ...]) -> float:
-    """The sum of squares of the nodes' shares."""
+    """Return the weighted sum of the squared node loads, each relative to the mean. Lower means more even."""
     total = 0.0
     for weight, name in zip(weights, ("replicas", "leaders", "disk_bytes", "traffic_bytes_per_s"), strict=True):
         held = [getattr(load, name) for load in loads]
@@ -91,9 +91,9 @@ def unevenness(loads: tuple[NodeLoad, ...], weights: tuple[float, ...]) -> float
 
 @pytest.mark.parametrize("seed", slow_except(range(40), range(150)))
 def test_plans_converge_and_do_not_undo_themselves(seed: int) -> None:
-    """A plan ends, is more even than before, and there is none on its own result, also if sizes and rates change a little."""
+    """A plan terminates and evens out the load, and replanning finds no moves even after small load changes."""
     rng = random.Random(seed)
-    cluster, weights = drawn(rng), tuple(rng.choice((0.0, 1.0, 4.0)) for _ in GOALS)
+    cluster, weights = random_cluster(rng), tuple(rng.choice((0.0, 1.0, 4.0)) for _ in GOALS)
     after, moves, planner = cluster.planned(weights, END)
     racks, hosts = rack_count(cluster.image, cluster.image.brokers), host_count(cluster.image, cluster.image.brokers)
     for number, held in after.image.topics["events"].partitions.items():
@@ -114,12 +114,12 @@ def test_plans_converge_and_do_not_undo_themselves(seed: int) -> None:
 
 
 def test_a_new_node_fills_up() -> None:
-    """Few bytes are copied, of partitions that differ in size, and no replica moves between the old nodes."""
+    """The planner gives a new node its share with little copying, and moves no replica between the old nodes."""
     sizes = [100, 50, 25, 25, 100, 50, 25, 25, 100, 50, 25, 25]
     placed = [(1 + number % 3, 1 + (number + 1) % 3) for number in range(12)]
     image = image_of([1, 2, 3, 4], [state(replicas, partition=number) for number, replicas in enumerate(placed)])
     loads = {(TOPIC_ID, number): PartitionLoad(size << 20, 0) for number, size in enumerate(sizes)}
-    _, moves, planner = Cluster(image, loads).planned(EVEN, END)
+    _, moves, planner = ClusterWithLoads(image, loads).planned(EVEN, END)
     held = {load.node_id: load for load in planner.loads()}
     average = 2 * sum(sizes) / 4
     assert 0.7 * average <= held[4].disk_bytes / 2**20 <= 1.1 * average
@@ -129,7 +129,7 @@ def test_a_new_node_fills_up() -> None:
 
 
 def test_leadership_moves_without_a_copy() -> None:
-    """One node is preferred for everything; only in-sync replicas take over."""
+    """If one node leads every partition, the planner spreads leadership over in-sync replicas without copying data."""
     held = [state((1, 2, 3), (1, 2) if number == 5 else None, partition=number) for number in range(6)]
     planner = Planner(image_of([1, 2, 3], held), {}, EVEN, moves_replicas=False)
     moves = []
@@ -141,7 +141,7 @@ def test_leadership_moves_without_a_copy() -> None:
 
 
 def test_nodes_out_of_service_and_moving_partitions_are_left_alone() -> None:
-    """Nothing goes to or from a drained or fenced node, and what is moving already counts where it will be."""
+    """The planner skips drained and fenced nodes, and counts a moving partition at its target replicas."""
     moving = replace(state((4, 1, 2), (1, 2), leader=1, partition=9), adding=(4,), removing=(2,))
     held = [*(state((1, 2), partition=number) for number in range(8)), moving]
     brokers: list[int | BrokerRecord] = [1, 2, broker_record(3, 3, fenced=True), 4, 5]
@@ -155,7 +155,7 @@ def test_nodes_out_of_service_and_moving_partitions_are_left_alone() -> None:
 
 
 def test_the_reason_names_the_goal() -> None:
-    """Two large partitions are on one node; nothing else differs."""
+    """A move that evens out disk usage gives the disk goal and the two nodes' shares as its reason."""
     held = [state((1 + number // 2,), partition=number) for number in range(4)]
     loads = {(TOPIC_ID, number): PartitionLoad((100 if number < 2 else 1) << 20, 0) for number in range(4)}
     move = Planner(image_of([1, 2], held), loads, (0, 0, 1, 0)).next(END)

@@ -1,4 +1,4 @@
-"""The controller balances the cluster: a few moves at a time, through changes of the controller, and only while all is well."""
+"""Tests of the controller's automatic balancing: its pace, its preconditions, and controller failover."""
 
 from collections.abc import Iterable
 from itertools import count
@@ -30,7 +30,7 @@ SIZE = 1 << 20
 
 
 def alter(controller: Controller, **values: str | None) -> None:
-    """Settings of all brokers, with _ for each dot."""
+    """Alter settings of all brokers. In setting names `_` stands for `.`, and None deletes."""
     changes = tuple(
         ConfigChange(name.replace("_", "."), ConfigOperation.DELETE if value is None else ConfigOperation.SET, value)
         for name, value in values.items()
@@ -40,7 +40,7 @@ def alter(controller: Controller, **values: str | None) -> None:
 
 
 def report(controller: Controller, nodes: Iterable[int] = (1, 2, 3, 4)) -> None:
-    """Each node reports what it leads: a MiB per partition."""
+    """Send a load report from each node, with 1 MiB for each partition that the node leads."""
     for node in nodes:
         led = tuple(held.partition for held in states(controller.image) if held.leader == node)
         loads = TopicLoads(TOPIC_ID, led, (SIZE,) * len(led), (0,) * len(led))
@@ -61,8 +61,8 @@ def moving(controller: Controller) -> list[PartitionState]:
     return [held for held in states(controller.image) if held.is_moving]
 
 
-def copy_one(controller: Controller) -> None:
-    """The replicas of one moving partition are all in sync."""
+def complete_one_move(controller: Controller) -> None:
+    """Complete the first running move by reporting all of its partition's replicas as in sync."""
     held = moving(controller)[0]
     proposal = IsrProposal(TOPIC_ID, held.partition, held.leader_epoch, held.partition_epoch, held.replicas)
     controller.decide(AlterIsr(held.leader, controller.image.brokers[held.leader].broker_epoch, (proposal,)), 0.1)
@@ -73,7 +73,7 @@ def tick(controller: Controller) -> None:
 
 
 def grown(**brokers: str) -> Image:
-    """Twelve partitions on three nodes, and a new one."""
+    """Build an image with twelve partitions on three nodes, and an empty fourth node."""
     held = [state((1 + number % 3, 1 + (number + 1) % 3), partition=number) for number in range(12)]
     return image_of([1, 2, 3, 4], held, broker_configs={name.replace("_", "."): value for name, value in brokers.items()})
 
@@ -83,7 +83,7 @@ def settings(image: Image) -> dict[str, str]:
 
 
 def test_a_new_node_fills_up_by_itself(controller_of: ControllerOf) -> None:
-    """Two moves at a time; each controller continues where another one has stopped; then there is nothing more to do."""
+    """Automatic balancing fills a new node, two moves at a time, and continues across controller failovers."""
     controller = controller_of(grown(**{DATA_ENABLE: "true", MOVES_MAX: "2"}), session_timeout_s=1e9)
     for _ in range(40):
         report(controller)
@@ -92,7 +92,7 @@ def test_a_new_node_fills_up_by_itself(controller_of: ControllerOf) -> None:
         if not moving(controller):
             break
         assert settings(controller.image)[RUN] == "true"
-        copy_one(controller)
+        complete_one_move(controller)
         controller = controller_of(controller.image, session_timeout_s=1e9)
     held = {load.node_id: load for load in describe(controller).before}
     assert (held[4].replicas, held[4].leaders, held[4].disk_bytes) == (6, 3, 6 * SIZE)
@@ -100,8 +100,8 @@ def test_a_new_node_fills_up_by_itself(controller_of: ControllerOf) -> None:
     assert describe(controller).moves == ()
 
 
-def test_it_is_off_until_it_is_requested_once(controller_of: ControllerOf) -> None:
-    """A plan can be read before, and changes nothing. The requested round ends by itself."""
+def test_the_balancer_moves_nothing_until_a_round_is_requested(controller_of: ControllerOf) -> None:
+    """By default the balancer only shows a plan. A requested round carries out that plan and then ends."""
     controller = controller_of(grown(), session_timeout_s=1e9)
     report(controller)
     controller.tick(1.0)
@@ -114,14 +114,14 @@ def test_it_is_off_until_it_is_requested_once(controller_of: ControllerOf) -> No
         controller.tick(float(next(now)))
         if not moving(controller):
             break
-        copy_one(controller)
+        complete_one_move(controller)
     assert describe(controller).before == plan.after, "as planned"
     assert not settings(controller.image)
 
 
 @pytest.mark.parametrize("key", [RUN, DATA_ENABLE])
 def test_a_stop_cancels_its_own_moves(controller_of: ControllerOf, key: str) -> None:
-    """Moves of an administrator continue, also if they replaced one of the balancer's."""
+    """Stopping the balancer cancels its moves, but not an administrator's move that replaced one of them."""
     controller = controller_of(grown(**{key: "true"}), session_timeout_s=1e9)
     report(controller)
     controller.tick(1.0)
@@ -137,8 +137,8 @@ def test_a_stop_cancels_its_own_moves(controller_of: ControllerOf, key: str) -> 
     assert len(moving(controller)) == 1
 
 
-def test_it_waits_until_all_is_well(controller_of: ControllerOf) -> None:
-    """While a node is silent or down, or a partition lacks a replica, nothing moves, and the reason is given."""
+def test_the_balancer_waits_for_a_healthy_cluster(controller_of: ControllerOf) -> None:
+    """The balancer waits, and reports why, while load reports are missing or the cluster is degraded."""
     held = [state((1, 2), partition=number) for number in range(6)]
     on = {DATA_ENABLE: "true"}
     controller = controller_of(image_of([1, 2, 3], held, broker_configs=on), session_timeout_s=1e9)
@@ -164,7 +164,10 @@ def test_it_waits_until_all_is_well(controller_of: ControllerOf) -> None:
 
 
 def test_leaders_are_spread_without_a_copy(controller_of: ControllerOf) -> None:
-    """At the interval of preferred elections, and only if it is turned on: the order may be an administrator's."""
+    """Leader balancing runs at the interval of preferred elections, and only if enabled.
+
+    An administrator may have chosen the order of the replicas.
+    """
     held = [state((1, 2, 3), partition=number) for number in range(6)]
     for value, expected in (("true", [1, 1, 2, 2, 3, 3]), ("false", [1] * 6)):
         controller = controller_of(image_of([1, 2, 3], held, broker_configs={LEADERS_ENABLE: value}), session_timeout_s=1e9)
@@ -176,7 +179,7 @@ def test_leaders_are_spread_without_a_copy(controller_of: ControllerOf) -> None:
 
 
 def test_reports_of_another_registration_are_refused(controller_of: ControllerOf) -> None:
-    """A process that was replaced says nothing about its successor."""
+    """A load report with a stale broker epoch is refused."""
     controller = controller_of(grown())
     with pytest.raises(ClusterError) as refused:
         controller.decide(ReportLoads(1, 77, ()), 0.1)
@@ -184,7 +187,7 @@ def test_reports_of_another_registration_are_refused(controller_of: ControllerOf
 
 
 def test_a_partition_moves_one_replica_at_a_time(controller_of: ControllerOf) -> None:
-    """Two of its nodes are overloaded."""
+    """The balancer moves only one replica of a partition at a time, even if both of its nodes are overloaded."""
     held = [state((1, 2), partition=number) for number in range(2)]
     controller = controller_of(image_of([1, 2, 3, 4], held, broker_configs={RUN: "true"}), session_timeout_s=1e9)
     report(controller)

@@ -1,4 +1,4 @@
-"""Given this cluster, a broker comes, goes, dies or comes back: expect exactly these records."""
+"""Tests of the records that the controller writes when brokers register, heartbeat, stop or are fenced."""
 
 import pytest
 from msgspec import structs
@@ -45,7 +45,7 @@ def change(
 
 
 def tick_until(controller: Controller, start: float, end: float) -> list[Record]:
-    """Tick as the shell does, at each deadline."""
+    """Tick the controller at each of its deadlines from `start` to `end`, and return the records written."""
     written: list[Record] = []
     now = max(start, controller.next_deadline())
     while now <= end:
@@ -58,7 +58,7 @@ def tick_until(controller: Controller, start: float, end: float) -> list[Record]
 
 
 def test_first_broker_brings_the_cluster_wide_min_isr(controller_of: ControllerOf) -> None:
-    """The first registration writes down the least ISR, so that nodes configured differently cannot disagree."""
+    """The first registration stores `min.insync.replicas`, so that nodes with different configs cannot disagree."""
     controller = controller_of(Image("test"), broker_defaults={"min.insync.replicas": "2"})
     decision = controller.decide(registration(1, 77), now=1.0)
     assert decision.records == (ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"), registered(1, 77, epoch=1))
@@ -67,7 +67,7 @@ def test_first_broker_brings_the_cluster_wide_min_isr(controller_of: ControllerO
 
 
 def test_retry_of_a_registration_gets_the_same_epoch(controller_of: ControllerOf) -> None:
-    """The same incarnation again changes nothing."""
+    """A repeated registration of the same incarnation gets the same epoch and writes no records."""
     controller = controller_of(image_of(min_isr=1))
     first = controller.decide(registration(4, 77), now=1.0)
     again = controller.decide(registration(4, 77), now=2.0)
@@ -75,7 +75,7 @@ def test_retry_of_a_registration_gets_the_same_epoch(controller_of: ControllerOf
 
 
 def test_quick_restart_on_the_same_disk_does_not_wait_for_the_session(controller_of: ControllerOf) -> None:
-    """A killed leader is back within its session: accepted at once, fenced, and led by another."""
+    """A leader that restarts within its session is registered at once as fenced, and another replica takes over."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
     decision = controller.decide(registration(1, 77), now=0.1)
     assert decision.records == (registered(1, 77, epoch=4), change(1, isr=(2, 3), leader=2, leader_epoch=1))
@@ -83,13 +83,13 @@ def test_quick_restart_on_the_same_disk_does_not_wait_for_the_session(controller
 
 
 def test_restarted_follower_leaves_the_isr(controller_of: ControllerOf) -> None:
-    """What is not flushed yet may be gone after a restart: the follower has to be taken in again."""
+    """A restarted follower is removed from the ISR, because it may have lost unsynced records."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
     assert controller.decide(registration(3, 77), now=0.1).records == (registered(3, 77, epoch=4), change(1, isr=(1, 2)))
 
 
 def test_another_disk_is_refused_while_the_old_session_lives(controller_of: ControllerOf) -> None:
-    """Two nodes with one id: the one that is there stays. Once it is fenced, the new one may come."""
+    """A node id cannot register with a different disk until its current broker is fenced."""
     controller = controller_of(image_of(min_isr=1))
     with pytest.raises(ClusterError, match="another disk") as refused:
         controller.decide(registration(1, 77, disk=9), now=0.1)
@@ -109,10 +109,10 @@ def test_another_disk_is_refused_while_the_old_session_lives(controller_of: Cont
         (1, state((1, 2), (2,), leader=2), None),
     ],
 )
-def test_another_disk_is_complete_nowhere(
+def test_a_broker_with_a_new_disk_leaves_every_isr_and_elr(
     controller_of: ControllerOf, min_isr: int, before: object, expected: PartitionChange | None
 ) -> None:
-    """A replaced disk leaves every ISR and ELR before the broker may serve, even where nobody is left."""
+    """A broker with a replaced disk leaves every ISR and ELR, even if no member remains."""
     image = image_of([broker_record(1, 1, fenced=True), 2], [before], min_isr=min_isr)  # type: ignore[list-item]
     controller = controller_of(image)
     decision = controller.decide(registration(1, 77, disk=9), now=1.0)
@@ -122,7 +122,7 @@ def test_another_disk_is_complete_nowhere(
 
 
 def test_a_forgotten_broker_comes_back_as_an_unknown_disk(controller_of: ControllerOf) -> None:
-    """After UnregisterBroker nobody remembers which disk it had, so what it promised does not count."""
+    """A broker that registers again after UnregisterBroker leaves the ISR, because its disk is no longer known."""
     controller = controller_of(image_of([1], [state((1,))], min_isr=1))
     gone = controller.decide(UnregisterBroker(1), now=0.1)
     assert gone.records == (fenced(1, 1), change(1, leader=NO_LEADER, leader_epoch=1), records.UnregisterBroker(1, 1))
@@ -134,7 +134,7 @@ def test_a_forgotten_broker_comes_back_as_an_unknown_disk(controller_of: Control
 
 
 def test_wrong_epochs_and_unknown_brokers_are_refused(controller_of: ControllerOf) -> None:
-    """A process that was replaced, or was never registered, learns it."""
+    """The controller refuses requests with a stale broker epoch or an unregistered broker id."""
     controller = controller_of(image_of())
     for request in (BrokerHeartbeat(1, 99, caught_up=True), AllocateProducerIds(1, 99)):
         with pytest.raises(ClusterError) as refused:
@@ -147,7 +147,7 @@ def test_wrong_epochs_and_unknown_brokers_are_refused(controller_of: ControllerO
 
 
 def test_a_broker_serves_only_when_it_has_caught_up(controller_of: ControllerOf) -> None:
-    """Unfencing waits for the metadata log, and elects at once whom it makes possible."""
+    """A broker is unfenced only once it has caught up with the metadata log, and then leads its offline partitions."""
     image = image_of([broker_record(1, 1, fenced=True), 2], [state((1, 2), (1,), leader=NO_LEADER)], min_isr=1)
     controller = controller_of(image)
     early = controller.decide(BrokerHeartbeat(1, 1, caught_up=False), now=0.1)
@@ -158,7 +158,7 @@ def test_a_broker_serves_only_when_it_has_caught_up(controller_of: ControllerOf)
 
 
 def test_silence_is_fenced_at_the_session_timeout_and_not_before(controller_of: ControllerOf) -> None:
-    """Heartbeats keep a broker; 2 s without one fence it, and only it."""
+    """A broker is fenced after 2 s without a heartbeat, while brokers that send heartbeats stay live."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
     for step in range(1, 11):
         now = step * 0.3
@@ -172,15 +172,15 @@ def test_silence_is_fenced_at_the_session_timeout_and_not_before(controller_of: 
 
 
 def test_a_new_controller_gives_everyone_a_full_session(controller_of: ControllerOf) -> None:
-    """It cannot know who was heard of last: nobody is fenced before now + 2 s."""
+    """A new controller fences no broker for one session timeout, because it has not seen earlier heartbeats."""
     controller = controller_of(image_of())
     assert tick_until(controller, 0.0, 1.99) == []
     assert tick_until(controller, 1.99, 2.0) == [fenced(1, 1), fenced(2, 2), fenced(3, 3)]
     assert controller.next_deadline() == 300.0
 
 
-def test_a_controller_that_slept_blames_nobody(controller_of: ControllerOf) -> None:
-    """If the controller's own node stood still for 5 s, the brokers' heartbeats wait in its inbox: they count as in time."""
+def test_a_pause_of_the_controller_does_not_expire_sessions(controller_of: ControllerOf) -> None:
+    """A controller that was paused for 5 s does not fence brokers at once, since their heartbeats may be queued."""
     controller = controller_of(image_of())
     assert tick_until(controller, 0.0, 1.0) == []
     assert controller.tick(6.0).records == ()
@@ -189,7 +189,7 @@ def test_a_controller_that_slept_blames_nobody(controller_of: ControllerOf) -> N
 
 
 def test_a_gone_process_is_fenced_without_waiting(controller_of: ControllerOf) -> None:
-    """Connection dropped and port refused: the leader moves at once; hearing it twice, or of strangers, is nothing."""
+    """A broker whose process is known to be dead is fenced at once. Repeated or unknown reports change nothing."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
     decision = controller.on_process_gone(1, now=0.05)
     assert decision.records == (fenced(1, 1), change(1, isr=(2, 3), leader=2, leader_epoch=1))
@@ -198,7 +198,7 @@ def test_a_gone_process_is_fenced_without_waiting(controller_of: ControllerOf) -
 
 
 def test_controlled_shutdown_hands_everything_over(controller_of: ControllerOf) -> None:
-    """Leadership and ISRs go to others in one decision, with leave to stop; the next heartbeat is answered alike."""
+    """A shutdown request removes the broker from all leaderships and ISRs in one decision, and lets it stop."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3)), state((2, 1, 3), partition=1)], min_isr=2))
     request = BrokerHeartbeat(1, 1, caught_up=True, want_shutdown=True)
     decision = controller.decide(request, now=0.1)
@@ -216,8 +216,8 @@ def test_controlled_shutdown_hands_everything_over(controller_of: ControllerOf) 
 # --- fencing and the sets
 
 
-def test_a_small_isr_makes_its_leavers_eligible(controller_of: ControllerOf) -> None:
-    """With min.insync.replicas=2: one down is normal, two down make an ELR, three down empty the ISR; any ELR member can lead."""
+def test_replicas_that_leave_an_isr_below_the_minimum_join_the_elr(controller_of: ControllerOf) -> None:
+    """A replica whose removal takes the ISR below `min.insync.replicas` joins the ELR, and can be elected later."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
     assert controller.on_process_gone(1, 0.1).records == (fenced(1, 1), change(1, isr=(2, 3), leader=2, leader_epoch=1))
     assert controller.on_process_gone(2, 0.2).records == (fenced(2, 2), change(2, isr=(3,), elr=(2,), leader=3, leader_epoch=2))
@@ -231,7 +231,7 @@ def test_a_small_isr_makes_its_leavers_eligible(controller_of: ControllerOf) -> 
     assert back.records == (unfenced(2, 2), change(4, isr=(2,), elr=(3,), leader=2, leader_epoch=4))
 
 
-def test_the_last_of_a_min_isr_of_one_stays(controller_of: ControllerOf) -> None:
+def test_with_min_isr_one_the_last_member_stays_in_the_isr(controller_of: ControllerOf) -> None:
     """With min.insync.replicas=1 the last member stays in the ISR while it is away, and leads again when it is back."""
     controller = controller_of(image_of([1, 2], [state((1, 2))], min_isr=1))
     assert controller.on_process_gone(2, 0.1).records == (fenced(2, 2), change(1, isr=(1,)))
@@ -242,13 +242,13 @@ def test_the_last_of_a_min_isr_of_one_stays(controller_of: ControllerOf) -> None
 
 
 def test_min_isr_counts_no_more_than_there_are_replicas(controller_of: ControllerOf) -> None:
-    """A single replica under min.insync.replicas=2 is handled as under 1."""
+    """A partition with one replica treats min.insync.replicas=2 as 1."""
     controller = controller_of(image_of([1], [state((1,))], min_isr=2))
     assert controller.on_process_gone(1, 0.1).records == (fenced(1, 1), change(1, leader=NO_LEADER, leader_epoch=1))
 
 
 def test_unclean_election_takes_anyone_where_the_topic_allows_it(controller_of: ControllerOf) -> None:
-    """The topic's setting decides whether availability may cost records."""
+    """An out-of-sync replica is elected only if the topic enables unclean leader election."""
     partitions = [state((1, 2), (1,))]
     allowed = {"unclean.leader.election.enable": "true"}
     controller = controller_of(image_of([1, 2], partitions, min_isr=1, topic_configs=allowed))
@@ -261,14 +261,14 @@ def test_unclean_election_takes_anyone_where_the_topic_allows_it(controller_of: 
 
 
 def test_a_new_controller_elects_what_was_left_unelected(controller_of: ControllerOf) -> None:
-    """The first tick looks once through everything."""
+    """A new controller elects leaders for leaderless partitions at its first tick."""
     controller = controller_of(image_of([1, 2], [state((1, 2), leader=NO_LEADER)], min_isr=1))
     assert controller.next_deadline() == 0.0
     assert controller.tick(0.0).records == (change(1, leader=1, leader_epoch=1),)
 
 
 def test_leadership_goes_back_to_preferred_replicas_slowly(controller_of: ControllerOf) -> None:
-    """After the interval, a few per round; rounds follow each other until all is done."""
+    """After the rebalance interval, preferred replicas regain leadership in rounds of limited size."""
     partitions = [state((1, 2), leader=2, partition=index) for index in range(3)]
     controller = controller_of(image_of([1, 2], partitions), leader_rebalance_interval_s=30.0, leader_moves_max=2)
     moved: list[tuple[float, int]] = []
@@ -283,14 +283,14 @@ def test_leadership_goes_back_to_preferred_replicas_slowly(controller_of: Contro
 
 
 def test_rebalancing_can_be_switched_off(controller_of: ControllerOf) -> None:
-    """An interval of 0 is never."""
+    """A leader rebalance interval of 0 disables periodic preferred elections."""
     controller = controller_of(image_of([], []), leader_rebalance_interval_s=0)
     controller.tick(0.0)
     assert controller.next_deadline() == float("inf")
 
 
 def test_producer_ids_come_in_blocks(controller_of: ControllerOf) -> None:
-    """No id is given out twice."""
+    """Brokers get consecutive blocks of producer ids that do not overlap."""
     controller = controller_of(image_of())
     first = controller.decide(AllocateProducerIds(1, 1), 0.1)
     assert (first.records, first.reply) == ((ProducerIds(1000, 1),), AllocateProducerIdsReply(0, 1000))

@@ -1,4 +1,4 @@
-"""Records, requests and replies survive the way to bytes and back; anything else is refused."""
+"""Tests of encoding and decoding metadata records, requests and replies."""
 
 import contextlib
 from uuid import UUID
@@ -22,25 +22,25 @@ from tests.metadata.shapes import any_of
 
 
 @given(st.lists(any_of(Record), max_size=5).map(tuple))
-def test_records_come_back_as_they_went(records: tuple[Record, ...]) -> None:
+def test_records_round_trip(records: tuple[Record, ...]) -> None:
     """A batch of any records is the same after encoding and decoding."""
     assert decode_batch(encode_records(records))[0] == records
 
 
 @given(any_of(Request))
-def test_requests_come_back_as_they_went(request: Request) -> None:
+def test_requests_round_trip(request: Request) -> None:
     """Any request is the same after encoding and decoding."""
     assert decode_request(encode_request(request)) == request
 
 
 @given(any_of(Reply))
-def test_replies_come_back_as_they_went(reply: Reply) -> None:
+def test_replies_round_trip(reply: Reply) -> None:
     """Any reply is the same after encoding and decoding."""
     assert decode_reply(encode_reply(reply)) == reply
 
 
 def test_absent_and_empty_are_told_apart() -> None:
-    """None means "as before" and () means "nobody": they must not become the same bytes."""
+    """The codec distinguishes None, which means unchanged, from an empty tuple."""
     unchanged = PartitionChange(UUID(int=1), 0, 1)
     emptied = PartitionChange(UUID(int=1), 0, 1, isr=())
     assert decode_batch(encode_records((unchanged, emptied)))[0] == (unchanged, emptied)
@@ -49,7 +49,7 @@ def test_absent_and_empty_are_told_apart() -> None:
 
 @given(st.binary(max_size=200))
 def test_any_bytes_decode_or_are_refused(data: bytes) -> None:
-    """Hostile bytes raise nothing but CorruptRecord."""
+    """Decoding arbitrary bytes raises no error other than CorruptRecord."""
     for decode in (decode_batch, decode_request, decode_reply):
         with contextlib.suppress(CorruptRecord):
             decode(data)
@@ -80,8 +80,8 @@ def test_damaged_batches_decode_or_are_refused(records: tuple[Record, ...], data
         ),
     ],
 )
-def test_what_is_wrong_is_named(batch: metadata_pb2.Batch, what: str) -> None:
-    """An unknown kind, an id of the wrong length, a missing part, an unknown enum value: refused, and said."""
+def test_a_decoding_error_names_the_defect(batch: metadata_pb2.Batch, what: str) -> None:
+    """CorruptRecord names the defect: an unknown record type or enum value, a wrong id length, or a missing field."""
     with pytest.raises(CorruptRecord, match=what):
         decode_batch(batch.SerializeToString())
 
@@ -93,6 +93,6 @@ def test_unknown_request_is_refused() -> None:
 
 
 def test_kinds_are_written_as_words() -> None:
-    """The resource kind compares with, and is stored as, its plain word."""
+    """Each `ResourceKind` equals, and converts to, its lowercase name."""
     words = ["topic", "broker", "group", "client-metrics", "mirror", "subscription", "tenant"]
     assert [str(kind) for kind in ResourceKind] == words == list(ResourceKind)

@@ -1,4 +1,4 @@
-"""Conflicts between features are judged on effective settings and on state, whichever of them changes."""
+"""Tests that conflicts between topic features are detected from both effective settings and stored data."""
 
 from dataclasses import replace
 from itertools import permutations
@@ -31,7 +31,7 @@ DEFAULTS = {"remote.log.storage.system.enable": "true", "authorizer.class.name":
 TIERED = {"remote.storage.enable": "true"}
 
 
-class Cluster:
+class ConflictHarness:
     def __init__(self):
         ids = map(uuid, range(1, 100))
         config = ControllerConfig(broker_defaults=DEFAULTS)
@@ -79,7 +79,7 @@ WAYS = {
     "deduplication": [of_topic({"quorumlog.dedup.window.ms": "1000"})],
     "delayed records": [of_topic({"quorumlog.delay.enable": "true"})],
     "growth in order": [of_topic({"quorumlog.growth": "1>2"})],
-    "mirrors": [Cluster.mirror],
+    "mirrors": [ConflictHarness.mirror],
     "schema validation": [of_topic({"quorumlog.schema.validation": "id"})],
     "tiered storage": [of_topic(TIERED)],
 }
@@ -90,7 +90,7 @@ def test_exactly_the_pairs_of_the_table_are_refused_in_each_order_and_by_each_wa
     is_conflict = any({one.feature.name, one.other.name} == {first, second} for one in CONFLICTS)
     for switch_first in WAYS[first]:
         for switch_second in WAYS[second]:
-            cluster = Cluster()
+            cluster = ConflictHarness()
             assert not switch_first(cluster)
             before, refusal = cluster.controller.image, switch_second(cluster)
             assert bool(refusal) == is_conflict
@@ -98,7 +98,7 @@ def test_exactly_the_pairs_of_the_table_are_refused_in_each_order_and_by_each_wa
 
 
 def test_a_conflict_that_a_topic_has_already_does_not_keep_it_from_being_repaired():
-    cluster = Cluster()
+    cluster = ConflictHarness()
     assert not cluster.alter(ResourceKind.TOPIC, TOPIC, TIERED)
     config = ControllerConfig(broker_defaults=DEFAULTS | COMPACT)  # the operator has changed the nodes' files
     cluster.controller = Controller(cluster.controller.image, now=0.0, config=config, new_uuid=None)
@@ -107,7 +107,7 @@ def test_a_conflict_that_a_topic_has_already_does_not_keep_it_from_being_repaire
 
 
 def test_waiting_records_count_after_the_setting_was_switched_off():
-    cluster, waiting = Cluster(), {TOPIC: {"delayed records"}}
+    cluster, waiting = ConflictHarness(), {TOPIC: {"delayed records"}}
     with pytest.raises(StateNeeded) as needed:
         cluster.alter(ResourceKind.TOPIC, TOPIC, TIERED, {})
     assert needed.value.topics == [TOPIC]
@@ -119,7 +119,7 @@ def test_waiting_records_count_after_the_setting_was_switched_off():
 
 
 def test_the_defaults_of_a_tenant_conflict_neither_with_each_other_nor_with_a_mirror():
-    cluster, tenant = Cluster(), {"prefix": "shop.", "topic.quorumlog.delay.enable": "true"}
+    cluster, tenant = ConflictHarness(), {"prefix": "shop.", "topic.quorumlog.delay.enable": "true"}
     assert "both delayed records" in cluster.alter(ResourceKind.TENANT, "shop", tenant | {"topic.remote.storage.enable": "true"})
     assert not cluster.alter(ResourceKind.TENANT, "shop", tenant)
     assert "both delayed records" in cluster.create("shop.a", TIERED)
@@ -127,7 +127,7 @@ def test_the_defaults_of_a_tenant_conflict_neither_with_each_other_nor_with_a_mi
     assert cluster.features("shop.b") == ["mirrors"]
 
 
-def test_each_declaration_is_whole():
+def test_feature_declarations_are_consistent():
     settings = [setting.name for feature in FEATURES for setting in feature.settings]
     assert len(settings) == len(set(settings))
     assert len({frozenset(one[:2]) for one in CONFLICTS}) == len(CONFLICTS)
@@ -139,5 +139,5 @@ def test_each_declaration_is_whole():
             TOPIC_SETTINGS[key].parse(value)
 
 
-def test_the_page_is_current():
+def test_the_combinations_page_matches_its_generator():
     assert (ROOT / "docs/reference/combinations.md").read_text() == page.render()

@@ -1,4 +1,4 @@
-"""Given these replicas, an operator asks for elections: expect exactly these records."""
+"""Tests of the controller's preferred and unclean leader elections."""
 
 from itertools import product
 
@@ -15,8 +15,12 @@ from .conftest import ControllerOf
 from .given import TOPIC_ID, broker_record, image_of, state, uuid
 
 
-def held() -> Image:
-    """Partition 0 as preferred, 1 led by another, 2 with its preferred replica out of sync, 3 offline, 4 with no live replica."""
+def election_image() -> Image:
+    """Build an image with five partitions, one for each election case.
+
+    0 has its preferred leader, 1 has another leader, 2 has its preferred replica out of sync, 3 is offline, and 4 has no live
+    replica.
+    """
     partitions = [
         state((1, 2)),
         state((1, 2), leader=2, partition=1),
@@ -34,8 +38,8 @@ def codes(reply: object) -> dict[int, ErrorCode]:
 
 
 def test_preferred_replicas_lead_where_they_can(controller_of: ControllerOf) -> None:
-    """Each named partition is answered; one that is led as preferred needs no election."""
-    controller = controller_of(held())
+    """A preferred election moves leadership where possible, and returns a result for each requested partition."""
+    controller = controller_of(election_image())
     decision = controller.decide(ElectLeaders(True, (TopicPartitions("events", (0, 1, 2, 9)), TopicPartitions("no", (0,)))), 0.1)
     assert decision.records == (PartitionChange(TOPIC_ID, 1, 1, leader=1, leader_epoch=1),)
     assert isinstance(decision.reply, ElectLeadersReply)
@@ -48,22 +52,25 @@ def test_preferred_replicas_lead_where_they_can(controller_of: ControllerOf) -> 
     ]
 
 
-def test_all_partitions_leave_out_what_needs_nothing(controller_of: ControllerOf) -> None:
-    """Asking for all is answered for those where something was done or was wrong."""
+def test_an_election_for_all_partitions_omits_those_that_need_none(controller_of: ControllerOf) -> None:
+    """The reply to an election for all partitions omits the partitions that needed no election."""
     unavailable = ErrorCode.preferred_leader_not_available
     expected = {1: ErrorCode.none, 2: unavailable, 3: unavailable, 4: unavailable}
-    assert codes(controller_of(held()).decide(ElectLeaders(True), 0.1).reply) == expected
+    assert codes(controller_of(election_image()).decide(ElectLeaders(True), 0.1).reply) == expected
 
 
 def test_unclean_election_is_for_the_leaderless(controller_of: ControllerOf) -> None:
-    """Any live replica leads, alone in sync; where none lives nothing can be done."""
-    decision = controller_of(held()).decide(ElectLeaders(False), 0.1)
+    """An unclean election makes a live replica the leader and only ISR member, and fails if no replica is live."""
+    decision = controller_of(election_image()).decide(ElectLeaders(False), 0.1)
     assert decision.records == (PartitionChange(TOPIC_ID, 3, 1, isr=(2,), leader=2, leader_epoch=1),)
     assert codes(decision.reply) == {3: ErrorCode.none, 4: ErrorCode.eligible_leaders_not_available}
 
 
 def varied(gone: int) -> Draft:
-    """Topics with different settings. Each has every combination of members twice, with different epochs."""
+    """Build a draft with node `gone` fenced, and topics with various settings, ISRs and leaders.
+
+    Each combination occurs twice per topic, with different epochs.
+    """
     draft = Draft(image_of([broker_record(node, node, fenced=node == gone) for node in (1, 2, 3)], min_isr=1), ControllerConfig())
     settings = {"a": {}, "b": {"min.insync.replicas": "2"}, "c": {"unclean.leader.election.enable": "true"}, "d": {}}
     for number, (name, configs) in enumerate(settings.items()):
@@ -85,8 +92,8 @@ def varied(gone: int) -> Draft:
 
 
 @pytest.mark.parametrize("gone", [1, 2, 3])
-def test_a_fail_over_of_all_partitions_is_that_of_each_one(gone: int) -> None:
-    """Equal cases are decided only once. The simple twin decides and replays partition after partition."""
+def test_a_bulk_failover_equals_a_failover_of_each_partition(gone: int) -> None:
+    """The bulk failover, which decides equal cases once, writes the same records as one failover per partition."""
     together, singly = varied(gone), varied(gone)
     remove_from_isrs(together, gone)
     for topic, old in singly.partitions_on(gone):

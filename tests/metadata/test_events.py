@@ -1,4 +1,4 @@
-"""What `quorumlog cluster events` says about entries of the metadata log."""
+"""Tests of the events that `quorumlog cluster events` derives from the metadata log."""
 
 from dataclasses import replace
 
@@ -26,7 +26,7 @@ from tests.metadata.given import TOPIC_ID, broker_record, image_of, state, uuid
 
 
 def given(*nodes: int, **how: object) -> Image:
-    """Three nodes, and partition 0 of a topic on these, of which the first leads."""
+    """Build an image with three brokers and one partition on the given nodes, led by the first by default."""
     return image_of(partitions=[state(nodes or (1, 2, 3), **how)])  # type: ignore[arg-type]
 
 
@@ -34,8 +34,8 @@ def change(epoch: int = 1, **what: object) -> PartitionChange:
     return PartitionChange(TOPIC_ID, 0, epoch, **what)  # type: ignore[arg-type]
 
 
-def said(before: Image, *records: Record) -> list[str]:
-    """Kind, what and reason of each event."""
+def event_lines(before: Image, *records: Record) -> list[str]:
+    """Return the events for the records, each formatted as `kind: what (reason)`."""
     return [f"{event.kind}: {event.what} ({event.reason})" for event in events_of(HistoryEntry(1, 0, before, records))]
 
 
@@ -46,7 +46,7 @@ def broker(image: Image, node: int, *, fenced: bool = False, in_shutdown: bool =
 def test_a_leader_is_replaced_because_its_node_is_fenced() -> None:
     image = given()
     records = broker(image, 1, fenced=True), change(leader=2, leader_epoch=1, isr=(2, 3))
-    assert said(image, *records) == [
+    assert event_lines(image, *records) == [
         "node: fenced (its process has ended, or it was silent)",
         "leader: leader 2 after 1 (node 1 is fenced)",
         "in-sync: 2, 3 instead of 1, 2, 3 (node 1 is fenced)",
@@ -72,37 +72,40 @@ def test_a_leader_is_replaced_because_its_node_is_fenced() -> None:
         ),
     ],
 )
-def test_the_reason_of_an_election(image: Image, record: PartitionChange, reason: str) -> None:
-    assert said(image, record)[0].endswith(f"({reason})")
+def test_an_election_event_gives_its_reason(image: Image, record: PartitionChange, reason: str) -> None:
+    assert event_lines(image, record)[0].endswith(f"({reason})")
 
 
 def test_a_leader_hands_over_when_its_node_stops_or_is_drained() -> None:
     image, led_by_2 = given(), change(leader=2, leader_epoch=1)
-    assert said(image, broker(image, 1, in_shutdown=True), led_by_2)[1].endswith("(node 1 shuts down)")
+    assert event_lines(image, broker(image, 1, in_shutdown=True), led_by_2)[1].endswith("(node 1 shuts down)")
     drained = ConfigRecord(ResourceKind.BROKER, "", DRAINED_NODES, "1")
-    assert said(image, drained, led_by_2) == ["node: drained ()", "leader: leader 2 after 1 (node 1 is drained)"]
+    assert event_lines(image, drained, led_by_2) == ["node: drained ()", "leader: leader 2 after 1 (node 1 is drained)"]
     again = broker_record(1, 9)
-    assert said(image, again, led_by_2)[1].endswith("(node 1 has restarted)")
+    assert event_lines(image, again, led_by_2)[1].endswith("(node 1 has restarted)")
 
 
 def test_replicas_fall_behind_and_catch_up() -> None:
     image = given(isr=(1, 2))
-    assert said(image, change(isr=(1, 3))) == ["in-sync: 1, 3 instead of 1, 2 (node 2 fell behind, node 3 has caught up)"]
+    assert event_lines(image, change(isr=(1, 3))) == ["in-sync: 1, 3 instead of 1, 2 (node 2 fell behind, node 3 has caught up)"]
 
 
 def test_a_move_begins_and_ends() -> None:
     image = given(1, 2)
     begun = change(replicas=(1, 2, 3), adding=(3,), removing=(2,))
-    assert said(image, begun) == ["move: begun from 1, 2 to 1, 3 ()"]
+    assert event_lines(image, begun) == ["move: begun from 1, 2 to 1, 3 ()"]
     moving = replay_all(image, [begun], 1)
     ended = change(2, replicas=(1, 3), isr=(1, 3), adding=(), removing=(), leader_epoch=1)
-    assert said(moving, ended)[0] == "move: ended, replicas are 1, 3 ()"
+    assert event_lines(moving, ended)[0] == "move: ended, replicas are 1, 3 ()"
     back = change(2, replicas=(1, 2), adding=(), removing=(), leader_epoch=1)
-    assert said(moving, back) == ["move: cancelled, replicas are 1, 2 ()"]
+    assert event_lines(moving, back) == ["move: cancelled, replicas are 1, 2 ()"]
 
 
-def test_nodes_topics_and_settings() -> None:
-    """Values of unknown settings can be secrets. Blocks of producer ids are no decision."""
+def test_changes_of_nodes_topics_and_settings_produce_events() -> None:
+    """Changes of nodes, topics and settings produce events, but producer id blocks do not.
+
+    The values of unknown settings are hidden, because they can be secrets.
+    """
     records = (
         broker_record(4, 8),
         broker_record(4, 9),
@@ -118,7 +121,7 @@ def test_nodes_topics_and_settings() -> None:
         ConfigRecord(ResourceKind.BROKER, "", DECOMMISSIONED_NODES, None),
         ProducerIds(1000, 1),
     )
-    assert said(given(), *records) == [
+    assert event_lines(given(), *records) == [
         "node: registered at peer4:9192 (for the first time)",
         "node: registered at peer4:9192 (after a restart)",
         "node: registered at peer4:9192 (with another disk)",
@@ -134,7 +137,7 @@ def test_nodes_topics_and_settings() -> None:
     ]
 
 
-def test_changes_of_the_voters() -> None:
+def test_voter_changes_produce_events() -> None:
     entry = HistoryEntry(1, 0, Image("test"), Voters((1, 2), (1, 3), ((1, "h:1"),)))
     assert [event.what for event in events_of(entry)] == [
         "node 3 became a voter of the metadata quorum",
@@ -144,7 +147,7 @@ def test_changes_of_the_voters() -> None:
 
 
 def test_memory_and_answers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The oldest entries go first, a page continues where the last one ended, and one decision does not fill all pages."""
+    """The event history drops its oldest entries, returns pages, and limits the events of a single decision."""
     monkeypatch.setattr(events, "RECORDS_KEPT_MAX", 10)
     monkeypatch.setattr(events, "EVENTS_PER_PAGE", 4)
     monkeypatch.setattr(events, "RECORDS_PER_ENTRY_MAX", 3)
@@ -165,7 +168,7 @@ def test_memory_and_answers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_changes_that_are_no_events_are_not_kept(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Clients that create tokens would remove the elections from the history, and hold the memory of deleted tokens."""
+    """The event history keeps no token or producer id records, which would evict elections and retain memory."""
     monkeypatch.setattr(events, "RECORDS_KEPT_MAX", 5)
     history, image = EventHistory(), given()
     token = DelegationToken("User:a", "User:a", ("User:b",) * 1000, 0, 1, 2)

@@ -1,4 +1,4 @@
-"""Hosts and racks: which node is farthest from the others."""
+"""Tests of choosing the nodes that share the fewest hosts and racks with other nodes."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,8 +12,10 @@ RACKS = st.one_of(st.none(), st.sampled_from("ab"))
 
 
 @given(st.lists(st.tuples(HOSTS, RACKS), min_size=1, max_size=8), st.data())
-def test_apart_is_what_shares_least(drawn: list[tuple[str | None, str | None]], data: st.DataObject) -> None:
-    """First no host, then no rack, also if the nodes of a host say that they are in different racks."""
+def test_the_farthest_nodes_avoid_shared_hosts_before_shared_racks(
+    drawn: list[tuple[str | None, str | None]], data: st.DataObject
+) -> None:
+    """`farthest_from` avoids a shared host first and a shared rack second, even if a host claims several racks."""
     image = image_of([broker_record(node, node + 1, host=host, rack=rack) for node, (host, rack) in enumerate(drawn)])
     places, nodes = FailureDomains(image.brokers), list(range(len(drawn)))
     chosen = data.draw(st.sets(st.sampled_from(nodes)))
@@ -30,7 +32,7 @@ def test_apart_is_what_shares_least(drawn: list[tuple[str | None, str | None]], 
 
 
 def test_a_registered_host_outlives_a_snapshot() -> None:
-    """Nodes that start from a snapshot know the same hosts."""
+    """The host of each broker is preserved in a metadata snapshot."""
     image = image_of([broker_record(1, 1, host="m1", rack="a"), broker_record(2, 2)])
     again = load_image(dump_image(image))
     assert [broker.host for _, broker in sorted(again.brokers.items())] == ["m1", None]

@@ -1,4 +1,4 @@
-"""The level of a cluster: who may join it, when it can change, and which versions can read it."""
+"""Tests of the cluster's feature level: upgrades, downgrades, and which node versions may join."""
 
 import pytest
 
@@ -36,14 +36,14 @@ def refusal(controller: Controller, level: int, direction: Direction = Direction
 
 @pytest.mark.parametrize(("first", "level"), [(SUPPORTED, SUPPORTED.most), (OLD, FIRST), (Levels(1, 99), SUPPORTED.most)])
 def test_a_new_cluster_has_the_newest_level(controller_of: ControllerOf, first: Levels | None, level: int) -> None:
-    """That the first node and the controller support."""
+    """A new cluster starts at the highest feature level that both its first node and the controller support."""
     controller = controller_of(Image(cluster_id="test"))
     register(controller, 1, first)
     assert controller.image.level == level
 
 
 def test_an_old_cluster_keeps_its_level_until_an_operator_raises_it(controller_of: ControllerOf) -> None:
-    """Each node that does not support the level is named, also one that has not reported to this controller."""
+    """A level upgrade is refused, with the node's id, while any node is too old or has not reported its levels."""
     controller = controller_of(image_of())
     beat(controller, 1, SUPPORTED)
     beat(controller, 2, OLD)
@@ -56,8 +56,8 @@ def test_an_old_cluster_keeps_its_level_until_an_operator_raises_it(controller_o
     assert controller.decide(UpdateLevel(LEVEL_RECORDS), 0.0).records == ()
 
 
-def test_a_node_that_is_down_may_return_with_the_old_version(controller_of: ControllerOf) -> None:
-    """What it supported before it went down says nothing about that."""
+def test_an_upgrade_is_refused_while_a_node_is_down(controller_of: ControllerOf) -> None:
+    """A level upgrade is refused while a node is down, because that node could restart with an older version."""
     controller = controller_of(image_of())
     for node_id in (1, 2, 3):
         beat(controller, node_id, SUPPORTED)
@@ -67,8 +67,8 @@ def test_a_node_that_is_down_may_return_with_the_old_version(controller_of: Cont
     controller.decide(UpdateLevel(LEVEL_RECORDS), 0.0)
 
 
-def test_another_node_with_the_same_id_does_not_speak_for_an_old_one(controller_of: ControllerOf) -> None:
-    """It is refused, and so is what it says that it supports."""
+def test_a_duplicate_registration_does_not_change_the_supported_levels(controller_of: ControllerOf) -> None:
+    """A refused duplicate registration does not change the levels recorded for the existing node."""
     controller = controller_of(image_of())
     for node_id, levels in ((1, SUPPORTED), (2, SUPPORTED), (3, OLD)):
         beat(controller, node_id, levels)
@@ -80,7 +80,7 @@ def test_another_node_with_the_same_id_does_not_speak_for_an_old_one(controller_
 
 
 def test_an_old_node_cannot_join_a_newer_cluster(controller_of: ControllerOf) -> None:
-    """The reason says what it supports. Nothing is written for it."""
+    """A node that does not support the cluster's level is not registered, and the error gives both levels."""
     controller = controller_of(Image(cluster_id="test"))
     register(controller, 1, SUPPORTED)
     with pytest.raises(ClusterError, match=r"the cluster has level 6 .* node 2 supports only 1") as refused:
@@ -90,7 +90,7 @@ def test_an_old_node_cannot_join_a_newer_cluster(controller_of: ControllerOf) ->
 
 
 def test_a_downgrade_must_be_named_and_reach_every_node(controller_of: ControllerOf) -> None:
-    """A node that misses it could not start with the old version."""
+    """A downgrade must be explicit and needs all nodes up, since a node that missed it could not run the old version."""
     controller = controller_of(Image(cluster_id="test"))
     for node_id in (1, 2):
         register(controller, node_id, SUPPORTED)
@@ -104,7 +104,7 @@ def test_a_downgrade_must_be_named_and_reach_every_node(controller_of: Controlle
 
 
 def test_a_version_stops_at_a_level_that_it_does_not_support() -> None:
-    """In the log and in a snapshot, of which it then reads no record."""
+    """The state machine raises UnsupportedLevel for a log entry or snapshot with a level that is too new."""
     old = MetadataMachine("test", lambda image, records: None, supported=Levels(1, 1))
     with pytest.raises(UnsupportedLevel, match="the cluster has level 2, and this version supports only 1: start a newer"):
         old.apply(1, 1, encode_records([LevelRecord(2)]))
@@ -116,7 +116,10 @@ def test_a_version_stops_at_a_level_that_it_does_not_support() -> None:
 
 
 def test_hosts_are_written_only_at_their_level(controller_of: ControllerOf) -> None:
-    """Nodes of version 0.1 would drop them, and then have another image. Each node registers again when the level has changed."""
+    """A broker's host is stored only from the level HOSTS on, and only an unsafe downgrade may remove it.
+
+    Version 0.1 would drop the field and get a different image. Nodes register again after a level change.
+    """
     controller = controller_of(Image(cluster_id="test"))
     register(controller, 1, OLD, host="a")
     assert controller.image.brokers[1].host is None

@@ -1,4 +1,4 @@
-"""The rule by which new partitions wait, and what the controller requires of a growth in order."""
+"""Tests of order-preserving partition growth: when new partitions are withheld, and which steps are valid."""
 
 from dataclasses import replace
 
@@ -64,7 +64,7 @@ def test_a_child_is_due_when_each_key_of_it_is_read_in_its_earlier_partitions(st
         ("1>2:5;2>4:9,0", {0: 5}, {2}),
     ],
 )
-def test_examples(text, positions, waiting):
+def test_child_partitions_wait_until_their_parents_are_consumed(text, positions, waiting):
     assert waiting_children(parse_steps(text), positions.get, 4) == waiting
 
 

@@ -1,8 +1,8 @@
-"""Any history of deaths, restarts, lost disks, ISRs, moves and topics keeps what was committed.
+"""Stateful tests that the controller preserves committed records through random crashes, disk losses and moves.
 
-Each partition's replicas are modelled as lists of record numbers, and the high watermark goes over flushed records of the
-ISR, only while that has `min.insync.replicas` members. Whoever is elected must hold all that was committed, unless it
-was elected uncleanly on purpose.
+Each replica is modelled as a list of record numbers. The high watermark covers the records that the ISR has flushed, and advances
+only while the ISR has `min.insync.replicas` members. Every new leader must have all committed records, unless an unclean election
+was requested.
 """
 
 from itertools import count
@@ -62,7 +62,9 @@ Key = tuple[Any, int]
 Log = list[int]
 
 
-class History(RuleBasedStateMachine):
+class ControllerStateMachine(RuleBasedStateMachine):
+    """A Hypothesis state machine that runs a controller against a model of the replicas' logs."""
+
     def __init__(self) -> None:
         super().__init__()
         self.now = 0.0
@@ -110,7 +112,7 @@ class History(RuleBasedStateMachine):
         assert (new.leader_epoch > old.leader_epoch) == (new.leader != old.leader or bool(gone))
         if not self.is_reassigning and not self.is_balanced() and decommissioned_nodes(self.machine.image).isdisjoint(old.target):
             assert set(new.replicas) in (set(old.replicas), set(old.target)), (old, new)
-        for node in gone & self.running:  # who is down keeps its files, and may come back with them
+        for node in gone & self.running:  # a node that is down keeps its files, and may restart with them
             self.log(key, node).clear()
         if (
             key in self.incomplete and old.torn_tails and not new.torn_tails
@@ -155,7 +157,7 @@ class History(RuleBasedStateMachine):
 
     @rule(node=NODES, ready=st.sampled_from([True, True, True, False]))
     def come_back(self, node: int, ready: bool) -> None:
-        """Start, or restart after a crash that nobody saw; then catch up, or stay fenced for now."""
+        """Start or restart a node, and register it. Unless `ready` is true, the node stays fenced."""
         self.disks.setdefault(node, next(self.numbers))
         storage, incarnation = uuid(self.disks[node]), uuid(next(self.numbers))
         known = self.controller.image.brokers.get(node)
@@ -170,7 +172,7 @@ class History(RuleBasedStateMachine):
 
     @rule(node=NODES, fresh_disk=st.sampled_from([False, False, True]), noticed=st.sampled_from([True, True, False]))
     def die(self, node: int, fresh_disk: bool, noticed: bool) -> None:
-        """The process dies, by whatever cause, which may be its disk's end; the controller notices by the dropped connection."""
+        """Kill a node, replace its disk if `fresh_disk`, and notify the controller if `noticed`."""
         self.running.discard(node)
         if fresh_disk:
             self.disks[node] = next(self.numbers)
@@ -184,7 +186,7 @@ class History(RuleBasedStateMachine):
 
     @rule(seconds=st.sampled_from([0.1, 1.0, 2.0, 400.0]))
     def let_time_pass(self, seconds: float) -> None:
-        """Running brokers go on with their heartbeats; the dead ones' sessions end."""
+        """Advance the clock while running brokers send heartbeats and the sessions of dead brokers expire."""
         end = self.now + seconds
         for _ in range(8):
             self.now = min(end, max(self.now + 0.001, self.controller.next_deadline()))
@@ -196,7 +198,7 @@ class History(RuleBasedStateMachine):
 
     @rule()
     def change_controllers(self) -> None:
-        """Another node leads the quorum: it begins with the committed image, here from a snapshot."""
+        """Fail over to a new controller, which starts from a snapshot of the committed image."""
         self.machine.restore(self.machine.image.index, b"".join(self.machine.dump()))
         self.controller = self.new_controller()
 
@@ -210,13 +212,13 @@ class History(RuleBasedStateMachine):
 
     @rule(data=st.data())
     def administer(self, data: st.DataObject) -> None:
-        """What operators do now and then; one rule, so that it does not crowd out the rest."""
-        deed = data.draw(
+        """Perform a random admin operation. The operations share one rule so that Hypothesis does not pick them too often."""
+        operation = data.draw(
             st.sampled_from(
                 [self.unregister, self.create_topic, self.grow_topic, self.delete_topic, self.elect, self.allocate_producer_ids]
             )
         )
-        deed(data)
+        operation(data)
 
     def unregister(self, data: st.DataObject) -> None:
         node = data.draw(NODES)
@@ -236,13 +238,13 @@ class History(RuleBasedStateMachine):
         node=NODES, key=st.sampled_from(NODE_LISTS), operation=st.sampled_from([ConfigOperation.APPEND, ConfigOperation.SUBTRACT])
     )
     def take_out_of_service(self, node: int, key: str, operation: ConfigOperation) -> None:
-        """Drain or decommission a node, or take it back."""
+        """Drain or decommission a node, or return it to service."""
         change = ConfigChange(key, operation, str(node))
         self.ask(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
 
     @rule(operation=st.sampled_from([ConfigOperation.SET, ConfigOperation.SET, ConfigOperation.DELETE]))
     def balance(self, operation: ConfigOperation) -> None:
-        """Let replicas move by themselves, or cancel such moves."""
+        """Enable or disable automatic replica balancing."""
         self.is_reassigning = True
         change = ConfigChange(DATA_ENABLE, operation, "true")
         self.ask(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
@@ -256,7 +258,7 @@ class History(RuleBasedStateMachine):
 
     @rule(data=st.data())
     def move(self, data: st.DataObject) -> None:
-        """Begin a move, replace one, or (to nowhere) take one back."""
+        """Start, replace or cancel the reassignment of a random partition."""
         image = self.controller.image
         name, key = data.draw(st.sampled_from([(name, key) for key, name in sorted(names(image).items(), key=str)]))
         target = data.draw(st.none() | st.lists(NODES, min_size=1, max_size=4, unique=True).map(tuple))
@@ -280,7 +282,7 @@ class History(RuleBasedStateMachine):
     # --- replication
 
     def led(self) -> list[tuple[str, PartitionState]]:
-        """What is led by a process that runs."""
+        """Return the topic name and state of each partition whose leader is running."""
         image = self.controller.image
         return [
             (name, topic.partitions[index])
@@ -297,7 +299,7 @@ class History(RuleBasedStateMachine):
 
     @rule(lagging=st.sampled_from([0, 0, 1, 2, 3]))
     def produce(self, lagging: int) -> None:
-        """Each leader writes a record, live followers copy its whole log (but for one, perhaps), the high watermark moves."""
+        """Append a record on each leader, replicate it to all live followers but `lagging`, and commit if possible."""
         for name, state in self.led():
             key = (state.topic_id, state.partition)
             leader_log = self.log(key, state.leader)
@@ -318,7 +320,7 @@ class History(RuleBasedStateMachine):
 
     @rule(dropped=st.sampled_from([0, 0, 1, 2, 3]))
     def change_isr(self, dropped: int) -> None:
-        """Each leader takes in the live followers, who copy its log, and drops one that it finds slow, perhaps."""
+        """Make each leader propose an ISR that adds its live followers and omits the node `dropped`."""
         for _, state in self.led():
             key = (state.topic_id, state.partition)
             members = {state.leader}
@@ -352,7 +354,7 @@ class History(RuleBasedStateMachine):
     @precondition(somebody_leads)
     @rule(data=st.data())
     def find_damage(self, data: st.DataObject) -> None:
-        """A replica that is allowed to refetch throws its records away."""
+        """Report a random replica as damaged, and clear its log if the controller excludes it."""
         _, state = data.draw(st.sampled_from(self.led()))
         node = data.draw(st.sampled_from(state.replicas))
         if node not in self.running:
@@ -366,7 +368,10 @@ class History(RuleBasedStateMachine):
 
     @rule(data=st.data(), power_fails_for=st.sampled_from([NODE_IDS, NODE_IDS[:2], NODE_IDS[1:]]))
     def fail_power(self, data: st.DataObject, power_fails_for: tuple[int, ...]) -> None:
-        """Nodes come back in any order, in doubt about the ends of some logs; on one node acknowledged ends have rotted."""
+        """Cut the power of the given nodes, and restart them in random order with torn tails.
+
+        One of the nodes may also lose acknowledged records.
+        """
         for node in power_fails_for:
             self.die(node, fresh_disk=False, noticed=data.draw(st.booleans()))
         rotten = data.draw(st.sampled_from(power_fails_for))
@@ -379,7 +384,10 @@ class History(RuleBasedStateMachine):
             self.heartbeat(node, want_shutdown=False)
 
     def torn_tail(self, key: Key, state: PartitionState, node: int, *, is_rotten: bool) -> None:
-        """Report it. Rot is for replicas beside which another has everything: else records are lost, whatever is decided."""
+        """Report a torn tail for a replica, after dropping half of its log if `is_rotten`.
+
+        Records are dropped only if another replica has all committed records. Otherwise no decision could save them.
+        """
         held, committed = self.log(key, node), self.committed[key]
         others = [self.log(key, other) for other in {*state.isr, *state.elr} - {node}]
         if is_rotten and any(other[: len(committed)] == committed for other in others):
@@ -422,7 +430,7 @@ class History(RuleBasedStateMachine):
                 assert drained.issuperset(able), state
 
     @invariant()
-    def somebody_complete_is_known(self) -> None:
+    def isr_or_elr_has_a_member(self) -> None:
         for key, state in partitions(self.controller.image).items():
             assert state.isr or state.elr or key in self.incomplete, state
 
@@ -439,8 +447,11 @@ class History(RuleBasedStateMachine):
             assert not state.is_moving or not set(state.target) <= set(state.isr), state
 
     @invariant()
-    def the_complete_hold_all_that_is_committed(self) -> None:
-        """The reason for all the rest. Members whose disk was replaced, but who have not come back yet, are not counted."""
+    def isr_and_elr_have_all_committed_records(self) -> None:
+        """Check that every ISR and ELR member has all committed records.
+
+        Members with a torn tail, or with a replaced disk that is not yet registered, are exempt.
+        """
         image = self.controller.image
         for key, state in partitions(image).items():
             for node in (*state.isr, *state.elr):
@@ -466,7 +477,7 @@ def common_length(one: Log, two: Log) -> int:
     return length
 
 
-TestHistory = History.TestCase
+TestHistory = ControllerStateMachine.TestCase
 TestHistory.settings = settings(max_examples=examples(quick=3, rest=24), stateful_step_count=50, deadline=None)
 
 

@@ -1,4 +1,4 @@
-"""Given this partition, a leader proposes another ISR or a replica reports damage: expect exactly this."""
+"""Tests of how the controller handles ISR proposals and reports of damaged replicas."""
 
 from dataclasses import replace
 from typing import Any
@@ -21,8 +21,8 @@ def proposal(new_isr: tuple[int, ...], **fields: Any) -> IsrProposal:
     return structs.replace(IsrProposal(TOPIC_ID, 0, leader_epoch=5, partition_epoch=9, new_isr=new_isr), **fields)
 
 
-def test_a_follower_is_taken_in(controller_of: ControllerOf) -> None:
-    """The reply carries the resulting state, so that the leader needs not wait for its image."""
+def test_a_follower_is_added_to_the_isr(controller_of: ControllerOf) -> None:
+    """An accepted ISR expansion returns the new partition state, so the leader need not wait for its image."""
     controller = controller_of(image_of(partitions=[SHRUNK], min_isr=2))
     decision = controller.decide(AlterIsr(1, 1, (proposal((3, 1, 2), broker_epochs=(3, 1, 2)),)), 0.1)
     assert decision.records == (PartitionChange(TOPIC_ID, 0, 10, isr=(1, 2, 3)),)
@@ -31,7 +31,7 @@ def test_a_follower_is_taken_in(controller_of: ControllerOf) -> None:
 
 
 def test_shrinking_under_min_isr_keeps_the_leaver_eligible(controller_of: ControllerOf) -> None:
-    """Nothing is committed while the ISR is too small; growing to the least size ends the ELR."""
+    """A replica dropped below the minimum ISR joins the ELR, which is cleared when the ISR reaches the minimum again."""
     controller = controller_of(image_of(partitions=[SHRUNK], min_isr=2))
     shrink = controller.decide(AlterIsr(1, 1, (proposal((1,)),)), 0.1)
     assert shrink.records == (PartitionChange(TOPIC_ID, 0, 10, isr=(1,), elr=(2,)),)
@@ -39,8 +39,8 @@ def test_shrinking_under_min_isr_keeps_the_leaver_eligible(controller_of: Contro
     assert grow.records == (PartitionChange(TOPIC_ID, 0, 11, isr=(1, 3), elr=()),)
 
 
-def test_the_set_that_is_held_already_changes_nothing(controller_of: ControllerOf) -> None:
-    """A retry after a lost reply with the newest epoch is answered with the state, without a record."""
+def test_proposing_the_current_isr_changes_nothing(controller_of: ControllerOf) -> None:
+    """Proposing the current ISR again, as after a lost reply, returns the state and writes no record."""
     controller = controller_of(image_of(partitions=[SHRUNK], min_isr=2))
     decision = controller.decide(AlterIsr(1, 1, (proposal((1, 2)),)), 0.1)
     assert decision.records == ()
@@ -64,10 +64,10 @@ def test_the_set_that_is_held_already_changes_nothing(controller_of: ControllerO
         (proposal((1, 2, 3), broker_epochs=(1, 2, 99)), 1, ErrorCode.ineligible_replica),
     ],
 )
-def test_what_does_not_fit_is_refused_alone(
+def test_an_invalid_isr_proposal_fails_only_its_partition(
     controller_of: ControllerOf, asked: IsrProposal, node_id: int, code: ErrorCode
 ) -> None:
-    """Stale epochs, foreign members, a replica that registered anew: refused, while the neighbour in the request succeeds."""
+    """An ISR proposal with a stale epoch or invalid members is refused, and the rest of the request succeeds."""
     neighbour = replace(SHRUNK, partition=1, replicas=(node_id, 3), isr=(node_id,), leader=node_id)
     controller = controller_of(image_of([1, 2, 3, 4], [SHRUNK, neighbour], min_isr=1))
     good = proposal(tuple(sorted((node_id, 3))), partition=1)
@@ -91,14 +91,14 @@ def test_equal_proposals_keep_their_own_epochs_and_a_repeated_one_is_refused(con
 
 
 def test_fenced_followers_are_not_taken_in(controller_of: ControllerOf) -> None:
-    """A leader that has not heard yet of a fencing cannot undo it."""
+    """A leader with outdated metadata cannot add a fenced follower to the ISR."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)], [SHRUNK], min_isr=2))
     reply = controller.decide(AlterIsr(1, 1, (proposal((1, 2, 3)),)), 0.1).reply
     assert isinstance(reply, AlterIsrReply) and reply.partitions[0].error_code is ErrorCode.ineligible_replica
 
 
-def test_an_old_process_changes_no_set(controller_of: ControllerOf) -> None:
-    """The broker epoch of the requester counts for the whole request."""
+def test_alter_isr_with_a_stale_broker_epoch_is_refused(controller_of: ControllerOf) -> None:
+    """An AlterIsr request with a stale broker epoch is refused entirely."""
     controller = controller_of(image_of(partitions=[SHRUNK], min_isr=2))
     with pytest.raises(ClusterError) as refused:
         controller.decide(AlterIsr(1, 99, (proposal((1,)),)), 0.1)
@@ -122,8 +122,10 @@ def test_an_old_process_changes_no_set(controller_of: ControllerOf) -> None:
         (state((2, 1), (2,)), None),
     ],
 )
-def test_a_damaged_replica_leaves_the_sets(controller_of: ControllerOf, before: object, change: PartitionChange | None) -> None:
-    """It is neither in sync nor eligible, as long as another is, and may refetch."""
+def test_a_damaged_replica_leaves_the_isr_and_elr(
+    controller_of: ControllerOf, before: object, change: PartitionChange | None
+) -> None:
+    """A damaged replica leaves the ISR and the ELR, and may refetch, if another complete replica exists."""
     image = image_of([1, 2, broker_record(3, 3, fenced=True)], [before], min_isr=2)  # type: ignore[list-item]
     controller = controller_of(image)
     decision = controller.decide(ReportDamage(1, 1, TOPIC_ID, 0), 0.1)
@@ -133,7 +135,7 @@ def test_a_damaged_replica_leaves_the_sets(controller_of: ControllerOf, before: 
 
 
 def test_the_last_complete_replica_stays_though_damaged(controller_of: ControllerOf) -> None:
-    """Nobody else has the records: it keeps what it can serve, and is told so."""
+    """A damaged replica stays in the ISR if no other replica has the committed records."""
     only = state((1, 2), (1,))
     controller = controller_of(image_of([1, 2], [only], min_isr=1))
     decision = controller.decide(ReportDamage(1, 1, TOPIC_ID, 0), 0.1)

@@ -1,4 +1,4 @@
-"""The controller has the same loads whether or not a leader repeats that a partition is idle."""
+"""Tests of incremental load reports, which omit idle partitions."""
 
 import pytest
 from hypothesis import given

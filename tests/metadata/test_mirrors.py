@@ -1,4 +1,4 @@
-"""The controller's decisions about mirrors."""
+"""Tests of how the controller configures mirrors and tracks mirrored topics."""
 
 from dataclasses import replace
 

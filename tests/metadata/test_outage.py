@@ -1,4 +1,4 @@
-"""After an outage of all nodes: who stays eligible, and whom a leader with a shorter log gives way to."""
+"""Tests of leader eligibility after an outage of all nodes, and of handovers to a replica with a longer log."""
 
 from dataclasses import replace
 
@@ -37,7 +37,7 @@ def test_restarted_brokers_stay_eligible_if_the_last_one_is_silent(controller_of
     assert sets_of(controller)[0] == 1
 
 
-def test_nobody_waits_when_the_last_broker_has_restarted_too(controller_of):
+def test_registration_proceeds_once_the_last_broker_has_restarted_too(controller_of):
     controller = cluster(controller_of, state((1, 2, 3)))
     assert [register(controller, node_id, 0.1) for node_id in (1, 2)] == [NOT_YET, NOT_YET]
     assert register(controller, 3, 0.1) > 0
@@ -45,7 +45,7 @@ def test_nobody_waits_when_the_last_broker_has_restarted_too(controller_of):
     assert register(controller, 1, 0.1) > 0
 
 
-def test_nobody_waits_when_the_last_broker_is_gone_for_certain(controller_of):
+def test_the_isr_becomes_the_elr_at_once_if_the_last_broker_is_known_dead(controller_of):
     controller = cluster(controller_of, state((1, 2, 3)))
     assert [register(controller, node_id, 0.1) for node_id in (1, 2)] == [NOT_YET, NOT_YET]
     controller.on_process_gone(3, 0.1)
@@ -85,7 +85,7 @@ UNCHANGED = (1, (1,), (2, 3))
         (ALONE, {"incomplete": (1,), "partition": 5}, UNCHANGED),
     ],
 )
-def test_the_leader_gives_way_to_node_3(controller_of, partition, finding, expected):
+def test_a_handover_request_changes_the_leader_only_if_it_is_valid(controller_of, partition, finding, expected):
     controller = cluster(controller_of, partition)
     usual = {"topic_id": TOPIC_ID, "partition": 0, "leader_epoch": 0, "follower": 3, "follower_broker_epoch": 3}
     controller.decide(HandoverRequest(1, 1, (Handover(**usual | finding),)), 0.1)

@@ -1,4 +1,4 @@
-"""A Map behaves like a dictionary that is copied at each change, and a change costs little also in a large one."""
+"""Tests that `PersistentMap` behaves like an immutable dictionary, and copies little at each change."""
 
 import copy
 import pickle
@@ -49,7 +49,7 @@ def test_a_missing_key_is_an_error():
 
 
 def test_the_same_value_gives_the_same_map():
-    """Readers of the image compare by identity to find what has changed."""
+    """Setting a key to its current value returns the same map object, since readers detect changes by identity."""
     held = PersistentMap({"orders": (value := object())})
     assert held.set("orders", value) is held
 

@@ -1,4 +1,4 @@
-"""Replicas are spread: leaders evenly, racks apart, neighbours mixed."""
+"""Tests that replica placement spreads leaders and replicas over brokers, hosts and racks."""
 
 from collections import Counter
 from unittest.mock import patch
@@ -43,7 +43,7 @@ def test_without_racks_everything_is_even(data: st.DataObject, nodes: int, count
 
 @given(st.lists(st.sampled_from(["a", "b", "c"]), min_size=1, max_size=9), st.data(), st.integers(1, 20))
 def test_replicas_stand_on_as_many_racks_as_there_are(racks: list[str | None], data: st.DataObject, count: int) -> None:
-    """Whatever the racks' sizes: no two replicas share a rack while another rack is free; leaders stay even."""
+    """No two replicas share a rack while another rack is unused, and leaders stay even, for any rack sizes."""
     replication_factor = data.draw(st.integers(1, min(len(racks), 4)))
     placed = Placer(image_with_racks(racks)).place((), count, replication_factor)
     for replicas in placed:
@@ -53,7 +53,10 @@ def test_replicas_stand_on_as_many_racks_as_there_are(racks: list[str | None], d
 
 @given(st.lists(st.sampled_from(["a1", "a2", "b1", "b2", None]), min_size=1, max_size=9), st.data(), st.integers(1, 20))
 def test_replicas_stand_on_as_many_hosts_as_there_are(hosts: list[str | None], data: st.DataObject, count: int) -> None:
-    """Of a rack's hosts, too; a node without a host is one of its own. Then a node leaves, and the same holds for what it had."""
+    """Replicas use as many hosts and racks as possible, and a replacement replica also prefers an unused host.
+
+    A node without a host counts as its own host.
+    """
     image = image_of([broker_record(node, node + 1, rack=host and host[0], host=host) for node, host in enumerate(hosts)])
     places = {node: (host or node, host and host[0]) for node, host in enumerate(hosts)}
     replication_factor = data.draw(st.integers(1, min(len(hosts), 4)))
@@ -78,8 +81,8 @@ def test_replicas_stand_on_as_many_hosts_as_there_are(hosts: list[str | None], d
 
 
 @given(st.lists(st.sampled_from(["a", "b", None]), min_size=1, max_size=5), st.data(), st.integers(1, 80))
-def test_a_repeated_pattern_is_what_single_choices_give(racks: list[str | None], data: st.DataObject, count: int) -> None:
-    """Also in a cluster that is uneven already, and for the next topic of the request."""
+def test_the_placement_fast_path_matches_placing_each_partition(racks: list[str | None], data: st.DataObject, count: int) -> None:
+    """The fast path that repeats a placement pattern gives the same result as placing each partition separately."""
     factors = st.integers(1, len(racks))
     topics = [(data.draw(st.integers(1, 4)), data.draw(factors)), (count, data.draw(factors)), (5, data.draw(factors))]
     quick, simple = Placer(image_with_racks(racks)), Placer(image_with_racks(racks))
@@ -89,8 +92,8 @@ def test_a_repeated_pattern_is_what_single_choices_give(racks: list[str | None],
             assert placed == simple.place((), partitions, replication_factor)
 
 
-def test_a_death_does_not_burden_one_neighbour() -> None:
-    """The second replicas of what one broker leads are spread over all others."""
+def test_the_failover_targets_of_a_broker_are_spread_evenly() -> None:
+    """The partitions that one broker leads have their second replicas spread evenly over all other brokers."""
     placed = Placer(image_with_racks([None] * 6)).place((), 30, 2)
     for leader in range(6):
         seconds = Counter(replicas[1] for replicas in placed if replicas[0] == leader)
@@ -98,7 +101,7 @@ def test_a_death_does_not_burden_one_neighbour() -> None:
 
 
 def test_both_survivors_of_three_take_over_what_the_third_led() -> None:
-    """Each holds every replica then: it is their order that tells who leads next."""
+    """With three brokers and three replicas, the replica order splits a failover evenly between both survivors."""
     placed = Placer(image_with_racks([None] * 3)).place((), 50, 3)
     heirs = Counter(replicas[:2] for replicas in placed)
     assert len(heirs) == 6
@@ -106,20 +109,20 @@ def test_both_survivors_of_three_take_over_what_the_third_led() -> None:
 
 
 def test_small_topics_share_the_cluster() -> None:
-    """Many topics of one partition: the brokers take turns in leading them."""
+    """Many single-partition topics get their leaders and replicas spread evenly over the brokers."""
     placer = Placer(image_with_racks([None] * 3))
     placed = [placer.place((), 1, 2)[0] for _ in range(9)]
     assert spread(leaders_of(placed), 3) == 0 and spread(holders_of(placed), 3) == 0
 
 
 def test_more_partitions_keep_the_balance_of_the_topic() -> None:
-    """What a topic has already counts when it grows."""
+    """New partitions are placed so that the topic's leaders are even, counting its existing partitions."""
     existing = [(0, 1), (0, 2)]
     placed = Placer(image_with_racks([None] * 3)).place(existing, 4, 2)
     assert spread(leaders_of(existing + placed), 3) == 0
 
 
-def test_what_the_cluster_holds_breaks_ties_only() -> None:
+def test_the_load_of_other_topics_only_breaks_ties() -> None:
     """A newly added, empty broker does not get all leaders of the next topic."""
     image = image_of([1, 2, 3], [state((1, 2), partition=index) for index in range(6)])
     assert leaders_of(Placer(image).place((), 3, 1)) == Counter({1: 1, 2: 1, 3: 1})
@@ -127,21 +130,21 @@ def test_what_the_cluster_holds_breaks_ties_only() -> None:
 
 
 def test_fenced_brokers_follow_where_live_ones_are_too_few() -> None:
-    """As in Kafka: who is down for an hour keeps nobody from creating topics. They never come first."""
+    """Fenced brokers get follower replicas only if there are too few live brokers, as in Kafka."""
     placer = Placer(image_of([broker_record(1, 1), broker_record(2, 2, fenced=True), broker_record(3, 3)]))
     assert placer.broker_count == 3
     assert set(holders_of(placer.place((), 4, 2))) == {1, 3}
     assert all(replicas[2] == 2 and {1, 3} == set(replicas[:2]) for replicas in placer.place((), 4, 3))
 
 
-def test_a_rack_of_its_own_is_more_than_being_live() -> None:
-    """The replica stands apart once its broker is back."""
+def test_rack_diversity_takes_priority_over_liveness() -> None:
+    """Placement prefers a fenced broker in an unused rack to a live broker in the leader's rack."""
     image = image_of([broker_record(1, 1, rack="a"), broker_record(2, 2, rack="a"), broker_record(3, 3, rack="b", fenced=True)])
     assert all(replicas[1] == 3 for replicas in Placer(image).place((), 4, 2))
 
 
 def test_without_a_live_broker_nothing_can_be_placed() -> None:
-    """Nobody could lead it. One that shuts down takes nothing new."""
+    """The placer counts no brokers if none is live, and does not count a broker that is shutting down."""
     assert Placer(image_of([broker_record(1, 1, fenced=True)])).broker_count == 0
     leaving = structs.replace(broker_record(2, 2), in_shutdown=True)
     assert Placer(image_of([broker_record(1, 1), leaving])).broker_count == 1
@@ -156,7 +159,10 @@ def three_hosts(configs: dict[str, str], **of_third: bool) -> Image:
     "image", [three_hosts({}, fenced=True), three_hosts({}, in_shutdown=True), three_hosts({DRAINED_NODES: "301,302"})]
 )
 def test_a_host_that_restarts_still_gets_its_replicas(image: Image) -> None:
-    """It leads none of them, and gets none that other hosts can take. A decommission waits until it is up."""
+    """A fenced, stopping or drained host gets follower replicas only if they would otherwise share a host.
+
+    A decommission that needs this host waits until it is up.
+    """
     placed = Placer(image).place((), 12, 3)
     assert all({node // 100 for node in replicas} == {1, 2, 3} and replicas[2] > 300 for replicas in placed)
     assert max(holders_of(Placer(image).place((), 12, 2))) == 201

@@ -1,4 +1,4 @@
-"""Leaders report a slow node: expect exactly these ISRs, at these times."""
+"""Tests of how the controller puts a slow node on probation, which removes the node from ISRs."""
 
 from dataclasses import replace
 
@@ -57,7 +57,7 @@ def test_a_slow_node_stops_following_at_once_and_leading_after_a_session_timeout
         (replace(state((1, 2, 3, 4), (1, 2, 3)), adding=(4,), removing=(2,)), 2),  # the move would never end
     ],
 )
-def test_a_set_that_needs_the_node_keeps_it(controller_of, partition, min_isr):
+def test_an_isr_that_needs_the_slow_node_keeps_it(controller_of, partition, min_isr):
     controller = controller_of(cluster([partition], (1, 2, 3, 4), min_isr))
     for now in (0.1, 1.1, 2.1):
         report(controller, 3, now)
@@ -65,7 +65,7 @@ def test_a_set_that_needs_the_node_keeps_it(controller_of, partition, min_isr):
     assert sets(controller) == [(1, partition.isr)]
 
 
-def test_a_set_that_grows_loses_the_node_later(controller_of):
+def test_the_slow_node_leaves_an_isr_once_the_isr_has_grown(controller_of):
     controller = controller_of(cluster([state((1, 2, 3), (1, 3))]))
     report(controller, 3, 0.1)
     controller.decide(AlterIsr(1, 1, (IsrProposal(TOPIC_ID, 0, 0, 0, (1, 2, 3)),)), 0.2)
@@ -86,7 +86,7 @@ def test_the_probation_grows_with_each_relapse_up_to_a_limit(controller_of):
 
 
 def test_a_node_on_probation_cannot_report_others(controller_of):
-    """Both ends of a slow link see the other one as slow."""
+    """Reports from a node on probation are ignored, because each end of a slow link sees the other as slow."""
     controller = controller_of(cluster())
     report(controller, 3, 0.1)
     assert report(controller, 1, 0.2, reporter=3).records == ()
@@ -100,7 +100,7 @@ def test_no_node_is_excluded_if_most_are_slow(controller_of):
 
 
 def test_one_node_cannot_put_two_others_on_probation(controller_of):
-    """Node 3 has slow links to the nodes 1 and 2, and reports first."""
+    """A node with slow links to two peers ends up alone on probation, even if it reports the peers first."""
     controller = controller_of(cluster(brokers=range(1, 6)))
     for now in (0.1, 0.6, 1.1, 1.6, 2.1):
         for node, reporter in ((1, 3), (2, 3), (3, 1), (3, 2)):
@@ -117,7 +117,7 @@ def test_the_first_reported_pause_counts_towards_the_time_that_a_leader_gets(con
         assert sets(controller)[0][0] == leader
 
 
-def test_pauses_of_a_shared_machine_change_no_set(controller_of):
+def test_pauses_of_a_shared_machine_change_no_isr(controller_of):
     controller = controller_of(cluster())
     before = sets(controller)
     for now in (0.0, 0.8, 1.6, 2.4):
@@ -139,7 +139,7 @@ def test_pauses_of_a_shared_machine_change_no_set(controller_of):
         (5, (3, 4, 5), 0.2, True),
     ],
 )
-def test_waits_for_a_cpu_count_only_if_most_nodes_have_none(controller_of, nodes, with_cpu, now, is_accepted):
+def test_a_lack_of_cpu_leads_to_probation_only_if_most_nodes_have_enough(controller_of, nodes, with_cpu, now, is_accepted):
     controller = controller_of(cluster(brokers=range(1, nodes + 1)))
     for node in range(1, nodes + 1):
         controller.decide(BrokerHeartbeat(node, node, caught_up=True, has_cpu=True), 0.1)

@@ -1,4 +1,4 @@
-"""Given this partition, its replicas are to be elsewhere: expect exactly these records."""
+"""Tests of how the controller starts, completes, replaces and cancels partition reassignments."""
 
 from dataclasses import replace
 
@@ -49,7 +49,10 @@ def alter(
 
 
 def propose(controller: Controller, leader: int, isr: tuple[int, ...]) -> tuple[Record, ...]:
-    """The leader, which has registered with its own number as epoch, proposes on the newest state."""
+    """Propose a new ISR as the leader, check that it is accepted, and return the records written.
+
+    The leader's broker epoch must equal its node id.
+    """
     held = partition_of(controller)
     proposal = IsrProposal(TOPIC_ID, 0, leader_epoch=held.leader_epoch, partition_epoch=held.partition_epoch, new_isr=isr)
     decision = controller.decide(AlterIsr(leader, leader, (proposal,)), 0.1)
@@ -66,8 +69,8 @@ def partition_of(controller: Controller) -> PartitionState:
 # --- moving
 
 
-def test_a_move_begins_with_the_union_of_both_places(controller_of: ControllerOf) -> None:
-    """The new replicas come first, so that the new preferred leader is one of them; leader, ISR and leader epoch stay."""
+def test_a_move_begins_with_the_union_of_old_and_new_replicas(controller_of: ControllerOf) -> None:
+    """A reassignment starts by listing the new replicas before the old ones, and keeps the leader, ISR and leader epoch."""
     controller = controller_of(image(state((1, 2, 3))))
     records, result = alter(controller, (4, 5, 6))
     assert records == (PartitionChange(TOPIC_ID, 0, 1, replicas=(4, 5, 6, 1, 2, 3), adding=(4, 5, 6), removing=(1, 2, 3)),)
@@ -76,7 +79,7 @@ def test_a_move_begins_with_the_union_of_both_places(controller_of: ControllerOf
 
 
 def test_a_move_ends_in_the_record_that_completes_the_in_sync_set(controller_of: ControllerOf) -> None:
-    """Two of three are not enough; with the third, the old replicas go, and the first of the new leads."""
+    """When the last new replica joins the ISR, the same record removes the old replicas and elects a new leader."""
     controller = controller_of(image(MOVING, min_isr=2))
     assert propose(controller, 1, (1, 2, 3, 5, 6)) == (PartitionChange(TOPIC_ID, 0, 1, isr=(1, 2, 3, 5, 6)),)
     ended = propose(controller, 1, (1, 2, 3, 4, 5, 6))
@@ -87,7 +90,7 @@ def test_a_move_ends_in_the_record_that_completes_the_in_sync_set(controller_of:
 
 
 def test_a_leader_that_stays_leads_on_in_a_new_epoch(controller_of: ControllerOf) -> None:
-    """What the replica that goes has said, or is still to say, must not count if it is brought back."""
+    """Removing a replica raises the leader epoch even if the leader stays, which fences that replica's old messages."""
     moving = replace(state((4, 2, 1), (1, 2), leader=2), adding=(4,), removing=(1,))
     controller = controller_of(image(moving))
     ended = propose(controller, 2, (1, 2, 4))
@@ -95,8 +98,8 @@ def test_a_leader_that_stays_leads_on_in_a_new_epoch(controller_of: ControllerOf
     assert partition_of(controller).leader == 2
 
 
-def test_what_needs_no_new_replica_is_over_at_once(controller_of: ControllerOf) -> None:
-    """A smaller number of replicas, or another order of the same."""
+def test_a_move_without_new_replicas_completes_at_once(controller_of: ControllerOf) -> None:
+    """A reassignment that only removes or reorders in-sync replicas completes immediately."""
     controller = controller_of(image(state((1, 2, 3))))
     fewer = PartitionChange(TOPIC_ID, 0, 1, isr=(2, 3), leader=3, leader_epoch=1, replicas=(3, 2))
     assert alter(controller, (3, 2))[0] == (fewer,)
@@ -104,8 +107,8 @@ def test_what_needs_no_new_replica_is_over_at_once(controller_of: ControllerOf) 
     assert alter(controller, (2, 3)) == ((), ReassignmentResult("events", 0, ErrorCode.none, None))
 
 
-def test_a_smaller_set_waits_for_who_stays(controller_of: ControllerOf) -> None:
-    """No complete replica goes before all who stay are complete."""
+def test_replicas_are_removed_only_when_the_remaining_ones_are_in_sync(controller_of: ControllerOf) -> None:
+    """A reassignment removes no replica until all remaining replicas are in sync."""
     controller = controller_of(image(state((1, 2, 3), (1, 2))))
     assert alter(controller, (3,))[0] == (PartitionChange(TOPIC_ID, 0, 1, replicas=(3, 1, 2), removing=(1, 2)),)
     ended = propose(controller, 1, (1, 2, 3))
@@ -113,16 +116,16 @@ def test_a_smaller_set_waits_for_who_stays(controller_of: ControllerOf) -> None:
 
 
 def test_more_replicas_count_for_min_isr_when_they_are_there(controller_of: ControllerOf) -> None:
-    """From one replica to two under min.insync.replicas=2: commits go on during the copying, on one, as before."""
+    """An added replica raises the effective minimum ISR only after the move, so commits continue during the copy."""
     controller = controller_of(image(state((1,)), min_isr=2))
     assert alter(controller, (1, 2))[0] == (PartitionChange(TOPIC_ID, 0, 1, replicas=(1, 2), adding=(2,)),)
     assert propose(controller, 1, (1, 2)) == (PartitionChange(TOPIC_ID, 0, 2, isr=(1, 2), adding=()),)
-    # From here on two are needed: who leaves is eligible.
+    # From here on two are needed: a replica that leaves the ISR joins the ELR.
     assert propose(controller, 1, (1,)) == (PartitionChange(TOPIC_ID, 0, 3, isr=(1,), elr=(2,)),)
 
 
-def test_the_target_being_moved_to_already_changes_nothing(controller_of: ControllerOf) -> None:
-    """A retry."""
+def test_repeating_a_running_move_changes_nothing(controller_of: ControllerOf) -> None:
+    """Repeating the request for a running reassignment writes no records."""
     assert alter(controller_of(image(MOVING)), (4, 5, 6))[0] == ()
 
 
@@ -130,7 +133,7 @@ def test_the_target_being_moved_to_already_changes_nothing(controller_of: Contro
 
 
 def test_another_target_replaces_the_one_under_way(controller_of: ControllerOf) -> None:
-    """What came with the first and is not in the second goes, also from the ISR, and the epoch rises for it."""
+    """A new reassignment target drops the replicas that only the previous target added, and raises the leader epoch."""
     controller = controller_of(image(replace(MOVING, isr=(1, 2, 3, 4, 5))))
     records, _ = alter(controller, (5, 1))
     assert records == (PartitionChange(TOPIC_ID, 0, 1, isr=(1, 5), leader_epoch=1, replicas=(5, 1), adding=(), removing=()),)
@@ -139,8 +142,8 @@ def test_another_target_replaces_the_one_under_way(controller_of: ControllerOf) 
     assert records == (PartitionChange(TOPIC_ID, 0, 1, leader_epoch=1, replicas=(6, 2, 1, 3), adding=(6,), removing=(1, 3)),)
 
 
-def test_another_target_keeps_the_only_one_who_is_complete(controller_of: ControllerOf) -> None:
-    """Only 4, which came with the first move, is in sync: it stays until the second is complete."""
+def test_a_new_target_keeps_the_only_complete_replica(controller_of: ControllerOf) -> None:
+    """If the only in-sync replica came from a replaced reassignment, it stays until the new reassignment completes."""
     alone = replace(MOVING, isr=(4,), leader=4)
     controller = controller_of(image(alone))
     records, _ = alter(controller, (5, 6))
@@ -149,8 +152,8 @@ def test_another_target_keeps_the_only_one_who_is_complete(controller_of: Contro
     assert ended == (PartitionChange(TOPIC_ID, 0, 2, isr=(5, 6), leader=5, leader_epoch=1, replicas=(5, 6), removing=()),)
 
 
-def test_a_move_is_taken_back(controller_of: ControllerOf) -> None:
-    """What was added goes, whether in sync or not; the leader is elected anew if it is among those."""
+def test_cancelling_a_move_removes_the_added_replicas(controller_of: ControllerOf) -> None:
+    """Cancelling a reassignment removes the added replicas, and elects a new leader if one of them was leading."""
     controller = controller_of(image(replace(MOVING, isr=(1, 2, 4), leader=4)))
     records, result = alter(controller, None)
     assert result.error_code is ErrorCode.none
@@ -159,8 +162,8 @@ def test_a_move_is_taken_back(controller_of: ControllerOf) -> None:
     )
 
 
-def test_taking_back_loses_nothing(controller_of: ControllerOf) -> None:
-    """Where only an added replica is in sync, that would be an unclean election: refused, unless the topic allows those."""
+def test_cancelling_a_move_is_refused_if_it_could_lose_records(controller_of: ControllerOf) -> None:
+    """If only an added replica is in sync, cancelling the reassignment requires unclean leader election."""
     alone = replace(MOVING, isr=(4,), leader=4)
     records, result = alter(controller_of(image(alone)), None)
     assert (records, result.error_code) == ((), ErrorCode.invalid_replica_assignment)
@@ -171,8 +174,8 @@ def test_taking_back_loses_nothing(controller_of: ControllerOf) -> None:
     assert (partition_of(allowed).leader, partition_of(allowed).isr) == (1, (1,))
 
 
-def test_taking_back_elects_who_is_eligible(controller_of: ControllerOf) -> None:
-    """2 left when the ISR was too small for commits, and so is complete."""
+def test_cancelling_a_move_elects_an_elr_member(controller_of: ControllerOf) -> None:
+    """Cancelling a reassignment elects an original replica from the ELR if none is in the ISR."""
     controller = controller_of(image(replace(MOVING, isr=(4,), elr=(2,), leader=4), min_isr=2))
     _, result = alter(controller, None)
     assert result.error_code is ErrorCode.none
@@ -183,7 +186,7 @@ def test_taking_back_elects_who_is_eligible(controller_of: ControllerOf) -> None
 
 
 def test_a_target_that_dies_holds_the_move_until_it_is_back_or_another_is_named(controller_of: ControllerOf) -> None:
-    """The partition is led and written all the time."""
+    """A reassignment stays pending when a target node dies or is unregistered, and accepts a new target."""
     controller = controller_of(image(replace(MOVING, isr=(1, 2, 3, 4, 5))))
     controller.on_process_gone(5, 0.2)
     assert partition_of(controller).isr == (1, 2, 3, 4) and partition_of(controller).is_moving
@@ -194,7 +197,7 @@ def test_a_target_that_dies_holds_the_move_until_it_is_back_or_another_is_named(
 
 
 def test_sources_that_die_do_not_stop_the_move(controller_of: ControllerOf) -> None:
-    """With 1 and 2 gone, 3 leads; when it has completed the targets it may go as well."""
+    """A reassignment completes although two of the three original replicas die."""
     controller = controller_of(image(MOVING))
     controller.on_process_gone(1, 0.2)
     controller.on_process_gone(2, 0.3)
@@ -204,7 +207,7 @@ def test_sources_that_die_do_not_stop_the_move(controller_of: ControllerOf) -> N
 
 
 def test_an_election_can_end_a_move(controller_of: ControllerOf) -> None:
-    """The only one who is to stay is elected from the eligible: nothing else is waited for."""
+    """Electing the only target replica from the ELR also completes the reassignment."""
     held = replace(state((2, 1), (), elr=(2,), leader=NO_LEADER), removing=(1,))
     controller = controller_of(image_of([1, broker_record(2, 2)], [held], min_isr=2))
     decision = controller.tick(0.1)
@@ -214,7 +217,7 @@ def test_an_election_can_end_a_move(controller_of: ControllerOf) -> None:
 
 
 def test_a_topic_can_be_deleted_and_grown_while_it_moves(controller_of: ControllerOf) -> None:
-    """New partitions get as many replicas as the move ends with, not as many as there are in between."""
+    """During a reassignment, new partitions get the target's replication factor, and the topic can be deleted."""
     controller = controller_of(image(MOVING))
     controller.decide(CreatePartitions((NewPartitions("events", 2),)), 0.1)
     grown = controller.image.partition("events", 1)
@@ -238,13 +241,13 @@ def test_a_topic_can_be_deleted_and_grown_while_it_moves(controller_of: Controll
     ],
 )
 def test_a_bad_target_is_refused(controller_of: ControllerOf, target: tuple[int, ...] | None, code: ErrorCode) -> None:
-    """Each with a sentence, and without a record."""
+    """An invalid reassignment target is refused with an error message, and writes no record."""
     records, result = alter(controller_of(image(state((1, 2, 3)))), target)
     assert (records, result.error_code) == ((), code) and result.error_message
 
 
 def test_an_unknown_partition_is_refused_alone(controller_of: ControllerOf) -> None:
-    """Its neighbour in the request is moved."""
+    """Reassigning an unknown partition fails without affecting the other partitions of the request."""
     controller = controller_of(image(state((1, 2, 3))))
     asked = (Reassignment("events", 7, (1,)), Reassignment("other", 0, None), Reassignment("events", 0, (4,)))
     decision = controller.decide(AlterReassignments(asked), 0.1)
@@ -254,8 +257,8 @@ def test_an_unknown_partition_is_refused_alone(controller_of: ControllerOf) -> N
     assert len(decision.records) == 1
 
 
-def test_the_number_of_replicas_can_be_held_fast(controller_of: ControllerOf) -> None:
-    """KIP-860: compared with where a move under way leads to."""
+def test_a_request_can_forbid_changing_the_replication_factor(controller_of: ControllerOf) -> None:
+    """A request can forbid changing the replication factor, which a running move takes from its target (KIP-860)."""
     _, result = alter(controller_of(image(state((1, 2, 3)))), (4, 5), allow_factor=False)
     assert result.error_code is ErrorCode.invalid_replication_factor
     _, result = alter(controller_of(image(MOVING)), (1, 2, 3), allow_factor=False)
@@ -268,7 +271,7 @@ def test_the_number_of_replicas_can_be_held_fast(controller_of: ControllerOf) ->
 
 
 def test_a_move_outlives_its_controller(controller_of: ControllerOf) -> None:
-    """It is in the image, the snapshot and the log, so the next controller ends it."""
+    """A new controller that starts from a snapshot completes a running reassignment."""
     held = image(MOVING)
     controller = controller_of(load_image(dump_image(held)))
     propose(controller, 1, (1, 2, 3, 4, 5, 6))
@@ -276,7 +279,7 @@ def test_a_move_outlives_its_controller(controller_of: ControllerOf) -> None:
 
 
 def test_records_from_before_there_were_moves_are_read() -> None:
-    """They say nothing of replicas that come or go."""
+    """Partition records without the fields `adding` and `removing` decode as having no reassignment."""
     written = metadata_pb2.PartitionState(topic_id=TOPIC_ID.bytes, replicas=[1, 2], isr=[1, 2], leader=1)
     change = metadata_pb2.PartitionChange(topic_id=TOPIC_ID.bytes, partition_epoch=1, isr=metadata_pb2.NodeIds(items=[1]))
     batch = metadata_pb2.Batch(
@@ -292,7 +295,7 @@ def test_records_from_before_there_were_moves_are_read() -> None:
 
 
 @pytest.mark.parametrize(("adding", "removing"), [((4,), ()), ((), (4,)), ((1,), (1,)), ((1, 2, 3), ()), ((), (1, 2, 3))])
-def test_a_move_that_cannot_be_is_corrupt(adding: tuple[int, ...], removing: tuple[int, ...]) -> None:
-    """Members that are no replicas, both at once, from nowhere, to nowhere."""
+def test_an_inconsistent_reassignment_state_is_corrupt(adding: tuple[int, ...], removing: tuple[int, ...]) -> None:
+    """A partition is corrupt if `adding` and `removing` overlap, or if either names a non-replica or all replicas."""
     with pytest.raises(CorruptRecord):
         check_partition(replace(state((1, 2, 3)), adding=adding, removing=removing))

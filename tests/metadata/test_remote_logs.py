@@ -1,4 +1,4 @@
-"""The controller's decisions about tiered storage."""
+"""Tests of how the controller records remote logs and validates tiered storage settings."""
 
 from dataclasses import replace
 
@@ -75,12 +75,12 @@ def test_settings_are_refused_as_in_kafka(configs: dict[str, str], reason: str) 
 
 
 @pytest.mark.parametrize(("cluster", "reason"), [({"level": 2}, "needs level 3"), ({"defaults": {}}, "set remote_storage_url")])
-def test_it_needs_the_level_and_a_store(cluster: dict, reason: str) -> None:
+def test_tiered_storage_needs_level_3_and_an_object_store(cluster: dict, reason: str) -> None:
     (result,) = controller_of({}, **cluster).decide(alteration("events", TIERED), 0.0, NO_DATA).reply.resources
     assert reason in result.error_message
 
 
-def test_switching_it_off_forgets_the_remote_log_and_ends_the_leader_epoch() -> None:
+def test_disabling_tiering_drops_the_remote_log_and_raises_the_leader_epoch() -> None:
     controller = controller_of()
     extend(controller, FIRST)
     controller.decide(
@@ -90,7 +90,7 @@ def test_switching_it_off_forgets_the_remote_log_and_ends_the_leader_epoch() -> 
     assert controller.image.partition("events", 0).leader_epoch == 5
 
 
-def test_a_snapshot_keeps_it_and_a_deletion_of_the_topic_does_not() -> None:
+def test_a_remote_log_survives_a_snapshot_but_not_the_deletion_of_its_topic() -> None:
     controller = controller_of()
     extend(controller, FIRST)
     for bucket in (Bucket(uuid(1), False), Bucket(uuid(2), True), Bucket(uuid(1), True), Bucket(uuid(1), False)):

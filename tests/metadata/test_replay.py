@@ -1,4 +1,4 @@
-"""Each record does to the image what it says, and one that does not fit is called corruption."""
+"""Tests of replaying metadata records into the image, and of detecting inconsistent records."""
 
 from dataclasses import replace
 from typing import Any
@@ -26,7 +26,7 @@ EMPTY = Image(cluster_id="test")
 
 
 def test_broker_registers_is_fenced_and_leaves() -> None:
-    """A broker's life: registered, fenced, registered anew with a greater epoch, removed."""
+    """The image follows a broker through registration, fencing, a new registration, and removal."""
     image = replay(EMPTY, broker_record(1, 7))
     assert (image.is_live(1), image.next_broker_epoch) == (True, 8)
     image = replay(image, BrokerChange(1, 7, fenced=True, in_shutdown=True))
@@ -36,8 +36,8 @@ def test_broker_registers_is_fenced_and_leaves() -> None:
     assert replay(image, UnregisterBroker(1, 8)).brokers.get(1) is None
 
 
-def test_topic_comes_and_goes_whole() -> None:
-    """Removing a topic takes its partitions, its id and its settings with it."""
+def test_removing_a_topic_removes_all_its_state() -> None:
+    """Removing a topic also removes its partitions, id and settings from the image."""
     image = image_of(partitions=[state((1, 2, 3))], topic_configs={"retention.ms": "1"})
     assert image.partition("events", 0) == state((1, 2, 3)) and image.topic_names[TOPIC_ID] == "events"
     image = replay(image, RemoveTopic(TOPIC_ID))
@@ -45,7 +45,7 @@ def test_topic_comes_and_goes_whole() -> None:
 
 
 def test_change_leaves_what_it_does_not_name() -> None:
-    """None is "as before", and an empty tuple is a value."""
+    """In a PartitionChange, None keeps a field's value, while an empty tuple replaces it."""
     image = image_of(partitions=[state((1, 2, 3))])
     image = replay(image, PartitionChange(TOPIC_ID, 0, 5, isr=(1, 2)))
     assert image.partition("events", 0) == replace(state((1, 2, 3), (1, 2)), partition_epoch=5)
@@ -54,8 +54,8 @@ def test_change_leaves_what_it_does_not_name() -> None:
     assert replay(image, change).partition("events", 0) == expected
 
 
-def test_settings_are_set_and_taken_back() -> None:
-    """A value of None takes a setting back; taking back what is not there is nothing."""
+def test_config_records_set_and_delete_settings() -> None:
+    """A config record with the value None deletes the setting, and does nothing if the setting is absent."""
     key = ("events", "retention.ms")
     image = image_of(partitions=[state((1,))])
     image = replay(image, ConfigRecord(ResourceKind.TOPIC, *key, "5"))
@@ -68,7 +68,7 @@ def test_settings_are_set_and_taken_back() -> None:
 
 
 def test_index_moves_with_the_entry() -> None:
-    """All records of an entry share its index; an empty entry moves it too."""
+    """The image takes the index of each replayed entry, even if the entry has no records."""
     assert replay_all(EMPTY, (ProducerIds(1000, 1),), 9) == replace(EMPTY, next_producer_id=1000, index=9)
     assert replay_all(EMPTY, (), 10).index == 10
 
@@ -106,7 +106,7 @@ CHANGE: dict[str, Any] = {"topic_id": TOPIC_ID, "partition": 0, "partition_epoch
     ids=repr,
 )
 def test_a_record_that_does_not_fit_is_corruption(record: Record) -> None:
-    """Epochs that fall, members that are no replicas, things that are unknown or doubled: the node must stop, not guess."""
+    """Replaying a record with a stale epoch, invalid members, or an unknown or duplicate id raises CorruptRecord."""
     image = image_of(partitions=[state((1, 2, 3), leader_epoch=3, partition_epoch=5)])
     with pytest.raises(CorruptRecord):
         replay(image, record)

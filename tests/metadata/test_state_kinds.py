@@ -1,4 +1,4 @@
-"""Each setting of topics and each kind of stored record has a declaration of what becomes of it when the cluster moves."""
+"""Tests that every setting and record type declares how mirrors and restores handle it."""
 
 from collections import Counter
 from typing import get_args

@@ -1,4 +1,4 @@
-"""A failover with too many changes for one decision is made in parts, and ends as the whole would."""
+"""Tests of failovers that are too large for one controller decision, and are split into parts."""
 
 import pytest
 from msgspec import structs
@@ -79,7 +79,7 @@ def test_a_second_failure_is_also_applied_to_the_parts_that_were_done(controller
 def test_a_broker_that_fails_during_a_fail_over_leads_again_without_the_first(
     controller_of: ControllerOf, limit: int, replicas: int, min_isr: int, second: str
 ) -> None:
-    """Node 1 never returns, so node 2 must stay eligible wherever the ISR is too small without both."""
+    """A broker that fails during another broker's failover stays eligible, and can lead without the first broker."""
     controller = controller_of(wide(replicas, min_isr=min_isr), changes_at_once_max=limit)
     beat(controller, 3, 0.0)  # a restarted broker waits for brokers that have not contacted this controller
     controller.on_process_gone(1, 0.1)
@@ -98,7 +98,7 @@ def test_a_broker_that_fails_during_a_fail_over_leads_again_without_the_first(
 
 
 def test_a_broker_that_returns_half_way_keeps_the_rest(controller_of: ControllerOf) -> None:
-    """Its session is confirmed again, so it acknowledges writes to what it leads."""
+    """A broker that is unfenced during its failover stays in the ISRs that were not yet changed."""
     controller = controller_of(wide(), changes_at_once_max=3)
     controller.on_process_gone(1, 0.1)
     assert not beat(controller, 1, 0.2).fenced
@@ -117,7 +117,10 @@ def test_a_topic_may_be_deleted_half_way(controller_of: ControllerOf) -> None:
 
 @pytest.mark.parametrize("disk", [1, 77])
 def test_a_new_process_is_registered_only_with_the_last_part(controller_of: ControllerOf, disk: int) -> None:
-    """Otherwise it would lead in the epochs of the old process, or count as complete with an empty disk."""
+    """A restarted broker is registered only when the failover of its old process is complete.
+
+    Otherwise it would lead in the epochs of the old process, or count as complete with an empty disk.
+    """
     controller, attempts = controller_of(wide(2), changes_at_once_max=2), 0
     controller.on_process_gone(1, 0.1)
     while (decision := controller.decide(restart(disk), 0.2)).reply == RegisterBrokerReply(NOT_YET):

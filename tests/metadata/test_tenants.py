@@ -1,4 +1,4 @@
-"""The controller's limits for tenants that need several brokers, or a mirror."""
+"""Tests of the tenant limits on replication factor, and on the retention of mirrored topics."""
 
 from dataclasses import replace
 

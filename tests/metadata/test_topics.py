@@ -1,4 +1,4 @@
-"""Given this cluster, topics are created, grown, deleted, or refused with Kafka's codes."""
+"""Tests of how the controller creates, grows and deletes topics, and of its Kafka error codes."""
 
 from typing import Any
 
@@ -33,8 +33,8 @@ def created(reply: object) -> tuple[CreatedTopic, ...]:
     return reply.topics
 
 
-def test_a_topic_is_created_whole(controller_of: ControllerOf) -> None:
-    """Topic, settings and partitions come in one decision; all replicas begin in sync."""
+def test_a_topic_is_created_in_one_decision(controller_of: ControllerOf) -> None:
+    """One decision creates the topic, its settings and its partitions, with all replicas in sync."""
     controller = controller_of(image_of())
     new = NewTopic("orders", 2, 2, configs=(ConfigEntry("retention.ms", " 5 "),))
     decision = controller.decide(CreateTopics((new,)), 0.1)
@@ -49,14 +49,14 @@ def test_a_topic_is_created_whole(controller_of: ControllerOf) -> None:
 
 
 def test_numbers_left_out_come_from_the_configuration(controller_of: ControllerOf) -> None:
-    """-1 is num.partitions and default.replication.factor."""
+    """A new topic without explicit counts uses `num.partitions` and `default.replication.factor`."""
     controller = controller_of(image_of(), broker_defaults={"num.partitions": "4", "default.replication.factor": "3"})
     (result,) = created(controller.decide(CreateTopics((NewTopic("orders"),)), 0.1).reply)
     assert (result.num_partitions, result.replication_factor) == (4, 3)
 
 
 def test_replicas_may_be_assigned_by_hand(controller_of: ControllerOf) -> None:
-    """Fenced brokers may be named: they begin out of sync, and the first live one leads."""
+    """A manual assignment may include fenced brokers, which start outside the ISR. The first live replica leads."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)]))
     given = (PartitionAssignment(1, (2, 1)), PartitionAssignment(0, (3, 2)))
     decision = controller.decide(CreateTopics((NewTopic("orders", assignments=given),)), 0.1)
@@ -72,7 +72,7 @@ def by_hand(*replicas: tuple[int, ...], partitions: tuple[int, ...] = (0, 1), **
 
 
 def test_a_topic_is_created_while_a_broker_is_down(controller_of: ControllerOf) -> None:
-    """It has a replica there, which joins the ISR when the broker is back; until then the others do."""
+    """A new topic can get a replica on a fenced broker. Only the live replicas start in the ISR."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)]))
     decision = controller.decide(CreateTopics((NewTopic("orders", 1, 3),)), 0.1)
     (made,) = [record.state for record in decision.records if isinstance(record, PartitionRecord)]
@@ -116,7 +116,7 @@ def test_a_topic_is_created_while_a_broker_is_down(controller_of: ControllerOf) 
 def test_a_bad_topic_is_refused_without_hurting_its_neighbour(
     controller_of: ControllerOf, new: NewTopic, code: ErrorCode
 ) -> None:
-    """Each topic has its own answer, with a sentence; nothing of the refused one is left."""
+    """An invalid topic gets its own error and writes no records, while the other topic of the request is created."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)]))
     controller.decide(CreateTopics((NewTopic("web.clicks.eu", 1, 1),)), 0.1)
     decision = controller.decide(CreateTopics((new, NewTopic("good", 1, 1))), 0.2)
@@ -127,14 +127,14 @@ def test_a_bad_topic_is_refused_without_hurting_its_neighbour(
 
 
 def test_an_unknown_setting_is_refused_with_kafkas_words(controller_of: ControllerOf) -> None:
-    """A test of Quix Streams looks for them."""
+    """The error for an unknown topic setting starts with Kafka's wording, which a test of Quix Streams expects."""
     new = NewTopic("orders", 1, 1, configs=(ConfigEntry("colour", "red"),))
     (topic,) = created(controller_of(image_of()).decide(CreateTopics((new,)), 0.1).reply)
     assert str(topic.error_message).startswith("Unknown topic config name: colour; known are cleanup.policy, ")
 
 
 def test_a_topic_named_twice_in_a_request_is_created_neither_time(controller_of: ControllerOf) -> None:
-    """As Kafka does; names that collide with a neighbour's are refused like those of existing topics."""
+    """As in Kafka, a topic is refused if the same request repeats its name or has an earlier colliding name."""
     topics = tuple(NewTopic(name, 1, 1) for name in ("a", "a", "b.c", "b_c"))
     decision = controller_of(image_of()).decide(CreateTopics(topics), 0.1)
     assert [topic.error_code for topic in created(decision.reply)] == [
@@ -145,7 +145,7 @@ def test_a_topic_named_twice_in_a_request_is_created_neither_time(controller_of:
 
 
 def test_validation_only_answers_and_changes_nothing(controller_of: ControllerOf) -> None:
-    """The numbers are those that would be; there is no topic id yet."""
+    """With `validate_only`, CreateTopics returns the partition and replica counts, but creates nothing."""
     controller = controller_of(image_of())
     before = controller.image
     decision = controller.decide(CreateTopics((NewTopic("orders", 3, 2),), validate_only=True), 0.1)
@@ -153,8 +153,8 @@ def test_validation_only_answers_and_changes_nothing(controller_of: ControllerOf
     assert decision.records == () and controller.image == before
 
 
-def test_requests_and_cluster_hold_only_so_many_partitions(controller_of: ControllerOf) -> None:
-    """Both bounds are reached exactly, and not passed."""
+def test_partitions_are_limited_per_request_and_per_cluster(controller_of: ControllerOf) -> None:
+    """The partition limits per request and per cluster can be reached but not exceeded."""
     controller = controller_of(image_of(), partitions_per_request_max=10, partitions_max=15)
     too_many, ten = NewTopic("a", 11, 1), NewTopic("b", 10, 1)
     reply = created(controller.decide(CreateTopics((too_many, ten, NewTopic("c", 1, 1))), 0.1).reply)
@@ -179,8 +179,8 @@ def test_a_refused_topic_takes_no_room_in_the_cluster(controller_of: ControllerO
 # --- growing
 
 
-def test_partitions_are_added_with_the_replicas_of_the_others(controller_of: ControllerOf) -> None:
-    """The replication factor is that of the topic; leaders even out."""
+def test_added_partitions_get_the_topics_replication_factor(controller_of: ControllerOf) -> None:
+    """Added partitions get the topic's replication factor, and are placed so that leaders stay even."""
     controller = controller_of(image_of(partitions=[state((1, 2))]))
     decision = controller.decide(CreatePartitions((NewPartitions("events", 3),)), 0.1)
     assert decision.records == (
@@ -204,8 +204,10 @@ def test_partitions_are_added_with_the_replicas_of_the_others(controller_of: Con
         (NewPartitions("events", 2**31 - 1), ErrorCode.policy_violation),
     ],
 )
-def test_growth_that_cannot_be_is_refused(controller_of: ControllerOf, new: NewPartitions, code: ErrorCode) -> None:
-    """Fewer or equal partitions, and assignments that do not fit."""
+def test_an_invalid_create_partitions_request_is_refused(
+    controller_of: ControllerOf, new: NewPartitions, code: ErrorCode
+) -> None:
+    """CreatePartitions refuses an unknown topic, a count that is too low or too high, and invalid assignments."""
     decision = controller_of(image_of(partitions=[state((1, 2))])).decide(CreatePartitions((new,)), 0.1)
     assert isinstance(decision.reply, CreatePartitionsReply)
     assert decision.reply.topics[0].error_code is code and decision.records == ()
@@ -219,7 +221,7 @@ def image_with_settings() -> Image:
 
 
 def test_topics_are_deleted_by_name_or_id(controller_of: ControllerOf) -> None:
-    """Its settings go with it, and the name is free again; each unknown one is answered for itself."""
+    """Deleting a topic removes its settings and frees its name. Each unknown topic gets its own error."""
     for reference in (TopicReference(name="events"), TopicReference(topic_id=TOPIC_ID)):
         controller = controller_of(image_with_settings())
         unknown = (TopicReference(name="no"), TopicReference(topic_id=uuid(9)), TopicReference())
@@ -250,7 +252,7 @@ def test_topics_are_deleted_by_name_or_id(controller_of: ControllerOf) -> None:
 def test_a_topic_waits_for_the_hosts_of_the_voters(
     controller_of: ControllerOf, nodes: tuple[int, ...], voters: str, replicas: int, is_created: bool
 ) -> None:
-    """Only if its replicas would share a host, and the missing voter is on another machine."""
+    """A new topic is refused if its replicas would share a host while a voter on another host has not registered."""
     image = image_of([broker_record(node, node, host=f"h{node // 100}") for node in nodes])
     controller = controller_of(image, broker_defaults={"controller.quorum.voters": voters})
     reply = controller.decide(CreateTopics((NewTopic("__consumer_offsets", 5, replicas),)), 0.1).reply

@@ -1,4 +1,4 @@
-"""Given complete replicas of which some may have lost the end of their logs: expect exactly this ISR and leader."""
+"""Tests of leader elections when replicas report torn tails, and so may have lost the end of their logs."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def fenced(*node_ids: int) -> list[BrokerRecord]:
 
 
 def report(controller: Controller, node_id: int, last_epoch: int, end_offset: int) -> bool:
-    """The replica is in doubt; whether it is told to fetch the end of the log again."""
+    """Report a torn tail for the replica, and return whether the controller excludes it so that it must refetch."""
     torn_tail = TornTail(node_id, last_epoch, end_offset)
     reply = controller.decide(ReportDamage(node_id, node_id, TOPIC_ID, 0, torn_tail), 0.1).reply
     assert isinstance(reply, ReportDamageReply)
@@ -38,15 +38,15 @@ def members(controller: Controller) -> tuple[int, tuple[int, ...], tuple[int, ..
     return found.leader, found.isr, found.elr
 
 
-def test_beside_a_leader_it_is_not_complete_any_more(controller_of: ControllerOf) -> None:
-    """The leader has everything: the replica fetches the end of the log from it."""
+def test_a_torn_replica_leaves_the_elr_if_there_is_a_leader(controller_of: ControllerOf) -> None:
+    """A replica with a torn tail leaves the ELR and refetches if the partition has a leader."""
     controller = controller_of(image_of(fenced(1), [state((2, 1), (2,), elr=(1,))], min_isr=2))
     assert report(controller, 1, 0, 50)
     assert members(controller) == (2, (2,), ())
 
 
-def test_it_waits_for_one_that_is_sure(controller_of: ControllerOf) -> None:
-    """Only the other replica knows whether something was lost; when it is back, it leads."""
+def test_a_torn_replica_waits_for_an_intact_replica(controller_of: ControllerOf) -> None:
+    """A replica with a torn tail is not elected while another complete replica may return intact."""
     offline = state((1, 2), (), elr=(1, 2), leader=NO_LEADER)
     controller = controller_of(image_of(fenced(1, 2), [offline], min_isr=2))
     assert not report(controller, 1, 0, 50)
@@ -65,10 +65,10 @@ def test_it_waits_for_one_that_is_sure(controller_of: ControllerOf) -> None:
         ({1: (3, 50), 2: (3, 50), 3: (3, 50)}, 1),
     ],
 )
-def test_of_all_in_doubt_the_one_with_the_most_leads(
+def test_if_all_replicas_are_torn_the_most_advanced_one_leads(
     controller_of: ControllerOf, ends: dict[int, tuple[int, int]], best: int
 ) -> None:
-    """After a power failure of all nodes, in whatever order they report and come back."""
+    """If all replicas have torn tails, the highest epoch and then the longest log wins, in any restart order."""
     offline = state((1, 2, 3), (), elr=(1, 2, 3), leader=NO_LEADER)
     for order in ((1, 2, 3), (3, 2, 1), (2, 3, 1)):
         controller = controller_of(image_of(fenced(1, 2, 3), [offline], min_isr=2))
@@ -79,15 +79,15 @@ def test_of_all_in_doubt_the_one_with_the_most_leads(
 
 
 def test_the_only_replica_leads_again(controller_of: ControllerOf) -> None:
-    """Nobody else can know more."""
+    """The only replica of a partition is elected despite a torn tail."""
     controller = controller_of(image_of(fenced(1), [state((1,), (1,), leader=NO_LEADER)], min_isr=1))
     report(controller, 1, 0, 50)
     come_back(controller, 1)
     assert members(controller) == (1, (1,), ())
 
 
-def test_an_unclean_election_prefers_it_to_those_that_lack_records(controller_of: ControllerOf) -> None:
-    """Most probably it has lost nothing."""
+def test_an_unclean_election_prefers_a_torn_replica_to_a_lagging_one(controller_of: ControllerOf) -> None:
+    """An unclean election prefers a replica with a torn tail, which has probably lost nothing, to a lagging one."""
     offline = state((3, 1, 2), (), elr=(1, 2), leader=NO_LEADER)
     controller = controller_of(image_of(fenced(1, 2), [offline], min_isr=2))
     report(controller, 1, 0, 50)

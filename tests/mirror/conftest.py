@@ -1,4 +1,4 @@
-"""Two new clusters of one node, each with an `Admin` as its `client`."""
+"""Fixtures for the source and destination of a mirror: single-node clusters with an `Admin` as `client`."""
 
 from contextlib import ExitStack
 

@@ -1,4 +1,4 @@
-"""What the tests of `quorumlog mirror` do with clusters, as an operator and as a client."""
+"""Helpers for the mirror tests that run commands, and produce and read records."""
 
 import json
 import time
@@ -34,11 +34,11 @@ def acl(cluster, user, operation, resource, *words):
 
 
 def wait_for(cluster, name, **fields):
-    """Until each partition of a mirror has these values."""
+    """Wait until the status of every partition of the mirror has the given field values."""
 
     def has_them():
-        found = data(cluster, "mirror", "status", name)["partitions"]
-        return found and all(one[key] == value for one in found for key, value in fields.items())
+        partitions = data(cluster, "mirror", "status", name)["partitions"]
+        return partitions and all(partition[key] == value for partition in partitions for key, value in fields.items())
 
     wait_until(has_them, f"mirror {name} has {fields}", timeout_s=TIMEOUT_S)
 
@@ -48,7 +48,7 @@ def producer_of(cluster, **settings):
 
 
 def write(cluster, topic, *values, partition=0):
-    """Each value in a batch of its own. Returns the errors."""
+    """Produce each value in a separate batch, and return the names of the delivery errors."""
     producer, errors = producer_of(cluster, **{"batch.num.messages": 1, "max.in.flight": 1}), []
     for value in values:
         producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: error and errors.append(error.name()))
@@ -57,25 +57,34 @@ def write(cluster, topic, *values, partition=0):
 
 
 def values(cluster, topic):
-    return [(one.offset, one.value.decode()) for one in cluster.records(topic)]
+    return [(record.offset, record.value.decode()) for record in cluster.records(topic)]
 
 
 def read(cluster, topic, isolation="read_committed"):
-    """All records with everything that a consumer sees of them, in order."""
+    """Return all records of the topic as sorted (partition, offset, key, value, timestamp, headers) tuples."""
     with Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:
         unread = set(range(len(admin.topics.describe(topic).partitions)))
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "reader", "isolation.level": isolation}
-    found, deadline = [], time.monotonic() + TIMEOUT_S
+    records, deadline = [], time.monotonic() + TIMEOUT_S
     with Consumer(settings | {"enable.partition.eof": True, "enable.auto.commit": False, "check.crcs": True}) as consumer:
         consumer.assign([TopicPartition(topic, number, -2) for number in unread])
         while unread:
             assert time.monotonic() < deadline, f"partitions {unread} were not read to their ends"
-            for one in consumer.consume(1000, 0.1):
-                if one.error() is None:
-                    found.append((one.partition(), one.offset(), one.key(), one.value(), one.timestamp(), one.headers()))
-                elif one.error().code() == KafkaError._PARTITION_EOF:
-                    unread.discard(one.partition())
-    return sorted(found)
+            for message in consumer.consume(1000, 0.1):
+                if message.error() is None:
+                    records.append(
+                        (
+                            message.partition(),
+                            message.offset(),
+                            message.key(),
+                            message.value(),
+                            message.timestamp(),
+                            message.headers(),
+                        )
+                    )
+                elif message.error().code() == KafkaError._PARTITION_EOF:
+                    unread.discard(message.partition())
+    return sorted(records)
 
 
 def in_transaction(cluster, *topics):

@@ -1,4 +1,4 @@
-"""`quorumlog mirror` between two clusters in memory. Each test has topics and a mirror of its own."""
+"""Tests of the `quorumlog mirror` commands between two shared in-memory clusters."""
 
 import json
 from contextlib import suppress
@@ -27,7 +27,7 @@ def old(clusters):
 
 @pytest.fixture
 def new(clusters):
-    """Without the mirrors of earlier tests."""
+    """The destination cluster. After the test, all mirrors and their topics are deleted from both clusters."""
     yield clusters[1]
     for cluster in clusters:
         with Admin(cluster.bootstrap_servers) as admin:
@@ -39,7 +39,7 @@ def new(clusters):
                 control.delete(admin, name)
 
 
-def test_a_mirror_from_its_preview_to_its_deletion(old, new):
+def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new):
     for topic in ("shop-orders", "_shop-own", "other"):
         old.create_topic(topic, partitions=2)
     write(old, "shop-orders", "a", "b")
@@ -78,7 +78,7 @@ def test_a_mirror_from_its_preview_to_its_deletion(old, new):
     assert data(new, "mirror", "status") == []
 
 
-def test_a_failover_reports_the_loss_and_the_way_back_shows_it_before_it_truncates(old, new):
+def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     for topic in ("split", "whole"):
         write(old, old.create_topic(topic), "a", "b")
     create(new, "standby", old, "--topics", "split|whole")

@@ -1,4 +1,4 @@
-"""A mirror notices where it differs from its source, and a failover names what is here only in part."""
+"""Tests that a mirror detects divergence from its source, and that a failover reports partial transactions."""
 
 from unittest.mock import patch
 
@@ -120,7 +120,10 @@ def test_a_failover_names_a_timer_whose_marker_the_source_had_deleted(old, new):
 
 
 def erase_in_a_transaction(old):
-    """It also writes to `orders`. Compaction then removes the value, its deletion and the marker."""
+    """Delete a key of `users` in a transaction that also writes to `orders`, and then compact `users`.
+
+    Compaction removes the value, the tombstone and the transaction's marker.
+    """
 
     def is_forgotten():
         put(old, "users", busy="1")
@@ -160,7 +163,7 @@ def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catc
     wait_until(lambda: not doubts(), "the end of the doubt", timeout_s=TIMEOUT_S)
 
 
-def test_the_way_back_is_refused_while_a_transaction_is_open(old, new):
+def test_a_failback_is_refused_while_a_transaction_is_open(old, new):
     producer = in_transaction(old, "orders")
     create(new, "standby", old, "--topic", "orders")
     wait_for(new, "standby", open_transactions=1)
@@ -172,7 +175,7 @@ def test_the_way_back_is_refused_while_a_transaction_is_open(old, new):
     assert values(old, "orders")[-1] == (3, "sold")
 
 
-def test_the_way_back_compares_again_if_retention_passes_meanwhile(old, new):
+def test_a_failback_compares_again_if_retention_deletes_records_meanwhile(old, new):
     create(new, "move", old, "--topic", "orders")
     run(new, "mirror", "promote", "move")
 

@@ -1,4 +1,4 @@
-"""What a source shows of a cut, and what a mirror does with the batches that wait for one."""
+"""Tests of mirroring up to a cut: a set of end offsets at which no transaction is partly copied."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The drill of docs/operations/drill.md, twice, between clusters of three processes with logins, under load."""
+"""Tests of the failover drill in docs/operations/drill.md, under load, between two authenticated clusters."""
 
 import json
 import threading
@@ -35,7 +35,7 @@ def mirror(cluster, command, *words, **options):
 
 
 class Shop:
-    """A till that writes orders, and an exactly-once service that writes an invoice for each."""
+    """A test workload: a producer of orders, and an exactly-once service that writes an invoice for each order."""
 
     def __init__(self):
         self._numbers = count()
@@ -109,8 +109,8 @@ def numbers(cluster, topic):
     return sorted(value for _, value in values(cluster, topic))
 
 
-def test_there_and_back_twice(pair):
-    """Each order is billed exactly once."""
+def test_each_order_is_billed_once_across_two_failovers_and_failbacks(pair):
+    """Each order is billed exactly once across two rounds of failover and failback."""
     east, west = pair
     east.create_topic("orders", partitions=3, configs={"remote.storage.enable": "true"})
     east.create_topic("invoices", partitions=3)

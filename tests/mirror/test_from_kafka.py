@@ -1,4 +1,4 @@
-"""Apache Kafka as the source of a mirror."""
+"""Tests of a mirror whose source is Apache Kafka."""
 
 import time
 from contextlib import suppress
@@ -12,7 +12,7 @@ from tests.clients.kafka_peer import KafkaCluster
 from tests.cluster.barriers import wait_for_markers, wait_for_metadata
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, read, run
 from tests.support.events import create_topic
-from tests.support.machine import leave_out
+from tests.support.machine import skip_or_fail
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
@@ -29,7 +29,7 @@ def kafka():
         with KafkaCluster(3, {"log.cleaner.backoff.ms": "200", "transaction.state.log.num.partitions": "2"}) as cluster:
             yield cluster
     except LackingError as error:
-        leave_out(str(error))
+        skip_or_fail(str(error))
 
 
 @pytest.fixture
@@ -39,14 +39,17 @@ def new():
 
 
 class Writer:
-    """Transactions over all partitions, of which each third is aborted."""
+    """A producer that writes transactions across all partitions, and aborts every third transaction."""
 
     def __init__(self, kafka):
         self._producer, self._number = producer_of(kafka, **{"transactional.id": "writer"}), 0
         self._producer.init_transactions(TIMEOUT_S)
 
     def write(self, transactions, replaced=None):
-        """With a value in `replaced`, most records have it, under keys that recur. Other keys are unique."""
+        """Write the given number of transactions.
+
+        If `replaced` is set, most records have that value and recurring keys. All other keys are unique.
+        """
         for _ in range(transactions):
             self._number += 1
             is_aborted = self._number % 3 == 0
@@ -69,7 +72,7 @@ def test_a_compacted_topic_with_aborted_transactions_is_mirrored_while_nodes_are
     writer.write(1, replaced="kept")
 
     def is_compacted():
-        """Each replica compacts by itself, and any of them may lead later."""
+        """Write a transaction, and return whether all Kafka replicas are compacted, since any of them may lead later."""
         writer.write(1)
         files = [file for node in kafka.node_ids for file in kafka.data_dir(node).glob(f"{TOPIC}-*/*.log")]
         with suppress(FileNotFoundError):
@@ -110,7 +113,7 @@ def test_a_compacted_topic_with_aborted_transactions_is_mirrored_while_nodes_are
 
 
 def consume(cluster, count):
-    """The partitions and offsets of the next records of the group, which it commits."""
+    """Consume and commit the group's next `count` records, and return their partitions and offsets."""
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "audit", "auto.offset.reset": "earliest"}
     found, deadline = [], time.monotonic() + TIMEOUT_S
     with Consumer(settings | {"enable.auto.commit": False}) as consumer:

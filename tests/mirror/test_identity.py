@@ -1,4 +1,4 @@
-"""A cluster has an identity that a new one lacks, and a mirror follows only the cluster that it has pinned."""
+"""Tests of cluster identities, which keep a mirror from following a source that was reformatted."""
 
 from contextlib import ExitStack
 
@@ -32,7 +32,7 @@ def test_an_identity_outlasts_a_downgrade_and_an_upgrade(old):
 
 @pytest.fixture
 def rebuild():
-    """Returns a function that replaces the source by an empty cluster with the same address and id."""
+    """A function that replaces the source with an empty cluster that has the same address and id."""
     ports = ReservedPorts(1)
     with ExitStack() as running:
 

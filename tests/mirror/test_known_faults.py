@@ -1,4 +1,4 @@
-"""Situations in which the mirrors of other systems have failed."""
+"""Tests of mirrors in situations where the mirroring tools of other systems have failed."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What arrives with a mirror besides the records, and what its commands say about the rest."""
+"""Tests of the settings, groups and ACLs that a mirror copies, and of how it reports what it omits."""
 
 from unittest.mock import patch
 

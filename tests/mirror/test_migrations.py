@@ -1,4 +1,4 @@
-"""The migration from the oldest and the newest Apache Kafka that the manual names, with ACLs, quotas and groups."""
+"""Tests of migrating records, ACLs, quotas and groups from Apache Kafka 2.8 and 4.3."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.clients.kafka_peer import KafkaCluster
 from tests.docs.blocks import ROOT, follow
 from tests.mirror.old_kafka import OldKafka
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, read, wait_for, write
-from tests.support.machine import leave_out
+from tests.support.machine import skip_or_fail
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
@@ -31,10 +31,10 @@ def kafka(request):
             wait_until(lambda: cluster.client.metadata().brokers, "the broker has registered", timeout_s=TIMEOUT_S)
             yield cluster
     except LackingError as error:
-        leave_out(str(error))
+        skip_or_fail(str(error))
 
 
-def test_the_tutorial_of_the_migration(kafka, new, tmp_path):
+def test_the_migration_tutorial_copies_all_records_from_kafka(kafka, new, tmp_path):
     kafka.client.topics.create("orders", partitions=3)
     assert write(kafka, "orders", "the first order", "the second order", "the last order") == []
     kafka.client.groups.commit("billing", {TopicPartition("orders", 0): 2})

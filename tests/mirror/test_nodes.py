@@ -1,4 +1,4 @@
-"""The nodes' side of a mirror, between two clusters in memory, controlled by its settings alone."""
+"""Tests of mirroring between two in-memory clusters, controlled through settings instead of commands."""
 
 import json
 from urllib.request import Request, urlopen
@@ -19,7 +19,9 @@ WEST, ORDERS = Resource(Kind.MIRROR, "west"), TopicPartition("orders", 0)
 SETTINGS = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
 
 
-class Pair:
+class MirrorPair:
+    """A source and a target cluster, with an admin client for each and helpers that control the mirror."""
+
     def __init__(self, source, target):
         self.source, self.target = source, target
         self.there, self.here = Admin(source.bootstrap_servers), Admin(target.bootstrap_servers)
@@ -51,14 +53,14 @@ class Pair:
 @pytest.fixture
 def pair():
     with Cluster(1, settings=SETTINGS) as source, Cluster(3, settings=SETTINGS) as target:
-        pair = Pair(source, target)
+        pair = MirrorPair(source, target)
         with pair.there, pair.here:
             pair.there.topics.create("orders", partitions=1, configs={"retention.ms": "-1"})
             yield pair
 
 
 def produce(cluster, *values, topic="orders", partition=0):
-    """Returns the errors."""
+    """Produce the values to one partition, and return the delivery errors."""
     producer, errors = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "log_level": 0}), []
     for value in values:
         producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))

@@ -1,4 +1,4 @@
-"""What the plan of a mirror names as left at the source."""
+"""Tests of how a mirror's plan reports the topics that it will not copy."""
 
 import pytest
 

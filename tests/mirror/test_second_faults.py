@@ -1,4 +1,4 @@
-"""Standbys and backups give safe advice when something else has gone wrong before the disaster."""
+"""Tests that standbys and backups give safe advice when a second fault precedes a disaster."""
 
 from dataclasses import replace
 

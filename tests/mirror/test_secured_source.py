@@ -1,4 +1,4 @@
-"""A source that requires TLS, with a password or with a client certificate."""
+"""Tests of mirroring from a source that requires TLS with a password or a client certificate."""
 
 import pytest
 from cryptography.hazmat.primitives import serialization

@@ -1,4 +1,4 @@
-"""A standby follows its primary in both directions, says whether it could take over, and remembers its failover."""
+"""Tests of standby clusters: readiness, failover, failback, and stored failover reports."""
 
 import asyncio
 import json
@@ -122,7 +122,7 @@ def test_a_mirror_that_has_not_ended_loses_no_topic_to_an_empty_source(old, new,
     assert "common history" in standby(new, empty, "--truncate", "--yes", status=1).output
 
 
-def test_who_may_not_change_acls_cannot_give_a_standby_another_source(start):
+def test_changing_the_source_of_a_standby_needs_permission_to_alter_acls(start):
     cluster = start({"authorization": "acl", "super_users": "User:root", "allow_everyone_if_no_acl_found": True})
     for operation in ("all", "alter-configs"):
         acl(cluster, "ANONYMOUS", operation, "cluster")

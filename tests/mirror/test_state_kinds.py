@@ -1,4 +1,4 @@
-"""Queues, timers, event ids and rules arrive with a mirror. What the destination has created itself stays."""
+"""Tests that a mirror copies queues, delayed records, event ids and rules, and keeps the destination's own."""
 
 import json
 from unittest.mock import patch
@@ -135,7 +135,7 @@ def test_one_topic_is_promoted_with_its_lineage_while_the_others_go_on(old, new)
     assert "no lineages" in run(new, "features", "downgrade", 3, "--yes", status=1).output
 
 
-def test_the_way_back_replaces_a_topic_that_ends_with_a_timer_of_its_own(old, new):
+def test_a_failback_replaces_a_topic_that_ends_with_an_uncopied_timer(old, new):
     write(old, old.create_topic("later", configs=DELAYS), "a")
     create(new, "standby", old, "--topic", "later")
     wait_for(new, "standby", high_watermark=1)

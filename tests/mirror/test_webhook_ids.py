@@ -1,4 +1,4 @@
-"""A receiver can drop the duplicates that a promoted mirror sends."""
+"""Tests that webhook ids stay the same after a mirror is promoted, so that receivers can deduplicate."""
 
 from uuid import uuid4
 

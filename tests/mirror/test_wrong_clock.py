@@ -1,4 +1,4 @@
-"""A mirror stamps copied offsets with the agreed time. With that of a slow clock, they would expire early."""
+"""Tests that a mirror stamps copied offsets with the cluster's agreed time, so a slow clock cannot expire them."""
 
 import time
 from unittest.mock import patch

@@ -1,4 +1,4 @@
-"""An API asked as a client asks it: from bytes to bytes, through the handler that the node has for it."""
+"""Helpers that call a node's API handlers with encoded requests and stub services."""
 
 import asyncio
 import inspect
@@ -27,21 +27,24 @@ UNCHECKED = Authorizer(lambda: Image(""))
 """Lets every client do everything."""
 
 
-def ask(services: Any, key: int, version: int, body: dict[str, Any]) -> Any:
-    """`services`: as much of `Services` as the handler looks at."""
+def call_api(services: Any, key: int, version: int, body: dict[str, Any]) -> Any:
+    """Pass a request through the wire codec and its API handler, and return the decoded response.
+
+    `services` needs only the attributes of `Services` that the handler uses.
+    """
     message = decode_request(key, version, encode_request(key, version, body))
 
     async def answer() -> Any:
         result = API_TABLE[key].handle(cast(Services, services), Call(version, message, "client", Client("10.0.0.1")))
         return await result if inspect.isawaitable(result) else result
 
-    answered = asyncio.run(answer())
-    assert missing_fields(key, version, answered) == []
-    return decode_response(key, version, encode_response(key, version, answered))
+    response = asyncio.run(answer())
+    assert missing_fields(key, version, response) == []
+    return decode_response(key, version, encode_response(key, version, response))
 
 
 def leading(append, *, transaction_to_verify=None, high_watermark=0, **more):
-    """A led partition that finds every batch valid, and appends it with `append`."""
+    """Return a stub of a leader partition that accepts every batch and passes it to `append`."""
 
     def inspect_if_small(records, **_):
         return InspectedBatch(records, read_header(records), config)
@@ -50,22 +53,24 @@ def leading(append, *, transaction_to_verify=None, high_watermark=0, **more):
     appender = SimpleNamespace(inspect_if_small=inspect_if_small, append=append, transaction_to_verify=transaction_to_verify)
     status = SimpleNamespace(check_leads=lambda: None)
     replica = SimpleNamespace(high_watermark=high_watermark)
-    return Hashed(**{"tp": TopicPartition("t", 0)} | more, replica=replica, config=config, appender=appender, status=status)
+    return HashableNamespace(
+        **{"tp": TopicPartition("t", 0)} | more, replica=replica, config=config, appender=appender, status=status
+    )
 
 
-class Hashed(SimpleNamespace):
+class HashableNamespace(SimpleNamespace):
     __hash__ = object.__hash__
 
 
 def writes():
-    """The writes of a node without features, on a disk that always has room."""
+    """Return a `Writes` service for a stub node that has no features and unlimited disk space."""
     effects = SimpleNamespace(subscribe=lambda _: None, perform=lambda *_: None, perform_round=lambda *_: None)
     clock = SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0)
     return Writes(SimpleNamespace(effects=effects), clock, clock, DiskSpace(), print)
 
 
 def reported(reporters, kind, names, *, resource="", client=None, authorizer=UNCHECKED):
-    """The entries of DescribeConfigs for reports that need not wait."""
+    """Return the DescribeConfigs entries of the named reports, which must complete without waiting."""
     with pytest.raises(StopIteration) as done:
         read_reports(reporters, kind, names, ReportRequest(client, authorizer, resource)).send(None)
     return done.value.value

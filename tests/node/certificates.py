@@ -1,4 +1,4 @@
-"""Certificates in files for tests of the Kafka listeners, made as `quorumlog certs` makes them."""
+"""Helpers that create certificate files for tests of the Kafka listeners, as `quorumlog certs` does."""
 
 import datetime
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ class Files:
 
 
 class Authority:
-    """One to each folder. Its certificate is in `file`."""
+    """A test certificate authority that owns one folder. `file` is the path of the CA certificate."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -32,7 +32,7 @@ class Authority:
         self._sign([])
 
     def pair(self, name: str, subject: Subject = ()) -> Files:
-        """For a server on this machine, or a client. A pair with this name is replaced."""
+        """Issue a certificate and key for a local server or a client, replacing any files with that name."""
         files = Files(self._folder / f"{name}.pem", self._folder / f"{name}.key")
         for file in (files.certificate, files.key):
             file.unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""Several whole nodes on virtual time. Node 1 is the only voter, and tests place each replica themselves."""
+"""A harness that runs several complete nodes on virtual time. Node 1 is the only voter, and tests assign replicas."""
 
 import asyncio
 import random
@@ -48,7 +48,7 @@ class Clock(LoopClock):
 
 
 class Machine(NodeHarness):
-    """A node whose disk and store outlive its process."""
+    """A simulated machine that runs one node, and keeps its disk and store across restarts."""
 
     def __init__(self, node_id, cluster):
         self.node_id, self.node, self.fatal, self.clock = node_id, None, cluster.fatal, Clock()
@@ -89,7 +89,7 @@ class Machine(NodeHarness):
         return self.node.replicas.partitions[TopicPartition(topic, index)]
 
     def values(self, topic):
-        """What a consumer of the first partition reads from this leader."""
+        """Return the committed record values of the topic's partition 0, read from this node."""
         partition, data = self.partition(topic), b""
         offset = partition.log_start_offset
         while offset < partition.high_watermark:
@@ -98,21 +98,21 @@ class Machine(NodeHarness):
         return [record.value for record in records_in(data)]
 
     async def produce(self, topic, records, index=0, *, acks=-1, **how):
-        """The error code."""
+        """Send one batch to this node in a Produce request, and return the error code."""
         data = [{"name": topic, "partition_data": [{"index": index, "records": batch_of(records, **how)}]}]
-        answer = await self.ask_as(CLIENT, ApiKey.PRODUCE, 10, {"acks": acks, "timeout_ms": 1_000, "topic_data": data})
-        return ErrorCode(answer["responses"][0]["partition_responses"][0]["error_code"])
+        response = await self.ask_as(CLIENT, ApiKey.PRODUCE, 10, {"acks": acks, "timeout_ms": 1_000, "topic_data": data})
+        return ErrorCode(response["responses"][0]["partition_responses"][0]["error_code"])
 
 
-class Cluster(dict):
-    """The machines by node id."""
+class VirtualTimeCluster(dict):
+    """A cluster of nodes on virtual time and a simulated network, as a mapping from node id to `Machine`."""
 
     def __init__(self, settings):
         self.settings, self.network, self.fatal = SETTINGS | settings, SimNetwork(delay_s=0.001), []
         self.objects = MemoryObjects() if "remote_storage_url" in settings else None
 
     async def create(self, name, *replicas, settings=None):
-        """`replicas`: those of each partition, with its leader first. Returns the id of the topic."""
+        """Create a topic with one partition for each list of replicas (leader first), and return the topic's id."""
         topic = {"name": name, "num_partitions": -1, "replication_factor": -1}
         topic["assignments"] = [{"partition_index": index, "broker_ids": ids} for index, ids in enumerate(replicas)]
         topic["configs"] = [{"name": key, "value": value} for key, value in (settings or {}).items()]
@@ -129,7 +129,7 @@ class Cluster(dict):
         await asyncio.sleep(0.1)
 
     async def elect(self, topic, replicas):
-        """Let the first of these replicas lead the first partition."""
+        """Reassign the topic's partition 0 to these replicas, and elect the first of them as leader."""
         moves = [{"name": topic, "partitions": [{"partition_index": 0, "replicas": replicas}]}]
         await self[1].ask(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, {"topics": moves, "timeout_ms": 1_000})
         places = [{"topic": topic, "partitions": [0]}]
@@ -144,7 +144,7 @@ class Cluster(dict):
 
 @asynccontextmanager
 async def cluster_of(nodes, **settings):
-    cluster = Cluster(settings)
+    cluster = VirtualTimeCluster(settings)
     for node_id in range(1, nodes + 1):
         await cluster.add(node_id)
     yield cluster
@@ -156,7 +156,7 @@ async def cluster_of(nodes, **settings):
 
 
 def on_nodes(nodes, **settings):
-    """Makes a test of a coroutine function that takes a `Cluster`."""
+    """Return a decorator that turns an async scenario into a test, run on a new virtual-time cluster of this size."""
 
     def decorate(scenario):
         async def main():
@@ -168,7 +168,7 @@ def on_nodes(nodes, **settings):
     return decorate
 
 
-async def skip(cluster: Cluster, time_ms: int) -> None:
+async def skip(cluster: VirtualTimeCluster, time_ms: int) -> None:
     for machine in cluster.values():
         machine.clock.ahead_ms += time_ms
     await asyncio.sleep(3)

@@ -1,4 +1,4 @@
-"""Finds what a handler left out of its response.
+"""A check for required fields that an API handler omitted from its response.
 
 The encoder fills in a field that is missing. If Kafka's schema has a default for it, the client knows what that means. Any other
 field would be sent as 0 or as empty, and the client would believe it.
@@ -17,7 +17,10 @@ FINE_WITHOUT = {"error_code", "error_message", "throttle_time_ms"}  # 0 and null
 
 
 def missing_fields(key: int, version: int, body: Mapping[str, Any]) -> list[str]:
-    """The paths of the fields without a default that this response lacks. A part with an error code needs no others."""
+    """Return the paths of the fields that the response omits although they have no default.
+
+    A struct with an error code may omit its other fields.
+    """
     table = message_class(api_key_map[key], version, "response")
     return sorted(set(_missing(table, message_schema(key, version, MessageDirection.RESPONSE), body, ())))
 
@@ -35,7 +38,7 @@ def _missing(table: Any, schema: StructSchema, body: Mapping[str, Any], path: tu
 
 
 def _struct_in(annotation: Any) -> Any:
-    """The table of a struct: in `tuple[Partition, ...] | None` that of Partition."""
+    """Return the dataclass inside a type annotation, such as `Partition` in `tuple[Partition, ...] | None`."""
     if dataclasses.is_dataclass(annotation):
         return annotation
     return next(filter(None, map(_struct_in, get_args(annotation))), None)

@@ -1,4 +1,4 @@
-"""Long work in parts."""
+"""Tests of `InParts`, which splits a long iteration into parts with pauses between them."""
 
 import asyncio
 

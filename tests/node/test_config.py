@@ -1,4 +1,4 @@
-"""A node's settings: sources, precedence, refusals."""
+"""Tests of the sources, precedence and validation of a node's settings."""
 
 import re
 from pathlib import Path
@@ -12,8 +12,8 @@ from quorumlog.raft.identity import GENERATION
 LEAST = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@127.0.0.1:1"}
 
 
-def test_later_sources_win(tmp_path: Path) -> None:
-    """Arguments beat the environment, which beats the file, which beats the default."""
+def test_arguments_override_the_environment_and_the_file(tmp_path: Path) -> None:
+    """Arguments override the environment, which overrides the config file, which overrides the defaults."""
     file = tmp_path / "node.toml"
     file.write_text("num_partitions = 2\nsession_timeout_ms = 3000\nrack = 'file'\n")
     environment = {"QUORUMLOG_NUM_PARTITIONS": "3", "QUORUMLOG_RACK": "environment"}
@@ -42,19 +42,19 @@ def test_later_sources_win(tmp_path: Path) -> None:
     ],
 )
 def test_a_wrong_setting_is_named(setting: dict[str, str], message: str) -> None:
-    """A refusal says which setting, what was seen and what is allowed."""
+    """The error for an invalid setting names the setting, its value and the allowed values."""
     with pytest.raises(ConfigError, match=message.replace("(", r"\(")):
         load_config(environment={}, overrides=LEAST | setting)
 
 
 def test_a_missing_setting_is_named() -> None:
-    """Without a node id nothing can start."""
+    """Loading a configuration without `node_id` fails with an error that names the setting."""
     with pytest.raises(ConfigError, match="node_id is not set"):
         load_config(environment={}, overrides={name: value for name, value in LEAST.items() if name != "node_id"})
 
 
 def test_a_file_that_is_not_toml_is_named(tmp_path: Path) -> None:
-    """The error names the file."""
+    """A config file with invalid TOML fails with an error that names the file."""
     file = tmp_path / "node.toml"
     file.write_text("node_id 1")
     with pytest.raises(ConfigError, match=r"node\.toml is not TOML"):
@@ -62,7 +62,7 @@ def test_a_file_that_is_not_toml_is_named(tmp_path: Path) -> None:
 
 
 def test_voters_are_read_in_order() -> None:
-    """Ids and addresses come as written, brackets of IPv6 hosts aside."""
+    """`parse_voters` keeps the order of the voters, and strips the brackets from IPv6 hosts."""
     voters = parse_voters("3@c:3, 1@[::1]:1,2@b:2")
     assert list(voters) == [3, 1, 2]
     assert voters[1].host == "::1"
@@ -75,8 +75,8 @@ def test_a_superscript_is_no_number(text: str) -> None:
         parse_voters(text)
 
 
-def test_replicas_by_default_follow_the_voters() -> None:
-    """Three replicas, or fewer where there are fewer nodes."""
+def test_the_default_replication_factor_depends_on_the_voter_count() -> None:
+    """The default replication factor is 3, or the number of voters if that is smaller."""
     one = load_config(environment={}, overrides=LEAST)
     five = load_config(environment={}, overrides=LEAST | {"voters": ",".join(f"{n}@h:{n}" for n in range(1, 6))})
     assert (one.replication_factor_default, five.replication_factor_default) == (1, 3)
@@ -100,14 +100,17 @@ def test_replicas_by_default_follow_the_voters() -> None:
         ),
     ],
 )
-def test_a_way_to_authenticate_must_be_safe(settings: dict[str, str], message: str) -> None:
-    """Whatever would reveal passwords, or accept tokens for others, is refused at the start."""
+def test_unsafe_authentication_settings_are_refused(settings: dict[str, str], message: str) -> None:
+    """Authentication settings that are invalid, expose passwords or accept foreign tokens are refused at startup."""
     with pytest.raises(ConfigError, match=re.escape(message)):
         load_config(environment={}, overrides=LEAST | settings)
 
 
 def test_a_listener_with_tls_needs_its_files() -> None:
-    """The setting that lacks is named; on a network, clients must have certificates, or permission to be anonymous."""
+    """An incomplete TLS configuration is refused with an error that names the missing setting.
+
+    A listener on a network must require client certificates, unless anonymous access is allowed.
+    """
     needed = {**LEAST, "kafka_listen": "SSL://127.0.0.1:1"}
     with pytest.raises(ConfigError, match="SSL uses SSL, and needs tls_certificate_file, tls_key_file"):
         load_config(environment={}, overrides=needed)
@@ -156,7 +159,7 @@ def test_a_mapping_rule_that_an_earlier_version_read_differently_is_a_warning(ru
         ("log.retention.hours", "--all-brokers"),
     ],
 )
-def test_a_name_of_kafka_leads_to_our_setting(tmp_path, key, advice):
+def test_a_kafka_setting_name_is_refused_with_our_equivalent(tmp_path, key, advice):
     (file := tmp_path / "node.toml").write_text(f"node_id = 1\n{key} = 1\n")
     name = key.strip('"')
     with pytest.raises(ConfigError, match=f"line 2: unknown setting '{name}'; .*{advice}"):

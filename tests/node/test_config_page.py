@@ -1,4 +1,4 @@
-"""The page of settings."""
+"""Tests of the generated configuration reference page."""
 
 from pathlib import Path
 
@@ -9,8 +9,11 @@ from quorumlog.node.config.page import render
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "configuration.md"
 
 
-def test_the_page_is_as_the_code_says() -> None:
-    """The page is written from the tables; `python -m quorumlog.node settings > docs/reference/configuration.md` renews it."""
+def test_the_configuration_page_is_up_to_date() -> None:
+    """The configuration reference page matches the settings in the code.
+
+    `python -m quorumlog.node settings > docs/reference/configuration.md` regenerates the page.
+    """
     assert PAGE.read_text(encoding="utf-8") == render()
 
 

@@ -1,4 +1,4 @@
-"""The work that a node does for crowds of clients, and for settings at their limits, counted on virtual time."""
+"""Tests of how much work a node does for many clients and for settings at their limits, in virtual time."""
 
 import asyncio
 import re
@@ -18,7 +18,7 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.delays import DELIVER_AFTER
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run
-from tests.node.features.shares.stage import TOPIC, Queue
+from tests.node.features.shares.stage import TOPIC, QueueHarness
 from tests.node.handlers.stage import NodeHarness
 
 BROKER = 4
@@ -28,7 +28,7 @@ def on_node(script, **settings):
     async def main():
         stage = NodeHarness(**settings)
         await stage.start()
-        await script(Queue(stage))
+        await script(QueueHarness(stage))
         await stage.node.stop()
         assert stage.fatal == []
 

@@ -1,4 +1,4 @@
-"""DescribeConfigs shows the security settings under Kafka's names, and no secret."""
+"""Tests that DescribeConfigs shows the security settings under Kafka's names, and reveals no secret."""
 
 from quorumlog.metadata.configs.broker import describe_broker_config
 from quorumlog.metadata.image import Image

@@ -1,4 +1,4 @@
-"""No value that a client can store in a setting keeps a node from starting."""
+"""Tests that a node still starts after a client has set numeric settings to their extreme values."""
 
 import asyncio
 

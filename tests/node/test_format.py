@@ -1,4 +1,4 @@
-"""`quorumlog format` with the node's own file of settings."""
+"""Tests of `quorumlog format --config`, which takes its arguments from the node's config file."""
 
 from click.testing import CliRunner
 

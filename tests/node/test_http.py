@@ -1,4 +1,4 @@
-"""The HTTP listener with TLS and users, on real sockets."""
+"""Tests of the HTTP listener with TLS and basic authentication, on real sockets."""
 
 import asyncio
 import base64
@@ -23,7 +23,10 @@ async def no_metrics() -> bytes:
 
 
 def test_only_metrics_need_a_password(tmp_path: Path) -> None:
-    """A load balancer has none. The present certificate is used."""
+    """`/metrics` requires a password, but the health endpoints do not, because a load balancer has none.
+
+    The listener keeps serving after its certificate is renewed.
+    """
     authority = Authority(tmp_path)
     pair = authority.pair("server")
     settings = {
@@ -73,8 +76,8 @@ def test_only_metrics_need_a_password(tmp_path: Path) -> None:
     run(main())
 
 
-def test_clients_that_say_nothing_do_not_make_a_node_unhealthy() -> None:
-    """Whoever watches /healthz would end the node."""
+def test_idle_connections_do_not_block_the_health_check() -> None:
+    """`/healthz` responds even if idle connections exceed the limit, so a health check does not kill the node."""
 
     async def main() -> None:
         listener = HttpListener(Tasks(lambda _: None), not_ready=lambda: None, render_metrics=no_metrics)
@@ -92,7 +95,7 @@ def test_clients_that_say_nothing_do_not_make_a_node_unhealthy() -> None:
 
 
 def test_a_file_of_users_that_lets_everybody_in_is_refused(tmp_path: Path) -> None:
-    """It may be missing, empty, or contain a name without a password."""
+    """A users file is refused if it is missing, is empty, or has a name without a password."""
     file = tmp_path / "users"
     for content in (None, "", "name\n", "name:\n"):
         if content is not None:
@@ -102,7 +105,7 @@ def test_a_file_of_users_that_lets_everybody_in_is_refused(tmp_path: Path) -> No
 
 
 def test_a_certificate_that_expires_soon_is_a_warning(tmp_path: Path) -> None:
-    """It is still good for today. Without TLS there is nothing to say."""
+    """A certificate that is valid but expires soon causes a warning, and a node without TLS has no such warning."""
     pair = Authority(tmp_path).pair("server")
     files = {"tls_certificate_file": str(pair.certificate), "tls_key_file": str(pair.key)}
     plain = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
@@ -115,7 +118,7 @@ def test_a_certificate_that_expires_soon_is_a_warning(tmp_path: Path) -> None:
 
 
 def test_a_certificate_without_the_name_of_a_listener_is_logged_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """Clients would refuse it, and the node would not know why."""
+    """A node logs a listener whose advertised host is not in the certificate, because clients would reject it."""
     pair = Authority(tmp_path).pair("server")
     files = {"tls_certificate_file": str(pair.certificate), "tls_key_file": str(pair.key)}
     listeners = {"kafka_listen": "A://127.0.0.1:1,B://127.0.0.1:2", "kafka_protocols": "A:SSL,B:SSL"}
@@ -126,8 +129,8 @@ def test_a_certificate_without_the_name_of_a_listener_is_logged_once(tmp_path: P
     assert line.startswith("clients of the listener B connect to logs.example")
 
 
-def test_the_file_that_cannot_be_used_is_named(tmp_path: Path) -> None:
-    """OpenSSL does not say whether it means the certificate or the key."""
+def test_an_unusable_certificate_or_key_file_is_named(tmp_path: Path) -> None:
+    """A TLS setup error says whether the certificate file or the key file is at fault, which OpenSSL does not."""
     authority = Authority(tmp_path)
     pair, other = authority.pair("server"), authority.pair("other")
     plain = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1", "http_tls": "true"}

@@ -1,4 +1,4 @@
-"""The schema registry over HTTP: content types, and which clients may do what."""
+"""Tests of the schema registry's HTTP interface: content types, authentication and authorization."""
 
 import asyncio
 import base64
@@ -52,7 +52,7 @@ ACLS = [
 
 
 class Passwords:
-    """Each user has the password `secret`, and the token `NAME.secret`."""
+    """A fake authenticator that accepts the password `secret` and the token `NAME.secret` for any user."""
 
     async def authenticate_password(self, client: Client, user: str, password: str) -> None:
         if password != "secret":
@@ -64,11 +64,11 @@ class Passwords:
         await self.authenticate_password(client, user, password)
 
     def report(self, *_result: object) -> None:
-        """There is no audit log."""
+        """Ignore the authentication result, because these tests have no audit log."""
 
 
 class Browser:
-    """Sends requests to a listener whose registry is in memory."""
+    """An HTTP client together with the listener of an in-memory schema registry."""
 
     def __init__(self, policy: AccessPolicy, rules: LoginRules = OPEN, **of_listener: Any) -> None:
         registry = Registry()
@@ -103,7 +103,7 @@ class Browser:
         await self._listener.close()
 
     async def ask(self, method: str, path: str, body: object = None, login: str = "", **headers: str) -> tuple[int, str, Any]:
-        """Status, content type, and the body from JSON."""
+        """Send an HTTP request, and return the status, the content type and the decoded JSON body."""
         return await asyncio.to_thread(self._ask, method, path, body, login, headers)
 
     def _ask(self, method: str, path: str, body: object, login: str, headers: dict[str, str]) -> tuple[int, str, Any]:
@@ -146,7 +146,7 @@ def test_the_registry_speaks_http_as_its_clients_expect() -> None:
 
 
 def test_the_permissions_of_a_topic_are_those_of_its_subjects() -> None:
-    """What a client may not read looks as if it did not exist."""
+    """The ACLs of a topic apply to its subjects, and a schema that a client may not read appears not to exist."""
 
     async def main() -> None:
         async with Browser(ENFORCED) as browser:
@@ -176,7 +176,7 @@ def test_the_permissions_of_a_topic_are_those_of_its_subjects() -> None:
     run(main())
 
 
-def test_no_password_is_accepted_that_others_could_read() -> None:
+def test_a_password_is_refused_without_tls_if_tls_is_required() -> None:
     async def main() -> None:
         async with Browser(ENFORCED, LoginRules(needs_tls=True)) as browser:
             status, _, body = await browser.ask("GET", "/subjects", None, "admin:secret")
@@ -218,8 +218,11 @@ def test_an_open_registry_on_the_network_needs_consent_on_a_new_directory() -> N
 
 
 @pytest.mark.parametrize("policy", [AccessPolicy(), ENFORCED, replace(ENFORCED, allow_without_acl=True)])
-def test_a_client_without_a_login_is_asked_for_one(policy: AccessPolicy) -> None:
-    """Whatever the ACLs allow. A header cannot change the address of the client."""
+def test_a_client_without_credentials_gets_401(policy: AccessPolicy) -> None:
+    """If anonymous access is off, a request without credentials gets 401 regardless of the ACLs.
+
+    The X-Forwarded-For header cannot change the client's address.
+    """
 
     async def main() -> None:
         async with Browser(policy, CLOSED) as browser:
@@ -263,13 +266,16 @@ def test_one_port_takes_plain_http_and_certificates_of_clients(tmp_path: Path) -
 
 
 def record(name: str, kind: str = "long", subject: str = "") -> dict[str, Any]:
-    """With `subject`, its field has a type of that subject."""
+    """Build the request body for an Avro record schema whose field type, with `subject`, references that subject."""
     schema = {"schema": json.dumps({"type": "record", "name": name, "fields": [{"name": f"of_{name}", "type": kind}]})}
     return schema | ({"references": [{"name": kind, "subject": subject, "version": 1}]} if subject else {})
 
 
 def test_a_reference_needs_the_permission_to_read_its_schema() -> None:
-    """Also through other references, and for references that another user has made."""
+    """Using or resolving a schema reference requires permission to read the referenced schema.
+
+    This includes indirect references, and references that another user has registered.
+    """
 
     async def main() -> None:
         async with Browser(ENFORCED) as browser:

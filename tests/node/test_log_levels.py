@@ -1,4 +1,4 @@
-"""Log levels change while a node runs, and return by themselves."""
+"""Tests of changing log levels on a running node, and of their automatic reset."""
 
 import asyncio
 import json

@@ -1,4 +1,7 @@
-"""A crowd of steps is spread over turns of the event loop. Each step advances a clock of the test."""
+"""Tests of `LoopBudget`, which spreads a burst of work over several iterations of the event loop.
+
+Each step of work advances a fake clock.
+"""
 
 import asyncio
 from collections import Counter
@@ -18,7 +21,7 @@ on_each_loop = pytest.mark.parametrize("run", [loop.run, virtual_time.run], ids=
 
 
 class Work:
-    """Notes the order of the steps, and how many ran in each turn."""
+    """A fake workload that records the order of its steps and how many ran in each event loop iteration."""
 
     def __init__(self):
         self.done = []
@@ -70,7 +73,7 @@ def test_tasks_that_wake_together_run_a_few_in_each_turn(run, cause):
 
 
 @on_each_loop
-def test_a_bystander_does_not_wait_for_the_crowd(run):
+def test_a_new_step_does_not_wait_behind_deferred_steps(run):
     async def main():
         work = Work()
         for _ in range(CROWD):
@@ -110,7 +113,10 @@ def test_a_deferred_step_that_fails_does_not_strand_the_others():
 
 @pytest.mark.parametrize("waits", [False, True])
 def test_the_requests_of_all_connections_share_the_budget(waits):
-    """That includes an API that was quick the last time, and the work after an `await`."""
+    """The requests of all connections share one time budget per event loop iteration.
+
+    This includes an API that was quick the last time, and the work after an `await`.
+    """
 
     async def main():
         work = Work()

@@ -1,4 +1,4 @@
-"""What a node's process says when it cannot start."""
+"""Tests of the error messages of a node process that cannot start."""
 
 import socket
 import subprocess
@@ -16,7 +16,7 @@ from quorumlog.node.listening import LISTENERS, check_listeners
 
 @pytest.fixture
 def taken() -> Iterator[str]:
-    """An address on which something listens."""
+    """A local address whose port is already in use."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         yield f"127.0.0.1:{server.getsockname()[1]}"
 
@@ -43,7 +43,7 @@ def test_addresses_that_cannot_be_listened_on_are_explained() -> None:
 
 @pytest.mark.process
 def test_a_node_whose_port_is_taken_ends_with_one_line(tmp_path: Path, taken: str) -> None:
-    """And with a status that says so, whichever listener it is."""
+    """A node whose HTTP port is in use exits with status 1 and a one-line error that names the setting."""
     node = [sys.executable, "-m", "quorumlog.node"]
     made = [*node, "format", "--data-dir", str(tmp_path), "--cluster-id", "c", "--node-id", "1"]
     subprocess.run(made, check=True, capture_output=True, timeout=60)

@@ -1,4 +1,4 @@
-"""Background tasks: the error of each one reaches somebody."""
+"""Tests that the error of a background task is always raised, logged or reported as fatal."""
 
 import asyncio
 import logging
@@ -15,7 +15,7 @@ async def fail(after_s: float = 0.0) -> None:
 
 
 def test_an_error_in_the_background_ends_the_node() -> None:
-    """A task that is cancelled at the end has no error."""
+    """An exception in a spawned task is reported as fatal, but cancellation at shutdown is not."""
 
     async def main() -> None:
         fatal: list[BaseException] = []
@@ -29,8 +29,8 @@ def test_an_error_in_the_background_ends_the_node() -> None:
     run(main())
 
 
-def test_work_beside_a_block_ends_with_it() -> None:
-    """Also when the block is left early; the result can be had."""
+def test_a_background_task_ends_with_its_block() -> None:
+    """Leaving a `background_task` block cancels an unfinished task, and a finished task's result is available."""
 
     async def main() -> None:
         async with background_task(asyncio.sleep(60), "long") as task:
@@ -43,8 +43,8 @@ def test_work_beside_a_block_ends_with_it() -> None:
     run(main())
 
 
-def test_an_error_beside_a_block_is_raised_after_it(caplog: pytest.LogCaptureFixture) -> None:
-    """If the block has an error of its own, that one is raised, and the other one is logged."""
+def test_the_error_of_a_background_task_is_raised_after_its_block(caplog: pytest.LogCaptureFixture) -> None:
+    """The error of a `background_task` is raised when its block ends, or logged if the block itself raises."""
 
     async def main() -> None:
         with pytest.raises(ValueError, match="broken"):

@@ -1,4 +1,4 @@
-"""A node names each QUORUMLOG_ variable that nothing reads, and starts anyway."""
+"""Tests that a node warns about each unknown QUORUMLOG_ environment variable, and still starts."""
 
 import re
 
@@ -28,18 +28,18 @@ def test_an_unknown_variable_gets_advice(name, advice):
     assert advice in unknown_variables({name: "1"})[name]
 
 
-def test_the_variables_of_kubernetes_are_no_finding():
+def test_variables_injected_by_kubernetes_are_not_reported():
     suffixes = ("SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_KAFKA_TLS", "PORT", "PORT_9092_TCP", "PORT_9092_TCP_ADDR")
     injected = {f"{service}_{suffix}": "1" for service in ("QUORUMLOG", "QUORUMLOG_1_EXTERNAL") for suffix in suffixes}
     assert list(unknown_variables(injected | {"QUORUMLOG_HTTP_PORT": "80"})) == ["QUORUMLOG_HTTP_PORT"]
 
 
-def test_the_variable_with_the_first_password_is_no_finding():
+def test_the_variable_with_the_first_password_is_not_reported():
     first_user = "SCRAM-SHA-512=[name=admin,passwordenv=QUORUMLOG_FIRST]"
     assert unknown_variables({"QUORUMLOG_ADD_SCRAM": first_user, "QUORUMLOG_FIRST": "secret"}) == {}
 
 
-def test_no_variable_of_our_own_programs_and_deployments_is_a_finding():
+def test_variables_of_our_own_programs_and_deployments_are_not_reported():
     paths = [path for marker in ROOT.glob("*/py.typed") for path in marker.parent.rglob("*.py")]
     paths += [ROOT / "Dockerfile", *ROOT.glob("docker-compose*.yml"), *(ROOT / "deploy").rglob("*.*")]
     names = {name for path in paths for name in re.findall(r"\bQUORUMLOG_[A-Z]\w+", path.read_text(encoding="utf-8"))}

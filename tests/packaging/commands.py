@@ -1,4 +1,4 @@
-"""The `quorumlog` commands of a page, and whether they exist and are complete."""
+"""Helpers that extract the `quorumlog` commands from documentation and validate them against the CLI."""
 
 import re
 import shlex
@@ -18,7 +18,7 @@ STARTERS = {"exec", "run", "sudo"}  # words of other programs that start a comma
 
 
 def commands_in(text: str) -> Iterator[list[str]]:
-    """The words after `quorumlog`, of each command in a code block."""
+    """Yield the arguments of each `quorumlog` command in the code blocks of a Markdown text."""
     for language, fenced, indented in BLOCK.findall(text):
         if language in ("", "sh"):
             for line in (fenced + indented).replace("\\\n", " ").splitlines():
@@ -26,15 +26,18 @@ def commands_in(text: str) -> Iterator[list[str]]:
                     yield from commands_of(line)
 
 
-def wrong_in_sentences(text: str) -> dict[str, str]:
-    """The faults of the commands in backticks. A command that the reader is told to run must be complete."""
+def usage_errors_in_prose(text: str) -> dict[str, str]:
+    """Return the usage error of each invalid `quorumlog` command that appears in backticks.
+
+    If the sentence instructs the reader to run a command, that command must be complete.
+    """
     faults = {}
     for span in SPAN.finditer(text):
         is_order = bool(ORDER.search(text[max(0, span.start() - 20) : span.start()]))
         for words in commands_of(f"quorumlog {span[1]}"):
-            fault = wrong_in(words, may_be_name=not is_order)
+            fault = usage_error_in(words, may_be_name=not is_order)
             if fault and not is_order and words[-1].startswith("-"):  # a sentence can name an option without its value
-                fault = wrong_in([*words, "VALUE"], may_be_name=True)
+                fault = usage_error_in([*words, "VALUE"], may_be_name=True)
             if fault:
                 faults[span[0]] = fault
     return faults
@@ -49,7 +52,7 @@ def commands_of(line: str) -> Iterator[list[str]]:
     words: list[str] = []
     for word in [*lexer, ";"]:
         if set(word) <= set("|&;()<>"):
-            places = [index for index, one in enumerate(words) if one.rpartition("/")[2] == "quorumlog"]
+            places = [index for index, token in enumerate(words) if token.rpartition("/")[2] == "quorumlog"]
             place = next((index for index in places if index == 0 or not is_other_name(words, index)), None)
             if place == 0 or (place is not None and STARTERS & set(words[:place])):
                 yield words[place + 1 :]
@@ -59,12 +62,12 @@ def commands_of(line: str) -> Iterator[list[str]]:
 
 
 def is_other_name(words: list[str], index: int) -> bool:
-    """Whether this `quorumlog` is the name of a user or a container."""
+    """Return whether the word `quorumlog` at `index` names a user or a container rather than the program."""
     return words[index - 1] in ("-u", "--name") or words[index + 1 : index + 2] == ["quorumlog"]
 
 
-def wrong_in(words: list[str], *, may_be_name: bool = False, page: str = "") -> str:
-    """Why click would refuse a command: a word is unknown or left over, or a required one is missing. Empty if it would not.
+def usage_error_in(words: list[str], *, may_be_name: bool = False, page: str = "") -> str:
+    """Return the reason why click would reject these arguments, or an empty string if they are valid.
 
     With `may_be_name`, the words may also be only a command's name, or lack all its arguments, as the subject of a sentence can.
     A required value can also come from a variable that the `page` names.
@@ -78,9 +81,9 @@ def wrong_in(words: list[str], *, may_be_name: bool = False, page: str = "") -> 
         while isinstance(command, click.Group) and words and words[0] not in ("--help", "--version"):
             if words[0] == COMPUTED:
                 return ""
-            _, found, words = command.resolve_command(context, words)
-            assert found is not None
-            command, context = found, click.Context(found, parent=context)
+            _, subcommand, words = command.resolve_command(context, words)
+            assert subcommand is not None
+            command, context = subcommand, click.Context(subcommand, parent=context)
         values, extra, _ = command.make_parser(context).parse_args(list(words))
     except click.UsageError as error:
         return error.format_message()

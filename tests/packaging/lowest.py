@@ -1,4 +1,4 @@
-"""Checks the lower bounds in pyproject.toml: `make lowest`.
+"""The script behind `make lowest`, which tests the lower version bounds in pyproject.toml.
 
 It installs the working tree into an empty environment, with each dependency of the package and of its users' extras in the lowest
 allowed version. There it runs the README's test, and lowest_trial.py.
@@ -20,14 +20,14 @@ TIMEOUT_S = 600
 
 
 def lowest_versions() -> list[str]:
-    """A constraint for each dependency."""
+    """Return pip constraints that pin each dependency to its lowest allowed version."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     lines = [*project["dependencies"], *(line for extra in EXTRAS for line in project["optional-dependencies"][extra])]
-    found = set()
-    for wanted in map(Requirement, lines):
-        [bound] = [one.version for one in wanted.specifier if one.operator in (">=", "==")]
-        found.add(f"{wanted.name}=={bound}")
-    return sorted(found)
+    constraints = set()
+    for requirement in map(Requirement, lines):
+        [bound] = [specifier.version for specifier in requirement.specifier if specifier.operator in (">=", "==")]
+        constraints.add(f"{requirement.name}=={bound}")
+    return sorted(constraints)
 
 
 def main() -> int:
@@ -38,7 +38,7 @@ def main() -> int:
         for file in ("pyproject.toml", "README.md", "LICENSE"):
             shutil.copy(ROOT / file, directory / "source")
         (directory / "lowest.txt").write_text("\n".join(lowest_versions()))
-        (directory / "test_readme.py").write_text(*[one for one in blocks("README.md", "python") if "(quorumlog)" in one])
+        (directory / "test_readme.py").write_text(*[block for block in blocks("README.md", "python") if "(quorumlog)" in block])
         shutil.copy(Path(__file__).with_name("lowest_trial.py"), directory / "test_trial.py")
         install = ["uv", "pip", "install", "--python", "venv"] if shutil.which("uv") else ["venv/bin/pip", "install"]
         for command in (

@@ -1,4 +1,7 @@
-"""Each group of commands against secured node processes. lowest.py runs this file with the lowest allowed dependencies."""
+"""Smoke tests of each command group, which lowest.py runs with the lowest allowed dependency versions.
+
+The commands run against secured node processes.
+"""
 
 import json
 import os
@@ -111,7 +114,7 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def environment(directory: Path) -> Iterator[dict[str, str]]:
-    """The variables by which commands reach the cluster."""
+    """The environment variables with which commands connect to a running, secured local cluster."""
     own = {"XDG_CONFIG_HOME": str(directory)}
     ports = ReservedPorts(3)
     settings = f"--set delegation_token_secret={'s' * 32} --set session_timeout_ms=9000"
@@ -125,7 +128,7 @@ def environment(directory: Path) -> Iterator[dict[str, str]]:
 
 
 @pytest.mark.parametrize(("line", "expected"), STEPS, ids=[line for line, _ in STEPS])
-def test_a_command(line: str, expected: str, directory: Path, environment: dict[str, str]) -> None:
+def test_a_command_prints_its_expected_output(line: str, expected: str, directory: Path, environment: dict[str, str]) -> None:
     assert expected in run(line, directory, environment)
 
 
@@ -134,7 +137,7 @@ def test_no_group_of_commands_is_left_out() -> None:
 
 
 @pytest.mark.parametrize("file", ["order.avsc", "order.json", "order.proto"])
-def test_a_schema(quorumlog: Cluster, directory: Path, file: str) -> None:
+def test_a_schema_can_be_registered_and_read(quorumlog: Cluster, directory: Path, file: str) -> None:
     at = f"--registry {quorumlog.schema_registry_url}"
     run(f"schema register {file} {file} {at}", directory, {})
     (directory / f"next-{file}").write_text(FILES[file].replace("true];", "true]; int32 id = 2;"))
@@ -143,13 +146,13 @@ def test_a_schema(quorumlog: Cluster, directory: Path, file: str) -> None:
 
 
 def test_an_edition_of_protobuf_is_refused(quorumlog: Cluster, tmp_path: Path) -> None:
-    """The lowest protobuf would take a required field of an edition for an optional one."""
+    """A Protobuf schema with an edition is refused, because old protobuf would read a required field as optional."""
     (tmp_path / "new.proto").write_text('edition = "2023"; message Order { int32 id = 1; }')
     with pytest.raises(AssertionError, match="editions need the package protobuf 5"):
         run(f"schema register new new.proto --registry {quorumlog.schema_registry_url}", tmp_path, {})
 
 
-def test_the_console(quorumlog: Cluster) -> None:
+def test_the_console_serves_its_script_and_api(quorumlog: Cluster) -> None:
     topic = quorumlog.create_topic("shown")
     words = [PROGRAM, "console", "--port", "0", "--bootstrap-server", quorumlog.bootstrap_servers]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
@@ -162,7 +165,7 @@ def test_the_console(quorumlog: Cluster) -> None:
             process.terminate()
 
 
-def test_the_gateway(quorumlog: Cluster) -> None:
+def test_the_gateway_produces_and_reads_a_record(quorumlog: Cluster) -> None:
     topic = quorumlog.create_topic("posted", partitions=1)
     words = [PROGRAM, "gateway", "--port", "0", "--bootstrap-server", quorumlog.bootstrap_servers]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
@@ -177,12 +180,12 @@ def test_the_gateway(quorumlog: Cluster) -> None:
             process.terminate()
 
 
-def test_the_metrics_of_a_node(quorumlog_cluster) -> None:
+def test_a_node_serves_metrics(quorumlog_cluster) -> None:
     with urlopen(f"http://{quorumlog_cluster.nodes[0].http}/metrics", timeout=60) as response:
         assert b"# TYPE quorumlog_" in response.read()
 
 
-def test_a_task_of_celery(quorumlog_cluster) -> None:
+def test_a_celery_task_returns_its_result(quorumlog_cluster) -> None:
     from celery import Celery
     from celery.contrib.testing.worker import start_worker
 
@@ -197,8 +200,8 @@ def test_a_task_of_celery(quorumlog_cluster) -> None:
 
 
 def test_each_module_can_be_imported() -> None:
-    """This covers the drivers of databases that do not run here."""
-    names = [one.name for one in walk_packages(import_module("quorumlog").__path__, "quorumlog.")]
+    """Every quorumlog module can be imported, including the connectors for databases that this trial does not run."""
+    names = [module.name for module in walk_packages(import_module("quorumlog").__path__, "quorumlog.")]
     assert "quorumlog.connect.cdc.mongodb" in names
     for name in names:
         import_module(name)

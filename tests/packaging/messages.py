@@ -1,4 +1,4 @@
-"""The `quorumlog` commands that the product prints: in messages, in help texts, and on the console's pages."""
+"""Helpers that extract the `quorumlog` commands from the product's messages, help texts and console pages."""
 
 import ast
 import re
@@ -13,7 +13,7 @@ IN_SCRIPT = re.compile(r"""(?:<code>|[`"])quorumlog ([a-z][^<`"]*)""")
 
 
 def texts_in(node: ast.AST) -> Iterator[str]:
-    """The strings of Python code, without docstrings. Each field of an f-string becomes COMPUTED."""
+    """Yield the string literals under an AST node, except docstrings, with each f-string field replaced by COMPUTED."""
     match node:
         case ast.Expr(value=ast.Constant()):
             pass
@@ -30,13 +30,16 @@ def texts_in(node: ast.AST) -> Iterator[str]:
 
 
 def printed_by_python(source: str, names: set[str]) -> Iterator[str]:
-    """What follows `quorumlog` in each command. Without backticks, only one of the `names` tells a command from a sentence."""
+    """Yield the arguments of each `quorumlog` command in the string literals of Python source code.
+
+    Outside backticks, text counts as a command only if its first argument is in `names`.
+    """
     for text in texts_in(ast.parse(source)) if "quorumlog " in source else ():
         yield from (line if end else f"{line} {COMPUTED}" for line, end in QUOTED.findall(text))
         yield from (line for line in BARE.findall(text) if line.split()[0] in names)
 
 
 def printed_by_script(source: str) -> Iterator[str]:
-    """What follows `quorumlog` in each command of a page of the console."""
+    """Yield the arguments of each `quorumlog` command in a JavaScript file of the console."""
     source = re.sub(r"^\s*//.*", "", source, flags=re.MULTILINE)
     yield from (line.rstrip("\\") for line in IN_SCRIPT.findall(re.sub(r"\$\{[\w.]*\}", COMPUTED, source)))

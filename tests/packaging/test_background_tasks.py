@@ -1,4 +1,4 @@
-"""No background task fails unheard: production code creates tasks in few places, and each of them says who learns of an error."""
+"""Tests that production code creates asyncio tasks only in listed files, which handle the tasks' errors."""
 
 import ast
 from collections.abc import Iterator
@@ -33,6 +33,9 @@ def places() -> Iterator[str]:
                 yield str(path.relative_to(ROOT))
 
 
-def test_tasks_are_created_only_where_their_errors_are_heard() -> None:
-    """Usually `Tasks.spawn` or `beside` serves. A place that is named here and creates none any more is to be removed."""
+def test_tasks_are_created_only_where_their_errors_are_handled() -> None:
+    """The files that create asyncio tasks are exactly those on the allow list.
+
+    New code should normally use `Tasks.spawn` or `background_task`. Remove a file from the list when it no longer creates tasks.
+    """
     assert sorted(set(places())) == sorted(HEARD)

@@ -1,4 +1,4 @@
-"""The programs in examples/ run."""
+"""Tests that run the programs in examples/."""
 
 import subprocess
 import sys
@@ -15,8 +15,8 @@ ROOT = Path(__file__).resolve().parents[2]
 @pytest.mark.process
 @pytest.mark.timeout(300)
 @pytest.mark.needs("postgres")
-def test_the_shop() -> None:
-    """It compares its services with its orders itself."""
+def test_the_shop_example_ends_with_consistent_services() -> None:
+    """The shop example processes 30 orders and reports that all its services agree with them."""
     words = [sys.executable, "-m", "examples.shop", "--orders", "30"]
     result = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False, timeout=250)
     assert (result.returncode, "Every service agrees" in result.stdout) == (0, True), result.stdout + result.stderr

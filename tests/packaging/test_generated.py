@@ -1,4 +1,7 @@
-"""Generated files say what their sources say. `make proto` mends a difference; `make verify` runs this file."""
+"""Tests that the generated files match their sources.
+
+`make proto` regenerates the files, and `make verify` runs these tests.
+"""
 
 import os
 import re
@@ -28,7 +31,7 @@ def generated_in(folder: Path) -> dict[str, str]:
 
 
 def test_generated_modules_match_the_proto_files(tmp_path: Path) -> None:
-    """Nobody edited a generated module by hand, forgot to generate one, or left one behind whose source is gone."""
+    """The checked-in Protobuf modules are exactly what protoc generates from the .proto files."""
     pytest.importorskip("grpc_tools", reason="the generator comes with the dev extra")
     sources = sorted(str(path.relative_to(ROOT)) for path in PROTO.glob("*.proto"))
     assert sources, "no .proto file found"

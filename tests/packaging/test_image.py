@@ -1,4 +1,4 @@
-"""The container image is built from an allow list, which must name every package."""
+"""Tests of which packages and dependencies go into the container image."""
 
 import re
 import shlex
@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_the_image_has_every_package() -> None:
-    """Without one of them the build of the image fails, and nothing else does."""
+    """`.dockerignore` allows every package, because only the image build would otherwise notice a missing one."""
     allowed = {line.removeprefix("!") for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")}
     packages = {marker.parent.name for marker in ROOT.glob("*/py.typed")}
     assert packages <= allowed, sorted(packages - allowed)

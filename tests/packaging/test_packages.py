@@ -1,4 +1,4 @@
-"""The quick part of test_packaging.py: which folders the wheel has, and under which names."""
+"""Fast tests of the package layout, which do not build the wheel as test_packaging.py does."""
 
 import subprocess
 import sys
@@ -16,13 +16,16 @@ SUBPACKAGES = [marker.parent for marker in ROOT.glob("*/py.typed") if marker.par
 
 
 def test_every_folder_with_code_is_shipped() -> None:
-    """A folder missing from pyproject.toml works in the working tree, and fails for the user."""
+    """pyproject.toml lists every package folder, because a missing one would fail only after installation."""
     mapped = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-dir"]
     assert mapped == {"quorumlog": ROOT_PACKAGE.name} | {f"quorumlog.{folder.name}": folder.name for folder in SUBPACKAGES}
 
 
 def test_mypy_sees_the_installed_layout() -> None:
-    """mypy would not check a package without a link. A link to the root would be a loop."""
+    """`.typing/quorumlog` has a symlink to each package, because mypy would skip a package without one.
+
+    A link to the repository root would form a loop.
+    """
     links = {link.name: link.resolve() for link in (ROOT / ".typing/quorumlog").iterdir() if link.is_symlink()}
     files_of_root_package = [path for path in ROOT_PACKAGE.iterdir() if path.is_file()]
     assert links == {path.name: path for path in (*SUBPACKAGES, *files_of_root_package)}

@@ -1,4 +1,4 @@
-"""What a user gets who installs the wheel: one package, complete, typed, with its command."""
+"""Tests that the built wheel holds one complete, typed package and the `quorumlog` command."""
 
 import configparser
 import importlib
@@ -50,7 +50,7 @@ def installed_name(path: Path) -> str:
 
 
 def test_only_one_top_level_package(wheel: zipfile.ZipFile) -> None:
-    """Installing puts no package called node or cli into anyone's site-packages."""
+    """The wheel installs only the top-level package `quorumlog`, and no package named `node` or `cli`."""
     top_level = {name.split("/")[0] for name in wheel.namelist()}
     assert {name for name in top_level if not name.endswith((".dist-info", ".data"))} == {"quorumlog"}
 
@@ -61,7 +61,7 @@ def test_the_wheel_has_the_files_that_the_guide_to_production_installs(wheel: zi
 
 
 def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:
-    """A folder missing from pyproject.toml would work in the working tree and fail for the user."""
+    """The wheel contains exactly the source files of all packages and the console's static files."""
     sources = {path for package in PACKAGES for pattern in SHIPPED for path in (ROOT / package).rglob(pattern)}
     sources |= {path for path in (ROOT / "web/console/static").rglob("*") if path.is_file()}
     expected = {installed_name(path) for path in sources}
@@ -70,7 +70,7 @@ def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:
 
 
 def test_type_markers_and_generated_code_are_shipped(wheel: zipfile.ZipFile) -> None:
-    """Type checkers see our types, and nobody needs protoc to install."""
+    """The wheel contains the `py.typed` markers and the generated Protobuf code, so installing needs no protoc."""
     names = wheel.namelist()
     assert {installed_name(ROOT / package / "py.typed") for package in PACKAGES} <= set(names)
     for source in (ROOT / "proto").glob("*.proto"):
@@ -79,13 +79,13 @@ def test_type_markers_and_generated_code_are_shipped(wheel: zipfile.ZipFile) -> 
 
 
 def test_licence_is_shipped(wheel: zipfile.ZipFile) -> None:
-    """The wheel carries the licence it is under."""
+    """The wheel contains the repository's LICENSE file."""
     [licence] = [name for name in wheel.namelist() if name.endswith("/LICENSE")]
     assert wheel.read(licence) == (ROOT / "LICENSE").read_bytes()
 
 
 def test_console_script_leads_to_a_function(wheel: zipfile.ZipFile) -> None:
-    """The quorumlog command starts something that exists."""
+    """The wheel's `quorumlog` entry point resolves to a callable."""
     [entry_points] = [name for name in wheel.namelist() if name.endswith("/entry_points.txt")]
     parser = configparser.ConfigParser()
     parser.read_string(wheel.read(entry_points).decode())

@@ -1,4 +1,4 @@
-"""The pages describe the code as it is: they name what exists, and their links lead somewhere."""
+"""Tests that the documentation names only existing files and functions, and has no broken links."""
 
 import ast
 import re
@@ -29,7 +29,7 @@ every_architecture_page = pytest.mark.parametrize("page", ARCHITECTURE, ids=lamb
 
 @cache
 def members_in_code() -> dict[str, set[str]]:
-    """The members of each class, inherited ones included, and the functions and classes of each module."""
+    """Map each class name to its members, including inherited ones, and each module name to its definitions."""
     members: defaultdict[str, set[str]] = defaultdict(set)
     bases: defaultdict[str, set[str]] = defaultdict(set)
     for path in (path for folder in FOLDERS for path in (ROOT / folder).rglob("*.py")):
@@ -49,7 +49,7 @@ def found(pattern: re.Pattern[str], text: str) -> set[str]:
 
 
 def code_in(page: Path) -> str:
-    """Code spans, indented blocks, and fenced blocks without a language."""
+    """Return the text of a Markdown page's code spans, indented blocks, and fenced blocks without a language."""
     text = page.read_text(encoding="utf-8")
     blocks = re.findall(r"^```\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
     return "\n".join([*blocks, *re.findall(r"^    .*$", text, re.MULTILINE), *re.findall(r"`([^`\n]+)`", text)])
@@ -63,7 +63,7 @@ def test_every_folder_is_described() -> None:
     assert [package for package in packages if "Change here: " not in docstring_of(package)] == []
 
 
-def test_the_floors_are_those_of_the_contract() -> None:
+def test_the_layer_diagram_matches_the_import_contract() -> None:
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]["contracts"]
     drawing = ARCHITECTURE[0].read_text(encoding="utf-8").split("```\n")[1]
     drawn = [line.strip().partition("  ")[0] for line in drawing.splitlines()]
@@ -71,20 +71,20 @@ def test_the_floors_are_those_of_the_contract() -> None:
 
 
 def docstring_of(package: Path) -> str:
-    """On one line."""
+    """Return the package's docstring, joined into one line."""
     return " ".join((ast.get_docstring(ast.parse((package / "__init__.py").read_text(encoding="utf-8"))) or "").split())
 
 
 @every_architecture_page
 def test_files_exist(page: Path) -> None:
-    """Each `folder/file.py` and each `folder/` that begins with a folder of this repository."""
+    """Every repository file and folder that an architecture page names exists."""
     named = re.findall(rf"(?<![\w/.])((?:{'|'.join(FOLDERS)})/(?:[\w/]*\.\w+|(?:\w+/)*(?!\w)))", code_in(page))
     assert [name for name in named if not (ROOT / name).exists()] == []
 
 
 @every_architecture_page
 def test_functions_exist(page: Path) -> None:
-    """Each `Class.method`, and each `module.function` in a path of calls."""
+    """Every `Class.method` on an architecture page exists, as does every `module.function` in a call path."""
     known = members_in_code()
     missing = []
     for line in code_in(page).splitlines():
@@ -98,7 +98,7 @@ def test_functions_exist(page: Path) -> None:
 @pytest.mark.parametrize("folder", SHIPPED)
 @pytest.mark.slow
 def test_docstrings_name_methods_that_exist(folder: str) -> None:
-    """Each `Class.method` of one of our classes."""
+    """Every `Class.method` that a docstring names exists, if the class is defined in this repository."""
     paths = sorted((ROOT / folder).rglob("*.py"))
     assert [f"{path.relative_to(ROOT)}: {name}" for path in paths for name in unknown_methods(docstrings_in(path))] == []
 
@@ -123,18 +123,18 @@ def unknown_methods(text: str) -> list[str]:
 
 
 @every_page
-def test_pages_keep_no_diary(page: Path) -> None:
-    """Past runs belong in commit messages."""
+def test_pages_mention_no_dates_or_commits(page: Path) -> None:
+    """A documentation page mentions no dates or commit hashes, because past runs belong in commit messages."""
     assert dates_and_commits(page.read_text(encoding="utf-8")) == []
 
 
-def test_a_diary_is_noticed() -> None:
+def test_dates_and_commits_in_prose_are_detected() -> None:
     text = "## [0.2.0] - 2026-12-20\nRun on 2026-11-23 at 85b65ea, after 93c1ce2: 1048588 bytes.\n```\n2026-01-31 ab12cd3\n```\n"
     assert dates_and_commits(text) == ["2026-11-23", "85b65ea"]
 
 
 def dates_and_commits(text: str) -> list[str]:
-    """Except for those of releases, and for examples in code blocks."""
+    """Return the dates and commit hashes in a Markdown text, except those of releases and those in code blocks."""
     prose = re.sub(r"^ *```.*?^ *```|^(?:    |## \[)[^\n]*", "", text, flags=re.MULTILINE | re.DOTALL)
     dates = re.findall(r"\b20\d\d-\d\d-\d\d\b", re.sub(r"`[^`\n]*`", "", prose))
     commits = re.findall(r"(?<![\w/-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,40}\b", prose)
@@ -143,7 +143,7 @@ def dates_and_commits(text: str) -> list[str]:
 
 @every_page
 def test_links_lead_to_headings(page: Path) -> None:
-    """Each relative link names a file, and a heading in it."""
+    """Each relative link on a page points to an existing file, and its anchor to an existing heading."""
     broken = []
     for path, anchor in re.findall(r"\]\((?!\w+:)([^)#\s]*)#?([^)\s]*)\)", page.read_text(encoding="utf-8")):
         target = page.parent / path if path else page

@@ -1,4 +1,4 @@
-"""The public modules declare their names, and the pages and examples use no other names."""
+"""Tests that public modules export the names they declare, and that docs and examples import only those names."""
 
 import ast
 import re

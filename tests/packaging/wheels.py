@@ -1,4 +1,4 @@
-"""Tries the wheel as a new user does: an empty environment, `pip install`, and tests that kill a node.
+"""A script that installs the wheel into an empty environment, as a new user does, and runs a failover test.
 
 python -m tests.packaging.wheels                             with this interpreter
 python -m tests.packaging.wheels python3.12 python3.13       with each of these
@@ -28,8 +28,11 @@ def test_with_processes(quorumlog_cluster):
 
 
 def try_wheel(wheel: Path, python: str, directory: Path) -> None:
-    """Print what each step takes. Raises Refused with the output of a step that fails."""
-    (directory / "test_readme.py").write_text(*[one for one in blocks("README.md", "python") if "(quorumlog)" in one])
+    """Install and test the wheel in a new virtual environment, and print the duration of each step.
+
+    If a step fails, raise Refused with its output.
+    """
+    (directory / "test_readme.py").write_text(*[block for block in blocks("README.md", "python") if "(quorumlog)" in block])
     (directory / "test_processes.py").write_text(TEST_OF_PROCESSES)
     steps = {
         "empty environment": [python, "-m", "venv", "venv"],
@@ -39,14 +42,14 @@ def try_wheel(wheel: Path, python: str, directory: Path) -> None:
         "with node processes": ["venv/bin/pytest", "test_processes.py"],
     }
     for name, command in steps.items():
-        start, used = time.monotonic(), _processor_s()
+        start, used = time.monotonic(), _children_cpu_s()
         release.run(command, directory, TIMEOUT_S)
-        print(f"  {name:22} {time.monotonic() - start:5.1f} s, processor {_processor_s() - used:5.1f} s", flush=True)
+        print(f"  {name:22} {time.monotonic() - start:5.1f} s, processor {_children_cpu_s() - used:5.1f} s", flush=True)
     size = sum(path.lstat().st_size for path in (directory / "venv" / "lib").rglob("*") if path.is_file())
     print(f"  passed; the environment has {size / 1e6:.0f} MB")
 
 
-def _processor_s() -> float:
+def _children_cpu_s() -> float:
     times = os.times()
     return times.children_user + times.children_system
 

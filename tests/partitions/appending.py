@@ -1,4 +1,4 @@
-"""Both steps of an append, for tests that do not look between them."""
+"""Helpers that inspect a batch and append it to a partition in one call."""
 
 from quorumlog.partitions.checks.inspection import inspect
 from quorumlog.wire.batches import read_header
@@ -11,14 +11,14 @@ def inspect_and_append(partition, records, *, wall_ms, by_coordinator=False, **m
 
 
 def to_verify(partition, records):
-    """The header and the guard of the question to the coordinator; None if there is none."""
+    """Return the batch's header and verification guard, or None if the coordinator need not verify its transaction."""
     header = read_header(records)
     guard = partition.appender.transaction_to_verify(header)
     return None if guard is None else (header, guard)
 
 
 def inspected(tp, batch, header, config, **limits):
-    found = inspect(tp, batch, header, config, **limits)
-    if found.refusal is not None:
-        raise found.refusal
-    return found.records, found.header
+    inspection = inspect(tp, batch, header, config, **limits)
+    if inspection.refusal is not None:
+        raise inspection.refusal
+    return inspection.records, inspection.header

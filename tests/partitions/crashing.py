@@ -16,7 +16,7 @@ class Crash(Exception):
 
 @contextmanager
 def crash_before(host: Host, step: int) -> Iterator[list[str]]:
-    """Let the process die before the so-manieth thing that is done to the host; a list of those that were done."""
+    """Raise Crash before disk or store operation number `step`, and yield the list of operations performed."""
     done: list[str] = []
 
     def watched(name: str, original: Any) -> Any:

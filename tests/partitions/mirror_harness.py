@@ -10,7 +10,7 @@ COMPACTED = replace(TINY, cleanup_policy="compact", delete_retention_ms=1)
 
 
 def at(offset, batch):
-    """As the source has it, in one of its own leader epochs."""
+    """Return the batch as the source stores it, with the given base offset and the source's leader epoch."""
     return changed(batch, base_offset=offset, leader_epoch=77)
 
 
@@ -19,6 +19,8 @@ def plain(offset, *values):
 
 
 class Mirror:
+    """A mirrored leader partition, to which a test feeds batches as if they were fetched from the source."""
+
     def __init__(self, config=TINY):
         self.host = Host(config=config)
         self.lead()
@@ -39,5 +41,5 @@ class Mirror:
         return appended
 
     def shape(self):
-        """The base offset and the number of records of each batch."""
+        """Return the base offset and the record count of each batch in the mirror's log."""
         return [(offset, read_header(batch).record_count) for offset, _, batch in stored(self.partition)]

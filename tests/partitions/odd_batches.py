@@ -1,6 +1,7 @@
-"""Batches as no library should write them and some do: with a right checksum, and something else wrong or rare.
+"""A catalogue of malformed and unusual record batches, most of them with a valid checksum.
 
-`kafka_answers.json` has what Apache Kafka says to each (`python -m tests.clients.odd_batches` asks it), so times are fixed ones.
+`kafka_answers.json` holds Apache Kafka's response to each batch, so the timestamps are fixed. `python -m
+tests.clients.odd_batches` records the responses.
 """
 
 import gzip
@@ -28,22 +29,25 @@ NOTHING: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Odd:
-    """What is produced to a topic with these settings."""
+class OddBatch:
+    """A test case: the bytes of an unusual batch, and the settings of the topic to which it is produced."""
 
     records: bytes
     configs: dict[str, str] = field(default_factory=dict)
 
 
 def as_answer(header: BatchHeader, records: Iterable[Record]) -> list[Any]:
-    """How a batch is stored: its attributes and greatest timestamp, offset and time of each record. The append's time is 0."""
+    """Summarize a stored batch as its attributes, its maximum timestamp, and each record's offset and timestamp.
+
+    A log append time is shown as 0.
+    """
     if header.is_log_append_time:
-        return [header.attributes, 0, [[one.offset, one.timestamp - header.max_timestamp] for one in records]]
-    return [header.attributes, header.max_timestamp, [[one.offset, one.timestamp] for one in records]]
+        return [header.attributes, 0, [[stored.offset, stored.timestamp - header.max_timestamp] for stored in records]]
+    return [header.attributes, header.max_timestamp, [[stored.offset, stored.timestamp] for stored in records]]
 
 
 def varint(value: int) -> bytes:
-    """Zigzag."""
+    """Encode an integer as a zigzag varint."""
     rest, out = (value << 1) ^ (value >> 63), bytearray()
     while rest > 0x7F:
         out.append(rest & 0x7F | 0x80)
@@ -69,14 +73,14 @@ def record(
     delta_bytes: bytes | None = None,
     behind: bytes = b"",
 ) -> bytes:
-    """One record, each of whose fields can be other bytes than it should have."""
+    """Encode one record, in which keyword arguments can replace any field with arbitrary bytes."""
     fields = bytes([attributes]) + (time_bytes or varint(time)) + (delta_bytes or varint(delta)) + key
     fields += (sized_value or sized(value)) + headers + behind
     return (length or varint(len(fields))) + fields
 
 
 def batch(records: Iterable[bytes], *, compression: int = 0, **fields: int) -> bytes:
-    """A batch around these, with a header that fits unless `fields` has others."""
+    """Wrap encoded records in a batch with a matching header, whose values `fields` can override."""
     pieces = list(records)
     payload = compress(Compression(compression), b"".join(pieces)) if pieces else b""
     return with_payload(payload, **{"record_count": len(pieces), "attributes": compression} | fields)
@@ -94,7 +98,7 @@ PLAIN = b"".join(THREE)
 
 
 def headers() -> dict[str, bytes]:
-    """What is odd is in the batch's header."""
+    """Return batches with an unusual or invalid batch header, keyed by case name."""
     good = batch(THREE)
     fields: dict[str, dict[str, int]] = {
         "nothing odd": {},
@@ -151,20 +155,20 @@ def headers() -> dict[str, bytes]:
         "no length": {"batch_length": 0},
         "length negative": {"batch_length": -1},
     }
-    found = {name: changed(good, **each) for name, each in fields.items()}
-    found["wrong checksum"] = good[:-1] + b"!"
-    found["two batches"] = good + good
-    found["half a batch behind it"] = good + good[:70]
-    found["a byte behind it"] = good + b"\0"
-    found["no records, empty"] = batch([])
-    found["no records, empty, last offset delta -1"] = batch([], last_offset_delta=-1)
-    found["nothing at all"] = b""
-    found["half a header"] = good[:30]
-    return found
+    cases = {name: changed(good, **overrides) for name, overrides in fields.items()}
+    cases["wrong checksum"] = good[:-1] + b"!"
+    cases["two batches"] = good + good
+    cases["half a batch behind it"] = good + good[:70]
+    cases["a byte behind it"] = good + b"\0"
+    cases["no records, empty"] = batch([])
+    cases["no records, empty, last offset delta -1"] = batch([], last_offset_delta=-1)
+    cases["nothing at all"] = b""
+    cases["half a header"] = good[:30]
+    return cases
 
 
 def structures() -> dict[str, list[bytes]]:
-    """What is odd is in the records, compressed or not. Each is one batch's records."""
+    """Return lists of unusual or malformed encoded records, one list per batch, keyed by case name."""
     endless, long_zero = b"\xff" * 5 + b"\x0f", b"\x80\x00"
     key = varint(1) + b"k"
     odd: dict[str, bytes] = {
@@ -211,19 +215,19 @@ def structures() -> dict[str, list[bytes]]:
         "garbage": b"\xff" * 60,
         "zeros": bytes(60),
     }
-    found = {name: [each] for name, each in odd.items()}
-    found["offset deltas all zero"] = [record(0), record(0), record(0)]
-    found["offset deltas reversed"] = [record(2), record(1), record(0)]
-    found["offset deltas with a hole"] = [record(0), record(1), record(7)]
-    found["offset deltas from one"] = [record(1), record(2), record(3)]
-    found["times out of order"] = [record(0, time=9), record(1, time=-9), record(2, time=3)]
-    found["last one later"] = [record(0), record(1), record(2, time=LATER - NOW)]
-    found["garbage behind a good one"] = [record(0), b"\xff" * 30]
-    return found
+    cases = {name: [encoded] for name, encoded in odd.items()}
+    cases["offset deltas all zero"] = [record(0), record(0), record(0)]
+    cases["offset deltas reversed"] = [record(2), record(1), record(0)]
+    cases["offset deltas with a hole"] = [record(0), record(1), record(7)]
+    cases["offset deltas from one"] = [record(1), record(2), record(3)]
+    cases["times out of order"] = [record(0, time=9), record(1, time=-9), record(2, time=3)]
+    cases["last one later"] = [record(0), record(1), record(2, time=LATER - NOW)]
+    cases["garbage behind a good one"] = [record(0), b"\xff" * 30]
+    return cases
 
 
 def frames() -> dict[str, bytes]:
-    """What is odd is the compressed stream; the records in it are good."""
+    """Return unusual or malformed compressed payloads of valid records, keyed by case name."""
     half, rest = PLAIN[:100], PLAIN[100:]
     gz, raw, zstd = gzip.compress, cramjam.snappy.compress_raw, zstandard.ZstdCompressor().compress
     whole_gz, whole_zstd = gz(PLAIN, mtime=0), zstd(PLAIN)
@@ -232,7 +236,7 @@ def frames() -> dict[str, bytes]:
     whole_lz = lz(PLAIN, **independent)
     blocks = [bytes(raw(PLAIN[start : start + 50])) for start in range(0, len(PLAIN), 50)]
     xerial = b"\x82SNAPPY\0" + struct.pack(">ii", 1, 1)
-    stream = b"".join(struct.pack(">i", len(one)) + one for one in blocks)
+    stream = b"".join(struct.pack(">i", len(block)) + block for block in blocks)
     skippable = struct.pack("<II", 0x184D2A50, 4) + b"skip"
     unsized = zstandard.ZstdCompressor(write_content_size=False).compress
     lz_two = lz(half, **independent) + lz(rest, **independent)
@@ -284,51 +288,51 @@ def compression_of(name: str) -> int:
     return Compression[name.split(maxsplit=1)[0].upper()]
 
 
-def all_batches() -> dict[str, Odd]:
-    """Each by its name."""
-    found = {f"header: {name}": Odd(each) for name, each in headers().items()}
+def all_batches() -> dict[str, OddBatch]:
+    """Return all unusual-batch test cases, keyed by case name."""
+    cases = {f"header: {name}": OddBatch(encoded) for name, encoded in headers().items()}
     for compression in (Compression.NONE, Compression.GZIP, Compression.ZSTD):
         for name, records in structures().items():
-            found[f"{compression.name.lower()}: {name}"] = Odd(batch(records, compression=compression))
+            cases[f"{compression.name.lower()}: {name}"] = OddBatch(batch(records, compression=compression))
     for name, payload in frames().items():
-        found[f"frame: {name}"] = Odd(with_payload(payload, record_count=3, attributes=compression_of(name)))
+        cases[f"frame: {name}"] = OddBatch(with_payload(payload, record_count=3, attributes=compression_of(name)))
     # Several blocks: one alone depends on none, and is written so.
     large = b"".join(record(index, b"%d" % index * 40_000) for index in range(3))
     linked = lz4.frame.compress(large, block_linked=True)
-    found["frame: lz4 with linked blocks"] = Odd(with_payload(linked, record_count=3, attributes=3))
-    for one in list(Compression)[1:]:
-        kind = one.name.lower()
-        found[f"frame: {kind}, no bytes for one record"] = Odd(with_payload(b"", attributes=one))
-        found[f"frame: {kind}, garbage"] = Odd(with_payload(b"garbage" * 10, attributes=one))
-        found[f"frame: {kind}, nothing compressed"] = Odd(with_payload(PLAIN, record_count=3, attributes=one))
-        found[f"frame: {kind}, empty"] = Odd(with_payload(compress(one, b""), attributes=one))
+    cases["frame: lz4 with linked blocks"] = OddBatch(with_payload(linked, record_count=3, attributes=3))
+    for codec in list(Compression)[1:]:
+        kind = codec.name.lower()
+        cases[f"frame: {kind}, no bytes for one record"] = OddBatch(with_payload(b"", attributes=codec))
+        cases[f"frame: {kind}, garbage"] = OddBatch(with_payload(b"garbage" * 10, attributes=codec))
+        cases[f"frame: {kind}, nothing compressed"] = OddBatch(with_payload(PLAIN, record_count=3, attributes=codec))
+        cases[f"frame: {kind}, empty"] = OddBatch(with_payload(compress(codec, b""), attributes=codec))
         more = {"record_count": 4, "last_offset_delta": 3}
         less = {"record_count": 2, "last_offset_delta": 1}
-        found[f"frame: {kind}, four records said, three there"] = Odd(changed(batch(THREE, compression=one), **more))
-        found[f"frame: {kind}, two records said, three there"] = Odd(changed(batch(THREE, compression=one), **less))
-        found[f"frame: {kind}, max timestamp -1"] = Odd(changed(batch(THREE, compression=one), max_timestamp=-1))
-        found[f"frame: {kind}, max timestamp later"] = Odd(changed(batch(THREE, compression=one), max_timestamp=LATER))
-    return found | configured()
+        cases[f"frame: {kind}, four records said, three there"] = OddBatch(changed(batch(THREE, compression=codec), **more))
+        cases[f"frame: {kind}, two records said, three there"] = OddBatch(changed(batch(THREE, compression=codec), **less))
+        cases[f"frame: {kind}, max timestamp -1"] = OddBatch(changed(batch(THREE, compression=codec), max_timestamp=-1))
+        cases[f"frame: {kind}, max timestamp later"] = OddBatch(changed(batch(THREE, compression=codec), max_timestamp=LATER))
+    return cases | configured()
 
 
-def configured() -> dict[str, Odd]:
-    """Those that a setting of the topic makes interesting."""
+def configured() -> dict[str, OddBatch]:
+    """Return the test cases that need a topic setting: LogAppendTime or a compression type."""
     append_time = {"message.timestamp.type": "LogAppendTime"}
-    found = {
-        "LogAppendTime: good": Odd(batch(THREE), append_time),
-        "LogAppendTime: type set by the producer": Odd(batch(THREE, attributes=8), append_time),
-        "LogAppendTime: later": Odd(batch([record(time=LATER - NOW)]), append_time),
-        "LogAppendTime: max timestamp -2": Odd(batch(THREE, max_timestamp=-2), append_time),
-        "LogAppendTime: max timestamp -1, gzip": Odd(batch(THREE, max_timestamp=-1, compression=1), append_time),
-        "LogAppendTime: garbage": Odd(batch([b"\xff" * 60]), append_time),
+    cases = {
+        "LogAppendTime: good": OddBatch(batch(THREE), append_time),
+        "LogAppendTime: type set by the producer": OddBatch(batch(THREE, attributes=8), append_time),
+        "LogAppendTime: later": OddBatch(batch([record(time=LATER - NOW)]), append_time),
+        "LogAppendTime: max timestamp -2": OddBatch(batch(THREE, max_timestamp=-2), append_time),
+        "LogAppendTime: max timestamp -1, gzip": OddBatch(batch(THREE, max_timestamp=-1, compression=1), append_time),
+        "LogAppendTime: garbage": OddBatch(batch([b"\xff" * 60]), append_time),
     }
     for name in ("gzip", "zstd", "uncompressed", "lz4"):
-        for what in ("offset deltas reversed", "garbage", "time later", "bytes behind the headers", "attributes 1"):
+        for oddity in ("offset deltas reversed", "garbage", "time later", "bytes behind the headers", "attributes 1"):
             for compression in (0, 1):
-                each = batch(structures()[what], compression=compression)
-                came = Compression(compression).name.lower()
-                found[f"to {name}: {came}, {what}"] = Odd(each, {"compression.type": name})
+                encoded = batch(structures()[oddity], compression=compression)
+                sent_codec = Compression(compression).name.lower()
+                cases[f"to {name}: {sent_codec}, {oddity}"] = OddBatch(encoded, {"compression.type": name})
         wrong = batch(THREE, max_timestamp=-1)
-        found[f"to {name}: max timestamp -1"] = Odd(wrong, {"compression.type": name})
-        found[f"to {name}: delete horizon"] = Odd(changed(batch(THREE), attributes=0x40), {"compression.type": name})
-    return found
+        cases[f"to {name}: max timestamp -1"] = OddBatch(wrong, {"compression.type": name})
+        cases[f"to {name}: delete horizon"] = OddBatch(changed(batch(THREE), attributes=0x40), {"compression.type": name})
+    return cases

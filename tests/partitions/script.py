@@ -1,4 +1,6 @@
-"""Replication of one partition as text: commands above the line, the trace below. Three real replicas, and the real controller.
+"""An interpreter for golden scripts of replication, with three real replicas and the real controller.
+
+A script has its commands above the separator line, and their trace below it. The commands are:
 
     produce NODE VALUE...   the node appends one batch for each value, with acks=all
     replicate NODE...       a follower sends its position if it must, and appends what its leader has
@@ -39,7 +41,7 @@ LINE = "----\n"
 
 
 def traced(text: str) -> str:
-    """The script with the trace that its commands have now."""
+    """Run the commands of a script, and return the script with a freshly generated trace."""
     commands = text.partition(LINE)[0]
     script = Script()
     for command in commands.splitlines():
@@ -49,6 +51,8 @@ def traced(text: str) -> str:
 
 
 class Script:
+    """Three replicas and a controller that execute script commands and record a trace."""
+
     def __init__(self) -> None:
         image = image_of(NODES, [state(NODES)], min_isr=2)
         (self.topic,) = image.topics
@@ -61,7 +65,7 @@ class Script:
         self.incarnations = count(0x2000)
         self.now = 0.0
         self.trace: list[str] = []
-        self._spread()
+        self._publish_state()
 
     def run(self, command: str) -> None:
         self.trace.append(f"> {command}")
@@ -144,13 +148,13 @@ class Script:
             leader = f"n{now.leader} leads epoch {now.leader_epoch}" if now.leader >= 0 else "no leader"
             lists = {"in sync": now.isr, "eligible": now.elr, "in doubt": [torn_tail.node_id for torn_tail in now.torn_tails]}
             self._say(", ".join([f"controller: {leader}", *(f"{name} {list(nodes)}" for name, nodes in lists.items() if nodes)]))
-        self._spread()
+        self._publish_state()
         return reply
 
     def _request(self, request):
         return self._decided(lambda: self.controller.decide(request, self.now))
 
-    def _spread(self) -> None:
+    def _publish_state(self) -> None:
         for n, partition in sorted(self.running.items()):
             if n not in self.deafs:
                 damage = partition.damage
@@ -177,12 +181,12 @@ class Script:
 
     def _hear(self, n) -> None:
         self.deafs.remove(n)
-        self._spread()
+        self._publish_state()
 
     # --- faults
 
     def _kill(self, *words) -> None:
-        """The controller notices them in this order."""
+        """Kill the given nodes, with a power cut if `power` is among the arguments, and fence them in that order."""
         for n in [word for word in words if word != "power"]:
             del self.running[n]
             self.matched.pop(n, None)
@@ -199,7 +203,7 @@ class Script:
             place = Endpoint(f"node{n}", 9092)
             self._request(RegisterBroker(n, uuid(next(self.incarnations)), uuid(n), place, place))
             self.running[n] = partition
-            self._spread()
+            self._publish_state()
             if partition.damage is not None:
                 self._report(n)
             self._request(BrokerHeartbeat(n, self._broker_epoch(n), caught_up=True))
@@ -211,8 +215,8 @@ class Script:
         self._request(ReportDamage(n, self._broker_epoch(n), self.topic_id, 0, torn_tail))
 
     def _flip(self, n, offset) -> None:
-        segment, found = next(self.running[n].log.walk_from(offset))
-        self.hosts[n].disk.corrupt(segment.path, found.end - 2)
+        segment, located = next(self.running[n].log.walk_from(offset))
+        self.hosts[n].disk.corrupt(segment.path, located.end - 2)
 
     def _repair(self, n) -> None:
         partition = self.running[n]

@@ -1,4 +1,4 @@
-"""Runs a search by time without a node."""
+"""A helper that runs the steps of a timestamp search without a node."""
 
 from contextlib import closing
 from typing import TypeVar
@@ -10,7 +10,7 @@ T = TypeVar("T")
 
 
 def at_once(steps: Steps[T]) -> T:
-    """Run all steps in this thread."""
+    """Run all steps of a search synchronously, and return the search's result."""
     result = None
     with closing(steps):
         try:
@@ -19,5 +19,5 @@ def at_once(steps: Steps[T]) -> T:
                 assert not isinstance(step, CacheMiss), "only a node reads from the object store"
                 result = step()
         except StopIteration as end:
-            found: T = end.value
-            return found
+            outcome: T = end.value
+            return outcome

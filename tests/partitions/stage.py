@@ -1,4 +1,4 @@
-"""What the tests of partitions stand on: a node's disk and store, batches, and the shorthand of opening and flushing."""
+"""Shared helpers for partition tests: a simulated disk and store, batch builders, and open and flush shortcuts."""
 
 import random
 from uuid import UUID
@@ -29,7 +29,7 @@ def batch_of(
     producer_epoch: int = 0,
     base_sequence: int = -1,
 ) -> bytes:
-    """What a producer sends."""
+    """Build a producer's batch with one record for each value."""
     records = [Record(offset=i, timestamp=timestamp + i, value=value) for i, value in enumerate(values)]
     if producer_id < 0:
         return build_batch(records)
@@ -37,7 +37,7 @@ def batch_of(
 
 
 def changed(batch: bytes, **fields: int) -> bytes:
-    """The batch with other header fields, and a CRC that matches them."""
+    """Return a copy of the batch with the given header fields replaced and its CRC recomputed."""
     header = BatchHeader._make(HEADER.unpack_from(batch))._replace(**fields)
     return with_crc(HEADER.pack(*header) + batch[HEADER.size :])
 
@@ -64,7 +64,7 @@ def state_of(
 
 
 class Host:
-    """One node's disk and store."""
+    """The simulated disk and store of one node, on which a test opens, flushes and crashes a partition."""
 
     def __init__(
         self, seed: int = 1, *, node_id: int = 1, config: TopicConfig = TINY, settings: PartitionSettings = SETTINGS
@@ -89,7 +89,7 @@ class Host:
         )
 
     def lead(self, partition: Partition, *, leader_epoch: int = 1) -> Partition:
-        """Alone in the ISR."""
+        """Make this node the partition's leader and only replica, and return the partition."""
         partition.apply_state(
             state_of(
                 leader=self.node_id,
@@ -118,7 +118,7 @@ class Host:
         return self.disk.list(self.directory)
 
     def flush(self, partition: Partition, *, sync_store: bool = False) -> bool:
-        """One round of the flusher."""
+        """Sync and checkpoint the partition, and return whether its high watermark advanced."""
         moved = flush_round(partition, self.store)
         if moved is not None and sync_store:
             self.store.sync()
@@ -126,7 +126,7 @@ class Host:
 
 
 def flush_round(partition: Partition, store: KVStore) -> bool | None:
-    """As the node's flusher does, of one partition alone: whether the high watermark moved, None if there was nothing to do."""
+    """Flush one partition, and return whether its high watermark advanced, or None if there was nothing to flush."""
     flush = partition.flushes.begin()
     if flush is None:
         return None
@@ -140,7 +140,7 @@ def flush_round(partition: Partition, store: KVStore) -> bool | None:
 
 
 def send(partition: Partition, values: list[bytes], *, timestamp: int = 1000, wall_ms: int = 1000, **producer: int) -> int:
-    """Append a batch as a client does; its base offset."""
+    """Append the values as one client batch, and return its base offset."""
     return inspect_and_append(
         partition, batch_of(values, timestamp=timestamp, **producer), acks=1, now=0.0, wall_ms=wall_ms
     ).base_offset
@@ -151,7 +151,7 @@ def joined(buffers: list[Buffer]) -> bytes:
 
 
 def stored(partition: Partition, *, start: int | None = None, end: int | None = None) -> list[tuple[int, int, bytes]]:
-    """(base offset, leader epoch, bytes) of every batch of the log, whatever the role."""
+    """Return (base offset, leader epoch, bytes) for each batch in the log of a leader or follower."""
     log = partition.log
     offset = log.start_offset if start is None else start
     limit = log.end_offset if end is None else end

@@ -1,4 +1,4 @@
-"""Which refusal a batch gets if several apply, and what is done before the append."""
+"""Tests of the inspection that precedes an append, and of which error a batch gets if several apply."""
 
 from dataclasses import replace
 
@@ -13,7 +13,10 @@ from tests.partitions.stage import Host, batch_of
 
 
 def test_a_full_disk_refuses_all_pipelined_batches_alike() -> None:
-    """After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka takes a new epoch, and writes batches of other partitions twice."""
+    """On a full disk, every pipelined batch gets a storage error rather than a sequence error.
+
+    After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka takes a new epoch, and writes batches of other partitions twice.
+    """
     appender = Host().leader().appender
 
     def append(sequence: int, *, has_room: bool) -> AppendResult:
@@ -31,7 +34,10 @@ def test_a_full_disk_refuses_all_pipelined_batches_alike() -> None:
 
 @pytest.mark.parametrize("settings", [{"compression_type": "zstd"}, {"quorumlog_dedup_window_ms": 60_000}])
 def test_only_the_inspection_decompresses(settings, monkeypatch) -> None:
-    """Also for a batch that is sent again. The inspection declines what is too large for the event loop."""
+    """Appending an inspected batch, or its retry, does not decompress the batch again.
+
+    `inspect_if_small` declines a batch that is too large for the event loop.
+    """
     partition = Host().leader()
     partition.apply_config(replace(partition.config, quorumlog_record_validation="uncompressed", **settings))
     records = [Record(timestamp=1000, value=bytes(5_000), headers=(("event-id", b"a"),))]

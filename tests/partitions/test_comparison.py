@@ -1,4 +1,4 @@
-"""The comparison of a mirrored log with its source, beside a dictionary of each one's last values."""
+"""Tests of `MirrorComparison`, which finds the differences between a mirrored log and its source."""
 
 from unittest.mock import patch
 
@@ -17,21 +17,21 @@ from tests.partitions.stage import changed
 
 
 def compare(ours, theirs, *, is_compacted, aborted=((), ()), at_once=(1, 2), start=0):
-    """The logs are lists of batches."""
-    end = max((read_header(one).next_offset for one in (*ours, *theirs)), default=0) + 1
-    found, first_key = {}, 0
+    """Compare a mirror's batches with its source's batches, and return the differences by offset."""
+    end = max((read_header(data).next_offset for data in (*ours, *theirs)), default=0) + 1
+    differences, first_key = {}, 0
     while first_key < KEYS:
         running = MirrorComparison(start, end, is_compacted=is_compacted, first_key=first_key)
         while not running.is_finished:
             side = int(running.needs_source_batches)
             log = [*(ours, theirs)[side], filler(end - 1, end, 0)]
-            read = [one for one in log if read_header(one).next_offset > running.offset][: at_once[side]]
+            read = [data for data in log if read_header(data).next_offset > running.offset][: at_once[side]]
             if side:
                 running.add_source_batches(b"".join(read), aborted[side], end)
             else:
                 running.add_local_batches(b"".join(read), aborted[side], read_header(read[-1]).next_offset)
-        found, first_key = found | running.differences(), running.keys.stop
-    return found
+        differences, first_key = differences | running.differences(), running.keys.stop
+    return differences
 
 
 def batch(offset, key, value, **producer):
@@ -73,7 +73,7 @@ def test_compacted_logs_differ_exactly_if_their_last_values_do(history, there, h
         ([batch(0, b"k", b"1"), batch(1, b"k", b"x")], "the source has another record at offset 1"),
     ],
 )
-def test_other_logs_must_have_the_same_records(ours, difference):
+def test_uncompacted_logs_must_have_identical_records(ours, difference):
     found = compare(ours, [batch(0, b"k", b"1"), batch(1, b"k", b"2")], is_compacted=False)
     assert list(found.values()) == [difference] * bool(difference)
 

@@ -1,4 +1,4 @@
-"""Consumers who read from a follower (KIP-392): what they get, when they are sent back to the leader, and whom a leader names."""
+"""Tests of consumer reads from a follower (KIP-392), and of which followers the leader offers for such reads."""
 
 import pytest
 
@@ -18,8 +18,8 @@ def refusal(partition: Partition, offset: int, **how: int) -> ErrorCode:
     return refused.value.code
 
 
-def test_only_what_the_leader_says_is_committed_is_read() -> None:
-    """The follower holds more; a reader at its mark waits, and one who does not ask for a follower is told who leads."""
+def test_a_follower_serves_only_committed_records() -> None:
+    """A follower serves only records below the high watermark, and only to reads that allow a follower."""
     leader, follower = leader_and_follower()
     for value in (b"a", b"b", b"c"):
         send(leader, [value])
@@ -31,8 +31,11 @@ def test_only_what_the_leader_says_is_committed_is_read() -> None:
         follower.reader.read(0, max_bytes=100)
 
 
-def test_beyond_its_log_it_does_not_guess() -> None:
-    """The leader may have that offset: OFFSET_OUT_OF_RANGE would have the reader begin elsewhere. Before its start it is sure."""
+def test_a_follower_returns_offset_not_available_beyond_its_log() -> None:
+    """A follower returns OFFSET_NOT_AVAILABLE beyond its log end, and OFFSET_OUT_OF_RANGE only before its start.
+
+    The leader may have the later offset, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
+    """
     leader, follower = leader_and_follower()
     for _ in range(3):
         send(leader, [b"x"])
@@ -43,16 +46,19 @@ def test_beyond_its_log_it_does_not_guess() -> None:
     assert read(follower, 3, last_fetched_epoch=9).diverging is None, "a follower cannot know of the newest epochs"
 
 
-def test_the_epoch_of_the_reader_is_held_against_its_own() -> None:
-    """As at the leader: so a reader and a follower never take each other's past for the present."""
+def test_a_follower_checks_the_leader_epoch_of_a_read() -> None:
+    """A follower rejects a read with an older or newer leader epoch, just as a leader does."""
     leader, follower = leader_and_follower()
     take(follower, leader, high_watermark=0)
     assert refusal(follower, 0, current_leader_epoch=0) is ErrorCode.fenced_leader_epoch
     assert refusal(follower, 0, current_leader_epoch=2) is ErrorCode.unknown_leader_epoch
 
 
-def test_it_serves_nobody_before_the_leader_has_matched_its_log() -> None:
-    """An unclean election dropped what this follower still holds as committed: nobody may read that in the new epoch."""
+def test_a_follower_refuses_reads_until_the_leader_has_matched_its_log() -> None:
+    """In a new epoch, a follower refuses reads until the leader has checked its log for divergence.
+
+    An unclean election may have dropped records that the follower still regards as committed.
+    """
     leader, follower = leader_and_follower()
     send(leader, [b"lost"])
     take(follower, leader, high_watermark=1)
@@ -63,8 +69,8 @@ def test_it_serves_nobody_before_the_leader_has_matched_its_log() -> None:
     assert refusal(follower, 0, current_leader_epoch=2) is ErrorCode.not_leader_or_follower
 
 
-def test_it_serves_nobody_while_it_hears_nothing_from_the_leader() -> None:
-    """Its reader would see no end of the silence. With the next word of the leader it serves again."""
+def test_a_follower_refuses_reads_while_disconnected_from_the_leader() -> None:
+    """A follower that has lost its leader refuses reads until the next message, so consumers do not wait for ever."""
     leader, follower = leader_and_follower()
     take(follower, leader, high_watermark=0)
     follower.status.on_leader_lost()
@@ -73,16 +79,16 @@ def test_it_serves_nobody_while_it_hears_nothing_from_the_leader() -> None:
     assert read(follower, 0).size == 0
 
 
-def test_out_of_the_in_sync_set_it_serves_nobody() -> None:
-    """It may be far behind, for long; the leader names it no more, and it sends its readers back."""
+def test_a_follower_outside_the_isr_refuses_reads() -> None:
+    """A follower outside the ISR refuses reads, because it may lag far behind the leader."""
     leader, follower = leader_and_follower()
     take(follower, leader, high_watermark=0)
     in_state(follower, isr=(1,), change=2)
     assert refusal(follower, 0) is ErrorCode.not_leader_or_follower
 
 
-def test_a_leader_names_those_who_have_what_is_asked_for() -> None:
-    """In-sync followers on a stream that have flushed up to the offset, the furthest first."""
+def test_the_leader_offers_isr_followers_that_have_the_offset() -> None:
+    """The leader offers connected ISR followers that have flushed up to the offset, the most advanced first."""
     three = (1, 2, 3, 4)
     leader = Host().open()
     leader.apply_state(state_of(leader=1, leader_epoch=1, partition_epoch=1, isr=(1, 2, 3), replicas=three), 0.0)

@@ -1,4 +1,4 @@
-"""The header of a stored batch is true of its records, however much of it the topic's setting lets the leader read."""
+"""Tests that a stored batch's header matches its records, at each level of record validation."""
 
 from dataclasses import replace
 
@@ -39,23 +39,29 @@ def refusal_of(batch: bytes, config: TopicConfig = DEFAULT) -> ErrorCode:
 @pytest.mark.parametrize("compression", EVERY)
 @pytest.mark.parametrize("claimed", [-1, 0, NOW - 50, NOW + DAY_MS, 2**62, -(2**63)])
 @pytest.mark.parametrize("count", [3, 300])
-def test_a_wrong_greatest_timestamp_is_put_right(compression: Compression, claimed: int, count: int) -> None:
-    """Older versions of sarama send -1; retention and searches by time would go by it."""
+def test_a_wrong_max_timestamp_is_corrected(compression: Compression, claimed: int, count: int) -> None:
+    """The leader corrects a wrong maximum timestamp, because retention and timestamp searches rely on it.
+
+    Older versions of sarama send -1.
+    """
     batch = batch_at(*range(NOW - count, NOW), compression=compression)
     assert stored(changed(batch, max_timestamp=claimed)).max_timestamp == NOW - 1
     assert inspected(TP, batch, read_header(batch), DEFAULT, wall_ms=NOW, decompressed_bytes_max=1 << 20)[0] is batch
 
 
 @pytest.mark.parametrize("compression", EVERY)
-def test_a_record_of_tomorrow_hides_behind_no_header(compression: Compression) -> None:
-    """Also as the last of many, and as one of a few."""
+def test_a_future_record_is_refused_despite_a_valid_header(compression: Compression) -> None:
+    """A record dated a day ahead is refused despite a valid header, in a small batch or at the end of a large one."""
     for times in ([NOW, NOW + DAY_MS], [NOW + DAY_MS], [*range(NOW - 300, NOW), NOW + DAY_MS], [NOW, NOW + DAY_MS, NOW]):
         batch = changed(batch_at(*times, compression=compression), max_timestamp=NOW)
         assert refusal_of(batch) is ErrorCode.invalid_timestamp
 
 
 def test_times_within_a_large_batch_may_be_in_any_order() -> None:
-    """The greatest is believed if it is near to those that were read, and looked for otherwise."""
+    """A large batch is stored with the right maximum timestamp even if its newest record is in the middle.
+
+    The header is trusted if it is close to the sampled records. Otherwise all records are read.
+    """
     near, far = NOW - 1000, NOW - 30 * DAY_MS
     for start in (near, far):
         batch = batch_at(*[start] * 100, NOW, *[start] * 100)
@@ -63,8 +69,11 @@ def test_times_within_a_large_batch_may_be_in_any_order() -> None:
     assert stored(changed(batch, max_timestamp=NOW - 5)).max_timestamp == NOW
 
 
-def test_only_some_topics_open_what_is_compressed() -> None:
-    """Unless the header cannot be right, or a setting is about each record. Uncompressed records are read always."""
+def test_a_topic_can_skip_the_validation_of_compressed_records() -> None:
+    """With validation set to `uncompressed`, a compressed batch is normally not decompressed.
+
+    The exceptions are an implausible header, and a setting that concerns each record. Uncompressed records are always read.
+    """
     closed = replace(DEFAULT, quorumlog_record_validation="uncompressed")
     garbage = changed(batch_at(NOW, compression=Compression.GZIP)[:HEADER_SIZE] + b"garbage", batch_length=HEADER_SIZE + 7 - 12)
     assert stored(garbage, closed).compression == Compression.GZIP
@@ -74,8 +83,8 @@ def test_only_some_topics_open_what_is_compressed() -> None:
     assert refusal_of(garbage) is ErrorCode.invalid_record
 
 
-def test_a_topic_may_ask_for_every_record() -> None:
-    """What is wrong in the middle of a large batch passes by default."""
+def test_a_topic_can_require_the_validation_of_every_record() -> None:
+    """A malformed record in the middle of a large batch passes by default, but is refused with validation `all`."""
     batch = bytearray(build_batch([Record(offset=i, timestamp=NOW, value=b"v" * 20) for i in range(200)]))
     batch[batch.index(b"v" * 20, len(batch) // 2) - 1] = 0xFF  # the length of a value
     damaged = changed(bytes(batch))

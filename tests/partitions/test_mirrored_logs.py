@@ -1,4 +1,4 @@
-"""A mirror of a source that deletes records, compacts them, truncates its log, or has transactions."""
+"""Tests of mirroring a source that deletes records, compacts, truncates its log or has transactions."""
 
 from contextlib import nullcontext
 from dataclasses import replace
@@ -104,7 +104,10 @@ def test_compaction_explains_a_changed_batch_only_if_it_is_the_same_one(ours, th
 
 @pytest.mark.parametrize(("lag", "is_safe"), [(0, True), (1, True), (4, False)])
 def test_a_hole_is_safe_while_the_copy_lags_by_less_than_deletions_are_kept(lag, is_safe):
-    """The source gets a record each minute, and the copy is `lag` records behind it."""
+    """A mirror accepts a compaction gap only if it lags its source by less than `delete.retention.ms`.
+
+    The source gets one record each minute, and the mirror is `lag` records behind.
+    """
     mirror = Mirror(replace(COMPACTED, delete_retention_ms=3 * MINUTE_MS))
     for offset in range(9):
         mirror.take(plain(offset, b"a"), end=offset + 1 + lag, wall_ms=offset * MINUTE_MS)

@@ -1,4 +1,4 @@
-"""A leader's copy of another cluster's partition: holes, the comparison with the source, and the end of the mirror."""
+"""Tests of mirroring another cluster's partition: offset gaps, divergence checks, and ending the mirror."""
 
 from dataclasses import replace
 
@@ -251,7 +251,7 @@ def marker(offset, *, is_commit=True):
 
 
 def withholding():
-    """Return a mirror with the offsets 0 to 2 in its log, which withholds the commit markers 3 and 5 and the record between."""
+    """Return a mirror that has appended offsets 0 to 2, and withholds commit markers 3 and 5 and the record at 4."""
     mirror = Mirror()
     mirror.copy.withheld.cut = 1
     mirror.take(marker(0), plain(1, b"a"), marker(2, is_commit=False), marker(3), plain(4, b"b"), marker(5))

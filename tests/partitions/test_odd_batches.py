@@ -1,4 +1,4 @@
-"""Odd batches are answered and stored as by Apache Kafka; where they are not, the reason stands here."""
+"""Tests that unusual batches are accepted or refused as by Apache Kafka, apart from listed differences."""
 
 import json
 from pathlib import Path
@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import iterate_records
 from tests.partitions.appending import inspect_and_append
 
-from .odd_batches import NOW, Odd, all_batches, as_answer
+from .odd_batches import NOW, OddBatch, all_batches, as_answer
 from .stage import Host, joined
 
 KAFKA = json.loads((Path(__file__).parent / "kafka_answers.json").read_text())["answers"]
@@ -53,8 +53,8 @@ OTHERS = {
 }
 
 
-def answer_of(odd: Odd) -> Any:
-    """In the words of the fixture."""
+def answer_of(odd: OddBatch) -> Any:
+    """Produce the batch, and return the error name or the stored result in the format of kafka_answers.json."""
     config = TopicConfig(**{name.replace(".", "_"): value for name, value in odd.configs.items()})  # type: ignore[arg-type]
     host = Host(config=config)
     partition = host.leader()
@@ -77,15 +77,19 @@ def answer_of(odd: Odd) -> Any:
 
 @pytest.mark.parametrize("name", BATCHES)
 def test_odd_batches_are_answered_as_by_kafka(name: str) -> None:
-    """But where a consumer would stop at what Kafka stores. An error that Kafka calls unknown is INVALID_RECORD."""
+    """Each unusual batch gets Kafka's recorded result, except where this module lists a deliberate difference.
+
+    quorumlog refuses batches that Kafka stores but consumers cannot read. It returns INVALID_RECORD where Kafka returns an
+    unknown error.
+    """
     expected = KAFKA[name]
     if name.partition(": ")[2] in STRICTER or expected == "unknown_server_error":
         expected = REFUSED
     assert answer_of(BATCHES[name]) == OTHERS.get(name, expected)
 
 
-def test_what_differs_from_kafka_is_still_asked() -> None:
-    """A difference that has no case any more is one that nobody watches."""
+def test_each_listed_difference_from_kafka_has_a_test_batch() -> None:
+    """Every recorded Kafka result and every listed difference from Kafka belongs to an existing test batch."""
     assert BATCHES.keys() == KAFKA.keys()
     assert OTHERS.keys() <= BATCHES.keys()
     assert {name.partition(": ")[2] for name in BATCHES} >= STRICTER

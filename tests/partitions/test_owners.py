@@ -1,4 +1,4 @@
-"""Each field of a partition's state is changed by one file: that of its class."""
+"""Tests that each field of a partition's state is assigned only in the file that defines its class."""
 
 import ast
 import functools
@@ -19,7 +19,10 @@ NAMES = {Partition: "partition", ReplicaStatus: "status", ReplicaCore: "replica"
 
 @functools.cache
 def assigned(path: Path):
-    """The last name before each attribute that the file assigns: `log` for `self._log.end_offset = 0`."""
+    """Return the owner's name and the location of each attribute assignment in a Python file.
+
+    For `self._log.end_offset = 0`, the owner's name is `log`.
+    """
     return [
         (ast.unparse(node.value).rpartition(".")[2].lstrip("_"), f"{path.name}:{node.lineno}")
         for node in ast.walk(ast.parse(path.read_text()))
@@ -28,7 +31,7 @@ def assigned(path: Path):
 
 
 @pytest.mark.parametrize("owner", NAMES, ids=NAMES.values())
-def test_no_other_file_assigns_its_fields(owner) -> None:
+def test_only_the_defining_file_assigns_the_fields_of_a_class(owner) -> None:
     own = Path(inspect.getfile(owner)).name
     others = [path for folder in ("partitions", "node") for path in (ROOT / folder).rglob("*.py") if path.name != own]
     assert [place for path in others for name, place in assigned(path) if name == NAMES[owner]] == []

@@ -1,4 +1,4 @@
-"""Which synced bytes leave the page cache: those of a follower that nothing reads."""
+"""Tests that a follower without consumers evicts its synced bytes from the page cache."""
 
 from dataclasses import replace
 
@@ -16,7 +16,7 @@ CONFIG = TopicConfig(segment_bytes=3 * MUCH)
 
 
 class Pair:
-    """A leader and its follower. `released` has the sizes that both have released."""
+    """A leader and its follower, with the sizes of their page cache evictions recorded in `released`."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, follower_host: Host | None = None) -> None:
         self.released: list[int] = []

@@ -1,4 +1,4 @@
-"""One partition's promises to clients, followers and the flusher."""
+"""Tests of how one partition handles appends, reads, replication, flushes, retention and damage."""
 
 import errno
 from collections.abc import Callable
@@ -61,14 +61,14 @@ GOOD = batch_of([b"a", b"b"])
     ],
 )
 def test_bad_batches_are_refused_by_name_and_leave_no_trace(batch: bytes, code: ErrorCode) -> None:
-    """Each fault has the code that Kafka gives it."""
+    """An invalid batch is refused with the error code that Kafka uses, and nothing is appended."""
     partition = Host().leader()
     assert refused(append, partition, batch) is code
     assert partition.log_end_offset == 0
 
 
-def test_lz4_that_stops_consumers_of_kafka_is_refused() -> None:
-    """They read no frame whose blocks depend on each other."""
+def test_lz4_with_dependent_blocks_is_refused() -> None:
+    """An LZ4 frame with dependent blocks is refused, because Kafka's consumers cannot read it."""
     partition = Host().leader()
     batch = build_batch([Record(offset=0, timestamp=1000, value=b"a")], compression=Compression.LZ4)
     flags = HEADER_SIZE + 4
@@ -79,7 +79,7 @@ def test_lz4_that_stops_consumers_of_kafka_is_refused() -> None:
 
 @pytest.mark.parametrize("validation", ["uncompressed", "sample"])
 def test_lz4_without_its_end_mark_is_refused(validation: str) -> None:
-    """Also if the leader does not decompress it."""
+    """An LZ4 frame without its end mark is refused, even if the leader does not decompress the batch."""
     partition = Host(config=replace(TINY, quorumlog_record_validation=validation)).leader()
     frame = compress(Compression.LZ4, GOOD[HEADER_SIZE:])[:-4]
     batch = GOOD[:HEADER_SIZE] + frame
@@ -90,7 +90,7 @@ def test_lz4_without_its_end_mark_is_refused(validation: str) -> None:
 
 
 def test_only_a_leader_of_the_right_epoch_serves() -> None:
-    """Followers and replicas without a leader refuse; stale and future epochs are told apart."""
+    """A non-leader refuses requests, and a leader refuses stale and future leader epochs with different errors."""
     host = Host()
     partition = host.open()
     assert refused(append, partition, GOOD) is ErrorCode.not_leader_or_follower
@@ -103,14 +103,14 @@ def test_only_a_leader_of_the_right_epoch_serves() -> None:
 
 
 def test_older_metadata_changes_nothing() -> None:
-    """It may arrive late."""
+    """A leader ignores a late partition state that is older than its current state."""
     partition = Host().leader(leader_epoch=5)
     partition.apply_state(state_of(leader=2, leader_epoch=4, partition_epoch=-1), 0.0)
     assert partition.role is ReplicaRole.LEADER
 
 
 def test_produce_with_all_acks_needs_enough_replicas() -> None:
-    """Before anything is appended."""
+    """With an ISR below `min.insync.replicas`, acks=all is refused before the append, while acks=1 succeeds."""
     host = Host(config=replace(TINY, min_insync_replicas=2))
     partition = host.open()
     partition.apply_state(state_of(leader=1, leader_epoch=1, partition_epoch=1, isr=(1,), replicas=(1, 2, 3)), 0.0)
@@ -118,8 +118,8 @@ def test_produce_with_all_acks_needs_enough_replicas() -> None:
     assert append(partition, GOOD, acks=1).base_offset == 0
 
 
-def test_log_append_time_replaces_the_producers() -> None:
-    """The batch gets a new CRC, and its records are those that came."""
+def test_log_append_time_replaces_the_timestamps_of_the_producer() -> None:
+    """With LogAppendTime, a batch gets the leader's timestamp and a new CRC, and keeps its values."""
     host = Host(config=replace(TINY, message_timestamp_type="LogAppendTime"))
     partition = host.leader()
     answer = inspect_and_append(partition, GOOD, acks=1, now=0.0, wall_ms=555_000)
@@ -149,7 +149,7 @@ def test_segment_files_parse_with_another_reader() -> None:
 
 
 def test_timestamps_are_found_exactly() -> None:
-    """Against a list of all records, with times out of order, across segments, in compressed batches."""
+    """A timestamp search matches a linear scan, even with unordered times, several segments and compression."""
     host = Host()
     partition = host.leader()
     times = [(i * 37) % 101 + i for i in range(90)]
@@ -165,15 +165,15 @@ def test_timestamps_are_found_exactly() -> None:
 
 
 def test_timestamps_of_uncommitted_records_are_not_shown() -> None:
-    """They could still go."""
+    """A timestamp search ignores records above the high watermark, because they may still be truncated."""
     partition = Host().leader()
     append(partition, GOOD)
     assert at_once(partition.reader.search_time(0)) is None
     assert at_once(partition.reader.search_max_time()) == (-1, -1)
 
 
-def test_truncation_during_a_flush_limits_what_it_proves() -> None:
-    """The flush synced bytes that were cut and written anew meanwhile: the new ones are not durable yet."""
+def test_a_truncation_during_a_flush_lowers_the_flushed_offset() -> None:
+    """Records that replace truncated ones during a flush do not count as flushed when that flush ends."""
     host = Host()
     partition = host.leader()
     for i in range(6):
@@ -190,7 +190,10 @@ def test_truncation_during_a_flush_limits_what_it_proves() -> None:
 
 
 def test_records_without_timestamps_live_from_when_they_were_written() -> None:
-    """Not from when their segment was begun, also after a restart; and not for ever."""
+    """Retention ages records without timestamps from their write time, not from the creation of their segment.
+
+    The same holds after a restart.
+    """
     host = Host(config=replace(TINY, retention_ms=50_000, segment_ms=1_000_000))
     partition = host.leader()
     untimed = build_batch([Record(timestamp=-1, value=b"x" * 200)])
@@ -206,8 +209,11 @@ def test_records_without_timestamps_live_from_when_they_were_written() -> None:
     assert again.log_start_offset == again.log_end_offset == 10
 
 
-def test_the_newest_record_is_told_whatever_its_header_claims() -> None:
-    """A large batch is not read whole for a claim that is a little too high."""
+def test_the_max_timestamp_search_ignores_an_overstated_header() -> None:
+    """The search for the maximum timestamp returns a real record's time, even if a batch header overstates it.
+
+    The leader does not correct the header of a large batch if it is only slightly too high.
+    """
     host = Host(config=replace(TINY, segment_bytes=1 << 20))
     partition = host.leader()
     batch = build_batch([Record(offset=i, timestamp=1000 + i, value=b"v") for i in range(100)])
@@ -216,8 +222,11 @@ def test_the_newest_record_is_told_whatever_its_header_claims() -> None:
     assert at_once(partition.reader.search_max_time()) == (99, 1099)
 
 
-def test_headers_that_hide_timestamps_do_not_mislead() -> None:
-    """Of batches that were stored before leaders corrected them, here and after a restart that reads them anew."""
+def test_search_and_retention_handle_a_missing_max_timestamp() -> None:
+    """Timestamp searches and retention work on stored batches whose maximum timestamp is -1, also after recovery.
+
+    Such batches come from versions whose leaders did not correct the header.
+    """
     host = Host(config=replace(TINY, retention_ms=50_000))
     partition = host.leader()
     for start in range(0, 100_000, 10_000):
@@ -235,7 +244,7 @@ def test_headers_that_hide_timestamps_do_not_mislead() -> None:
 
 
 def test_retention_by_size_and_by_time_stays_below_the_high_watermark() -> None:
-    """Whole segments go, oldest first; what is not committed stays."""
+    """Retention deletes entire segments, oldest first, and never deletes uncommitted records."""
     host = Host(config=replace(TINY, retention_bytes=3000, retention_ms=50_000))
     partition = host.leader()
     for i in range(40):
@@ -254,8 +263,10 @@ def test_retention_by_size_and_by_time_stays_below_the_high_watermark() -> None:
 
 
 def test_segment_whose_records_were_all_deleted_goes_once_it_is_rolled() -> None:
-    """The start had reached the end of the active segment already (a follower hears of it from its leader): no rise will come
-    that takes the file along."""
+    """Retention removes an active segment whose records were all deleted, although the log start no longer moves.
+
+    A follower reaches this state when it receives the log start from its leader.
+    """
     host = Host(config=replace(TINY, retention_ms=50_000))
     partition = host.leader()
     send(partition, [b"x" * 200])
@@ -267,7 +278,7 @@ def test_segment_whose_records_were_all_deleted_goes_once_it_is_rolled() -> None
 
 
 def test_old_active_segment_is_rolled() -> None:
-    """So that retention can reach it."""
+    """A non-empty active segment is rolled after `segment.ms`, so that retention can delete it."""
     host = Host(config=replace(TINY, segment_ms=5000))
     partition = host.leader()
     send(partition, [b"a"], wall_ms=1000)
@@ -280,7 +291,10 @@ def test_old_active_segment_is_rolled() -> None:
 
 
 def test_deleted_records_stay_deleted() -> None:
-    """Also after a restart; -1 means all that is committed, and no more can go."""
+    """Deleted records stay deleted after a restart, and a deletion cannot pass the high watermark.
+
+    The offset -1 deletes all committed records.
+    """
     host = Host()
     partition = host.leader()
     for i in range(30):
@@ -297,7 +311,7 @@ def test_deleted_records_stay_deleted() -> None:
 
 
 def test_delete_leaves_neither_file_nor_key() -> None:
-    """A topic made again under the same name has another id, and would find nothing anyway."""
+    """Deleting a partition removes its directory and all its keys in the store."""
     host = Host()
     partition = host.leader()
     for i in range(30):
@@ -310,7 +324,10 @@ def test_delete_leaves_neither_file_nor_key() -> None:
 
 
 def test_no_part_of_a_moved_replica_returns_after_a_power_failure() -> None:
-    """If the partition is moved back meanwhile, its later segments alone would pass for a complete replica."""
+    """The deletion of a reassigned replica survives a power cut.
+
+    If the partition moved back, leftover segments could pass for a complete replica.
+    """
     host = Host()
     partition = host.leader()
     for i in range(100):
@@ -323,7 +340,7 @@ def test_no_part_of_a_moved_replica_returns_after_a_power_failure() -> None:
 
 
 def test_flush_policy_of_the_operating_system_acknowledges_at_once() -> None:
-    """Written is flushed; the disk is synced now and then, for the checkpoint."""
+    """Without fsync, an append is committed at once, and a flush is due only at the checkpoint interval."""
     host = Host(settings=PartitionSettings(fsync=False, checkpoint_interval_bytes=1000))
     partition = host.leader()
     send(partition, [b"creates the files"])
@@ -338,7 +355,7 @@ def test_flush_policy_of_the_operating_system_acknowledges_at_once() -> None:
 
 
 def test_follower_stores_the_leaders_bytes() -> None:
-    """In segments of its own, with the watermark and the log start it was told."""
+    """A follower stores the leader's batches byte for byte, and adopts its high watermark and log start offset."""
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     for i in range(50):
@@ -356,7 +373,7 @@ def test_follower_stores_the_leaders_bytes() -> None:
 
 
 def test_follower_takes_a_batch_that_holds_the_log_start() -> None:
-    """Records were deleted up to the middle of a batch, and the follower starts there."""
+    """A follower can start at a log start offset that lies in the middle of a batch."""
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     send(leader, [b"a", b"b", b"c"])
@@ -373,8 +390,8 @@ def test_follower_takes_a_batch_that_holds_the_log_start() -> None:
 
 
 @pytest.mark.parametrize("fault", ["gap", "crc", "epoch falls", "epoch of the future", "cut"])
-def test_follower_refuses_what_does_not_follow_on(fault: str) -> None:
-    """And appends nothing of it."""
+def test_a_follower_refuses_batches_that_do_not_continue_its_log(fault: str) -> None:
+    """A follower appends nothing from a message with an offset gap, a bad CRC, a wrong epoch or a partial batch."""
     follower = followed(Host(node_id=2), leader_epoch=3)
     good = changed(GOOD, base_offset=0, leader_epoch=3)
     follower.follower.apply(3, good, high_watermark=0, log_start_offset=0, wall_ms=1000)
@@ -392,7 +409,7 @@ def test_follower_refuses_what_does_not_follow_on(fault: str) -> None:
 
 
 def test_follower_of_another_epoch_is_fenced() -> None:
-    """Data, cuts and positions of other epochs are refused on both sides."""
+    """Leader and follower both refuse replication messages from an older or newer leader epoch."""
     follower = followed(Host(node_id=2), leader_epoch=3)
     for epoch, code in ((2, ErrorCode.fenced_leader_epoch), (4, ErrorCode.unknown_leader_epoch)):
         assert refused(follower.follower.apply, epoch, b"", high_watermark=0, log_start_offset=0, wall_ms=0) is code
@@ -404,8 +421,8 @@ def test_follower_of_another_epoch_is_fenced() -> None:
     assert refused(leader.leader.on_position, 9, FollowerPosition(1, 0, 0, -1), 0.0) is ErrorCode.replica_not_available
 
 
-def test_diverging_follower_cuts_to_match_and_not_twice() -> None:
-    """A late answer to an older position must not cut what this leader has sent since."""
+def test_a_diverged_follower_truncates_only_once() -> None:
+    """A diverged follower truncates once, and a late duplicate response does not truncate newer records."""
     other = Host(node_id=2)
     follower = followed(other, leader_epoch=1)
     for offset in (0, 2, 4):
@@ -423,8 +440,8 @@ def test_diverging_follower_cuts_to_match_and_not_twice() -> None:
     )
 
 
-def test_a_follower_does_not_cut_below_its_high_watermark() -> None:
-    """A leader that lacks committed records must not take them from us."""
+def test_a_follower_does_not_truncate_below_its_high_watermark() -> None:
+    """A follower refuses to truncate committed records, even if the new leader lacks them."""
     follower = followed(Host(node_id=2), leader_epoch=1)
     follower.follower.apply(1, changed(GOOD, leader_epoch=1), high_watermark=2, log_start_offset=0, wall_ms=1000)
     follow(follower, leader_epoch=2, partition_epoch=2)
@@ -433,8 +450,8 @@ def test_a_follower_does_not_cut_below_its_high_watermark() -> None:
     assert (follower.log_end_offset, follower.damage) == (2, None)
 
 
-def test_reader_learns_where_the_log_parted() -> None:
-    """Truncation detection as in KIP-595, and the ends of epochs as in KIP-101."""
+def test_a_read_reports_where_the_log_diverged() -> None:
+    """A read reports the diverging epoch (KIP-595), and an epoch lookup returns that epoch's end offset (KIP-101)."""
     host = Host()
     partition = host.leader(leader_epoch=1)
     send(partition, [b"a", b"b"])
@@ -451,7 +468,7 @@ def test_reader_learns_where_the_log_parted() -> None:
 
 
 def test_damaged_follower_is_cut_and_fetched_again() -> None:
-    """After it left the ISR; until then it serves and counts for nothing."""
+    """A damaged follower refuses records until it has truncated at the damage, and then refetches the rest."""
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     for i in range(40):
@@ -480,7 +497,10 @@ def test_damaged_follower_is_cut_and_fetched_again() -> None:
 
 @pytest.mark.parametrize("rotten", [7, 10, 11, 16, 20, 62])
 def test_a_batch_that_rots_under_a_follower_is_cut_whichever_byte_it_is(rotten: int) -> None:
-    """A rotten length makes the next batch look damaged, not this one: the cut goes before this one."""
+    """A follower's repair truncates before the corrupt batch, whichever of its bytes is corrupt.
+
+    A corrupt length makes the next batch look damaged instead.
+    """
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     for i in range(12):
@@ -498,7 +518,7 @@ def test_a_batch_that_rots_under_a_follower_is_cut_whichever_byte_it_is(rotten: 
 
 
 def test_bytes_that_cannot_be_read_are_damage_and_stop_nothing_else() -> None:
-    """What is in a bad sector is fetched again from another replica; it is no reason to stop the node."""
+    """A disk read error fails only that read and records the batch for repair, without stopping the node."""
     host = Host()
     leader = leading(host)
     append(leader, GOOD)
@@ -509,7 +529,7 @@ def test_bytes_that_cannot_be_read_are_damage_and_stop_nothing_else() -> None:
 
 
 def forget_catalogue(host: Host) -> WriteBatch:
-    """As if the checkpointed snapshot were older: recovery has to read from the first segment."""
+    """Return a store write that deletes the segment list and producer snapshots, forcing a full recovery scan."""
     keys, batch = Keys(TOPIC_ID, 0), WriteBatch()
     batch.delete_range(keys.segment(0), keys.end_of(b"s"))
     batch.delete_range(keys.producers(0), keys.end_of(b"p"))
@@ -517,7 +537,7 @@ def forget_catalogue(host: Host) -> WriteBatch:
 
 
 def test_rebuild_makes_the_same_store_from_the_files() -> None:
-    """Index, epochs, producers and catalogue answer as before, and the next start is a clean one."""
+    """A rebuild restores the index, epochs and producer state from the segments, and the next start is clean."""
     host = Host()
     partition = host.leader()
     for i in range(100):
@@ -537,7 +557,7 @@ def test_rebuild_makes_the_same_store_from_the_files() -> None:
 
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_rebuild_keeps_the_log_start(is_damaged: bool) -> None:
-    """The segments do not record it, and without it deleted records could be read again."""
+    """A rebuild keeps the log start offset, which the segments do not record, so deleted records stay deleted."""
     host = Host()
     partition = host.leader()
     for i in range(40):
@@ -555,7 +575,7 @@ def test_rebuild_keeps_the_log_start(is_damaged: bool) -> None:
 
 
 def test_long_topic_names_fit_into_a_file_name() -> None:
-    """Kafka allows 249 characters, a file system 255 bytes."""
+    """The directory name for a topic with Kafka's maximum of 249 characters fits in 255 bytes, and can be parsed."""
     from quorumlog.partitions.log.directory import directory_name, parse_directory_name
     from quorumlog.wire.ids import TopicPartition
 
@@ -569,7 +589,7 @@ def test_long_topic_names_fit_into_a_file_name() -> None:
 
 @pytest.mark.parametrize("fault", ["no segments", "first segment gone", "middle segment gone", "tail cut"])
 def test_missing_files_are_damage_that_can_be_repaired(fault: str) -> None:
-    """What was synced and is gone is reported, cut off, fetched again, and then forgotten."""
+    """A follower reports missing or shortened segments as damage, refetches them, and is healthy afterwards."""
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     for i in range(40):
@@ -599,7 +619,7 @@ def test_missing_files_are_damage_that_can_be_repaired(fault: str) -> None:
 
 
 def test_lost_store_and_rotten_middle_is_damage_not_a_torn_tail() -> None:
-    """Without a checkpoint, sound batches behind a bad one tell the two apart."""
+    """Even without a checkpoint, recovery reports a corrupt batch as damage if valid batches follow it."""
     host = Host()
     partition = host.leader()
     for i in range(8):
@@ -615,8 +635,11 @@ def test_lost_store_and_rotten_middle_is_damage_not_a_torn_tail() -> None:
     assert again.damage.offset == 3
 
 
-def test_a_repeat_is_known_of_the_batch_in_which_the_log_starts() -> None:
-    """Read again after a crash, or a cut, without a snapshot of the producers."""
+def test_a_retry_of_the_batch_at_the_log_start_is_a_duplicate() -> None:
+    """A retry of the batch that spans the log start is still a duplicate after a truncation or a crash.
+
+    No producer snapshot exists, so the state is read from the log.
+    """
     host = Host()
     partition = host.leader()
     for sequence in (0, 3):

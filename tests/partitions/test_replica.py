@@ -1,4 +1,4 @@
-"""The pure rules of replicas: what is committed, who is in sync, what an acknowledgment proves."""
+"""Tests of `ReplicaCore`: the high watermark, ISR membership, and which acknowledgments count."""
 
 import hypothesis.strategies as st
 from hypothesis import given
@@ -43,7 +43,7 @@ def advances(core: ReplicaCore, transition, *arguments, **named) -> bool:
 
 
 def test_high_watermark_is_the_smallest_flushed_offset_in_sync() -> None:
-    """Nobody outside counts, everybody inside does."""
+    """The high watermark is the smallest flushed offset in the ISR, and ignores replicas outside the ISR."""
     core = leader(isr=(1, 2))
     match(core, n2=40, n3=20)
     assert core.high_watermark == 40
@@ -53,7 +53,7 @@ def test_high_watermark_is_the_smallest_flushed_offset_in_sync() -> None:
 
 
 def test_acknowledgment_of_another_epoch_proves_nothing() -> None:
-    """Rule 3: the follower may have been cut since."""
+    """The leader ignores an acknowledgment from another epoch, because the follower may have truncated (rule 3)."""
     core = leader(isr=(1, 2))
     match(core, n2=40)
     assert not advances(core, core.on_acknowledged, 2, 4, 100, 1.0)
@@ -61,8 +61,11 @@ def test_acknowledgment_of_another_epoch_proves_nothing() -> None:
     assert core.high_watermark == 40
 
 
-def test_a_new_leader_knows_the_end_when_all_it_began_with_is_committed() -> None:
-    """Its predecessor may have committed, and told, more than it has heard of."""
+def test_a_new_leader_knows_the_committed_end_once_its_initial_log_is_committed() -> None:
+    """A new leader trusts its high watermark only once all records that it had at its election are committed.
+
+    The previous leader may have committed and reported more than the new leader knows.
+    """
     core = leader(isr=(1, 2))
     assert not core.knows_committed
     match(core, n2=40)
@@ -74,7 +77,7 @@ def test_a_new_leader_knows_the_end_when_all_it_began_with_is_committed() -> Non
 
 
 def test_follower_counts_only_after_its_log_matched() -> None:
-    """Rule 1: an acknowledgment without a position in this epoch is of no use, nor is one from before."""
+    """The leader ignores a follower's acknowledgments until it has accepted its position in this epoch (rule 1)."""
     core = leader(isr=(1, 2))
     assert not advances(core, core.on_acknowledged, 2, 5, 100, 1.0)
     match(core, n2=100)
@@ -89,7 +92,10 @@ def test_follower_counts_only_after_its_log_matched() -> None:
 
 
 def test_in_sync_set_grows_only_from_the_start_of_the_epoch() -> None:
-    """Rule 4: at the high watermark alone a follower may miss what this leader is bound to commit."""
+    """To join the ISR, a follower must reach the start of the leader's epoch, not just the high watermark (rule 4).
+
+    Otherwise the follower could lack records that this leader must commit.
+    """
     core = leader(isr=(1, 2), end=100, high_watermark=50)
     match(core, n3=60)
     assert core.isr_wanted(1.0) is None
@@ -98,7 +104,7 @@ def test_in_sync_set_grows_only_from_the_start_of_the_epoch() -> None:
 
 
 def test_in_sync_set_grows_only_from_the_high_watermark() -> None:
-    """Rule 4, later in the epoch."""
+    """A follower past the start of the epoch joins the ISR only when it has reached the high watermark (rule 4)."""
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=100)
     core.on_appended(200, 1.0)
@@ -112,7 +118,7 @@ def test_in_sync_set_grows_only_from_the_high_watermark() -> None:
 
 
 def test_larger_set_counts_while_a_change_is_in_flight() -> None:
-    """Growing: the newcomer counts at once. Shrinking: who would leave goes on counting."""
+    """While an ISR expansion is pending, the high watermark already waits for the proposed member."""
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=100)
     core.isr_proposed(ALL, 1.0)
@@ -126,7 +132,10 @@ def test_larger_set_counts_while_a_change_is_in_flight() -> None:
 
 
 def test_unanswered_proposal_goes_on_counting() -> None:
-    """Its answer may be lost and the change decided all the same; another proposal may be made."""
+    """Commits keep waiting for the members of a timed-out ISR proposal, because the controller may have applied it.
+
+    The leader may send another proposal in the meantime.
+    """
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=100)
     core.isr_proposed(ALL, 1.0)
@@ -145,7 +154,7 @@ def test_unanswered_proposal_goes_on_counting() -> None:
 
 
 def test_refused_proposal_is_forgotten() -> None:
-    """A clear no: only the present set counts again."""
+    """After the controller refuses an ISR proposal, commits wait only for the current ISR."""
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=100)
     core.isr_proposed(ALL, 1.0)
@@ -154,7 +163,10 @@ def test_refused_proposal_is_forgotten() -> None:
 
 
 def test_nothing_commits_under_min_insync_replicas() -> None:
-    """KIP-966: whoever left the set under its minimum misses nothing committed."""
+    """The high watermark does not advance while the ISR is below `min.insync.replicas` (KIP-966).
+
+    A replica that leaves such an ISR therefore lacks no committed record.
+    """
     core = leader(isr=(1,), min_insync=2)
     assert core.high_watermark == 0
     match(core, n2=100)
@@ -163,7 +175,7 @@ def test_nothing_commits_under_min_insync_replicas() -> None:
 
 
 def test_minimum_is_at_most_the_number_of_replicas() -> None:
-    """A topic with one replica works on a cluster that asks for two."""
+    """A partition with one replica commits records even if `min.insync.replicas` is 2."""
     core = ReplicaCore(
         1, lag_time_max_s=1, proposal_timeout_s=1, min_insync_replicas=2, log_end_offset=5, flushed_offset=5, high_watermark=0
     )
@@ -172,7 +184,7 @@ def test_minimum_is_at_most_the_number_of_replicas() -> None:
 
 
 def test_lagging_follower_is_to_leave_and_an_idle_one_is_not() -> None:
-    """Lag is time without having reached the log end; silence at the log end is none."""
+    """A follower is proposed for removal from the ISR if it stays behind too long, but not if the log is idle."""
     core = leader(isr=ALL)
     match(core, n2=100, n3=100)
     assert core.isr_wanted(1000.0) is None
@@ -184,7 +196,7 @@ def test_lagging_follower_is_to_leave_and_an_idle_one_is_not() -> None:
 
 
 def test_follower_that_keeps_up_but_never_reaches_the_end_stays() -> None:
-    """Under constant load it reaches what was the end at its last acknowledgment."""
+    """Under constant load, a follower stays in the ISR if it keeps reaching the previous log end."""
     core = leader(isr=ALL)
     match(core, n2=100, n3=100)
     for i in range(1, 50):
@@ -203,7 +215,7 @@ def test_follower_that_keeps_up_but_never_reaches_the_end_stays() -> None:
 def test_commit_is_the_smallest_of_the_sorted_newest_offsets(
     isr: set[int], flushed: dict[int, list[int]], own: list[int], min_insync: int
 ) -> None:
-    """Against sorting by hand, whatever is said in whatever order."""
+    """After random acknowledgments, the high watermark is the minimum of the ISR members' highest flushed offsets."""
     core = ReplicaCore(
         1,
         lag_time_max_s=10,
@@ -227,8 +239,8 @@ def test_commit_is_the_smallest_of_the_sorted_newest_offsets(
     assert core.high_watermark == expected
 
 
-def test_replicas_that_a_reassignment_brings_do_not_raise_the_least_number() -> None:
-    """One replica under a least number of 2 commits alone while a second is copied; once that is settled, both count."""
+def test_adding_replicas_do_not_raise_the_effective_min_isr() -> None:
+    """A replica that a reassignment adds raises the effective minimum ISR size only when the reassignment ends."""
     core = ReplicaCore(
         1,
         lag_time_max_s=10,
@@ -245,8 +257,11 @@ def test_replicas_that_a_reassignment_brings_do_not_raise_the_least_number() -> 
     assert (core.min_insync_replicas, core.high_watermark) == (2, 3)
 
 
-def test_records_are_deleted_when_the_whole_in_sync_set_has_the_log_start() -> None:
-    """Nobody outside counts; an unknown start, one of another epoch, and an ISR that is too small prove nothing."""
+def test_the_low_watermark_is_the_smallest_log_start_in_the_isr() -> None:
+    """The low watermark is the smallest log start offset in the ISR.
+
+    It is -1 if a member's start is unknown or the ISR is too small. Reports from another epoch are ignored.
+    """
     core = leader(isr=(1, 2), min_insync=2)
     assert core.low_watermark(8) == -1
     core.on_log_start(2, 5, 8)
@@ -262,7 +277,7 @@ def test_records_are_deleted_when_the_whole_in_sync_set_has_the_log_start() -> N
 
 
 def test_a_follower_joins_with_the_log_start_of_its_leader() -> None:
-    """It would bring deleted records back as the next leader."""
+    """A follower joins the ISR only with the leader's log start, or its election would revive deleted records."""
     core = leader(isr=(1, 2))
     core.on_position(2, 100, 0.0, log_start_offset=8)
     core.on_position(3, 100, 0.0, log_start_offset=5)
@@ -272,7 +287,7 @@ def test_a_follower_joins_with_the_log_start_of_its_leader() -> None:
 
 
 def test_a_follower_that_takes_no_records_is_not_waited_for() -> None:
-    """Its disk is full: it leaves as soon as there is a record that it lacks, and does not join before it takes records again."""
+    """A follower paused by a full disk leaves the ISR as soon as it lacks a record, and cannot join while paused."""
     core = leader(isr=(1, 2))
     match(core, n2=100, n3=100)
     core.on_paused(2, is_paused=True)
@@ -284,8 +299,11 @@ def test_a_follower_that_takes_no_records_is_not_waited_for() -> None:
     assert core.isr_wanted(1.0) is None
 
 
-def test_a_damaged_follower_is_released_only_when_it_counts_nowhere() -> None:
-    """What it told before its log was cut must not bring it into the ISR."""
+def test_a_damaged_follower_may_truncate_only_outside_the_effective_isr() -> None:
+    """A damaged follower may truncate only if it is neither in the ISR nor proposed for it.
+
+    An acknowledgment from before the truncation must not bring it into the ISR.
+    """
     core = leader(isr=(1, 3))
     match(core, n2=100, n3=100)
     assert core.isr_wanted(0.0) == (1, 2, 3)
@@ -300,7 +318,10 @@ def test_a_damaged_follower_is_released_only_when_it_counts_nowhere() -> None:
 
 
 def test_a_damaged_follower_is_not_proposed_again() -> None:
-    """Its request to truncate arrives while it is in sync. If it joined after each exclusion, it would never be repaired."""
+    """A follower that has requested a truncation is not proposed for the ISR until it sends a new position.
+
+    If it rejoined after each removal, it would never be repaired.
+    """
     core = leader()
     match(core, n2=100, n3=100)
     assert not core.allow_truncation(3)
@@ -312,7 +333,7 @@ def test_a_damaged_follower_is_not_proposed_again() -> None:
 
 
 def test_a_refused_proposal_commits_what_waited_for_the_new_member() -> None:
-    """No further acknowledgment may come: the others have everything."""
+    """A refused ISR expansion advances the high watermark at once, because no further acknowledgment may arrive."""
     core = leader(isr=(1, 2))
     match(core, n2=40, n3=40)
     core.isr_proposed(ALL, 0.0)
@@ -323,7 +344,7 @@ def test_a_refused_proposal_commits_what_waited_for_the_new_member() -> None:
 
 
 def flow(core: ReplicaCore, steps: range) -> None:
-    """A record every 10 ms. Node 2 has it at once, and node 3 three records later."""
+    """Append a record every 10 ms, which node 2 acknowledges at once and node 3 three records later."""
     for step in steps:
         now, end = step / 100, core.log_end_offset + 1
         core.on_appended(end, now)

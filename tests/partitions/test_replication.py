@@ -1,4 +1,4 @@
-"""Three replicas under crashes, power cuts, elections and a bad network (see trio.py)."""
+"""Tests of three replicas under random crashes, power cuts, elections and network faults (see trio.py)."""
 
 import pytest
 
@@ -8,13 +8,16 @@ from tests.sorting import slow_except
 
 @pytest.mark.parametrize("seed", slow_except(range(5), range(40)))
 def test_no_committed_record_is_lost_or_changed(seed: int) -> None:
-    """Whatever happens, logs match below the high watermark, and the ISR holds all of it; healed, all are equal again."""
+    """Under random faults, the logs match below the high watermark, and every ISR member has all committed records.
+
+    When the faults end, all replicas rejoin the ISR.
+    """
     trio = run(seed, steps=500, min_insync_replicas=1 + seed % 2)
     assert trio.state.isr == NODES
 
 
 def test_a_quiet_trio_commits_on_all_three() -> None:
-    """Without faults a record is on three disks and readable everywhere, from each follower too."""
+    """Without faults, a record is committed on all three replicas and can be read from both followers."""
     trio = Trio(0)
     trio.produce(1)
     trio.heal()

@@ -1,4 +1,4 @@
-"""Segments are checked for damaged bytes, one after the other, while the log changes."""
+"""Tests of the scrubber, which checks a log's segments for corruption while the log changes."""
 
 from dataclasses import replace
 
@@ -27,7 +27,7 @@ def begin(partition: Partition, wall_ms: int = DUE_MS) -> SegmentCheck | None:
 
 
 def read(check: SegmentCheck) -> int:
-    """Bytes of the whole segment. Raises DamagedBatch."""
+    """Run a segment check to its end and return the number of bytes read, or raise DamagedBatch."""
     size = 0
     try:
         while (step := check.step()) is not None:
@@ -38,7 +38,7 @@ def read(check: SegmentCheck) -> int:
 
 
 def scrub(partition: Partition, wall_ms: int = DUE_MS) -> list[int]:
-    """Sizes of the segments that one pass checks."""
+    """Run one scrub pass if it is due, and return the sizes of the checked segments."""
     sizes = []
     while (check := begin(partition, wall_ms)) is not None:
         sizes.append(read(check))
@@ -47,7 +47,7 @@ def scrub(partition: Partition, wall_ms: int = DUE_MS) -> list[int]:
 
 
 def test_a_pass_reads_each_segment_once_per_interval() -> None:
-    """The next pass begins when the interval has passed, also after a restart."""
+    """The scrubber reads each segment once per interval, and a restart does not trigger an extra pass."""
     host = Host()
     partition = filled(host)
     sizes = [segment.size for segment in partition.log.segments]
@@ -62,7 +62,7 @@ def test_a_pass_reads_each_segment_once_per_interval() -> None:
 
 
 def test_a_request_is_met_by_a_pass_that_begins_after_it() -> None:
-    """Whatever the interval is; what is appended meanwhile does not prolong the pass."""
+    """A manual scrub request starts a pass regardless of the interval, and stays pending until the pass ends."""
     partition = filled(Host())
     sizes = [segment.size for segment in partition.log.segments]
     partition.apply_config(replace(partition.config, quorumlog_scrub_request=7))
@@ -78,8 +78,8 @@ def test_a_request_is_met_by_a_pass_that_begins_after_it() -> None:
     assert partition.scrubbing.begin(1000, interval_ms=0) is None
 
 
-def test_a_restart_goes_on_where_the_pass_was() -> None:
-    """A node that restarts often still reaches its last segments."""
+def test_a_scrub_pass_resumes_after_a_restart() -> None:
+    """A scrub pass resumes after a restart, so a node that restarts often still checks its last segments."""
     host = Host()
     partition = filled(host)
     sizes = [segment.size for segment in partition.log.segments]
@@ -93,7 +93,7 @@ def test_a_restart_goes_on_where_the_pass_was() -> None:
 
 @pytest.mark.parametrize("at", [12, 70], ids=["leader epoch", "records"])
 def test_a_changed_byte_is_found(at: int) -> None:
-    """In what the CRC covers, and in the leader epoch, which it does not."""
+    """The scrubber detects a corrupt byte in the records, and in the leader epoch, which the CRC does not cover."""
     host = Host()
     partition = filled(host)
     host.disk.corrupt(partition.log.segments[1].path, at + 3)
@@ -109,8 +109,8 @@ def test_a_changed_byte_is_found(at: int) -> None:
 
 
 @pytest.mark.parametrize("is_truncated", [False, True])
-def test_what_has_left_the_log_proves_nothing(is_truncated: bool) -> None:
-    """Retention, or a truncation, takes the segment while it is read."""
+def test_a_check_is_stale_after_truncation_or_retention(is_truncated: bool) -> None:
+    """A running segment check becomes stale if the log is truncated or its start offset is raised."""
     partition = filled(Host())
     check = begin(partition)
     assert check is not None

@@ -1,4 +1,4 @@
-"""What topics demand of records, and how batches are stored: seen at the partition that takes them."""
+"""Tests of the topic settings for record keys, timestamps, compression and segment rolling."""
 
 from dataclasses import replace
 
@@ -40,7 +40,7 @@ def refusal_of(batch: bytes, config: TopicConfig) -> tuple[ErrorCode, list[int]]
 
 @pytest.mark.parametrize("compression", list(Compression))
 def test_compacted_topics_take_no_record_without_a_key(compression: Compression) -> None:
-    """The answer names each such record. An empty key is one."""
+    """A compacted topic refuses records with a null key and lists their indexes, but accepts an empty key."""
     keys = [b"a", None, b"", None]
     batch = build_batch(
         [Record(offset=i, timestamp=NOW, key=key, value=b"v") for i, key in enumerate(keys)], compression=compression
@@ -51,7 +51,7 @@ def test_compacted_topics_take_no_record_without_a_key(compression: Compression)
 
 
 def test_records_that_cannot_be_read_are_refused() -> None:
-    """A compacted topic cannot tell whether they have keys."""
+    """A compacted topic refuses unreadable records, because it cannot check that they have keys."""
     batch = build_batch([Record(key=b"k", value=b"v" * 100)], compression=Compression.ZSTD)
     torn = changed(batch[:-20], batch_length=len(batch) - 20 - 12)
     bomb = build_batch([Record(key=b"k", value=bytes(5 * BYTES_MAX))], compression=Compression.GZIP)
@@ -64,7 +64,10 @@ def test_records_that_cannot_be_read_are_refused() -> None:
 
 
 def test_the_records_that_are_looked_at_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A megabyte of zstd can hold millions of them. A topic that demands nothing of each takes them all."""
+    """A topic that validates every record refuses a batch with too many records, and other topics accept it.
+
+    A megabyte of zstd can hold millions of records.
+    """
     monkeypatch.setattr(record_walks, "RECORDS_MAX", 100)
     batch = build_batch([Record(offset=i, timestamp=NOW, key=b"k") for i in range(101)], compression=Compression.ZSTD)
     with pytest.raises(ClusterError, match="at most 100"):
@@ -76,7 +79,10 @@ def test_the_records_that_are_looked_at_are_bounded(monkeypatch: pytest.MonkeyPa
 
 
 def test_timestamps_too_far_from_the_clock_are_refused() -> None:
-    """Each bound belongs to what is allowed; records without a time pass; with LogAppendTime all do."""
+    """Records with timestamps outside the topic's inclusive bounds are refused, unless it uses LogAppendTime.
+
+    Records without a timestamp are accepted.
+    """
     times = [NOW + HOUR_MS, NOW + HOUR_MS + 1, -1, NOW - 500, NOW - 501]
     batch = build_batch([Record(offset=i, timestamp=time, value=b"v") for i, time in enumerate(times)])
     config = TopicConfig(message_timestamp_before_max_ms=500)
@@ -94,7 +100,7 @@ def test_timestamps_too_far_from_the_clock_are_refused() -> None:
     wanted=st.sampled_from(sorted(COMPRESSIONS)),
 )
 def test_batches_are_stored_in_the_topics_compression(values: list[bytes], came: Compression, wanted: str) -> None:
-    """The same records of the same producer, under a checksum that holds; what comes right stays byte for byte."""
+    """Recompression keeps the records and producer fields, and skips a batch that already has the topic's codec."""
     records = [Record(offset=i, timestamp=NOW + i, key=b"k", value=value) for i, value in enumerate(values)]
     batch = build_batch(records, compression=came, producer_id=7, producer_epoch=1, base_sequence=3)
     config = TopicConfig(compression_type=wanted)
@@ -106,8 +112,8 @@ def test_batches_are_stored_in_the_topics_compression(values: list[bytes], came:
     assert came != COMPRESSIONS[wanted] or stored is batch
 
 
-def test_the_level_is_the_topics() -> None:
-    """Little work and much do not come to the same bytes; both can be read, at the ends of what is allowed."""
+def test_recompression_uses_the_level_of_the_topic() -> None:
+    """The lowest and highest compression levels of a topic produce different bytes, and both can be read."""
     value = b"".join(str(i * i).encode() for i in range(5_000))
     batch = build_batch([Record(value=value)])
     for name, least, most in (("gzip", 1, 9), ("lz4", 1, 17), ("zstd", -131072, 22)):
@@ -121,7 +127,7 @@ def test_the_level_is_the_topics() -> None:
 
 
 def test_a_batch_that_grows_over_the_limit_is_refused() -> None:
-    """It was small enough as it came."""
+    """A batch that exceeds `max.message.bytes` only after recompression is refused."""
     batch = build_batch([Record(value=bytes(10_000))], compression=Compression.ZSTD)
     config = TopicConfig(compression_type="uncompressed", max_message_bytes=1_000)
     with pytest.raises(ClusterError) as refused:
@@ -131,7 +137,7 @@ def test_a_batch_that_grows_over_the_limit_is_refused() -> None:
 
 @pytest.mark.parametrize("timestamp_type", ["CreateTime", "LogAppendTime"])
 def test_a_partition_hands_out_what_it_recompressed(timestamp_type: str) -> None:
-    """With its offsets, its epoch, and the append's time where that is the topic's."""
+    """A recompressed batch is read back with the right offsets, leader epoch and timestamps."""
     host = Host(config=TopicConfig(compression_type="lz4", message_timestamp_type=timestamp_type))
     partition = host.leader(leader_epoch=2)
     for _ in range(2):
@@ -154,14 +160,14 @@ def test_a_partition_hands_out_what_it_recompressed(timestamp_type: str) -> None
 
 
 def test_a_full_index_ends_a_segment() -> None:
-    """8 bytes an entry, an entry for each interval."""
+    """The index size limits the segment size, at 8 bytes per entry and one entry per index interval."""
     assert segment_bytes_max(TopicConfig()) == 1 << 30
     assert segment_bytes_max(TopicConfig(segment_index_bytes=800, index_interval_bytes=100)) == 10_000
     assert segment_bytes_max(TopicConfig(segment_index_bytes=800, index_interval_bytes=0)) == 1 << 30
 
 
 def test_jitter_spreads_the_ends_of_segments() -> None:
-    """Up to so much earlier, another part for each segment, and the same one each time."""
+    """`segment.jitter.ms` rolls each segment earlier by an amount that varies by segment but is deterministic."""
     host = Host()
     segments = [Segment(host.disk, "d", base, created_ms=0) for base in range(0, 1000, 10)]
     ages = [roll_after_ms(segment, TopicConfig(segment_ms=1_000, segment_jitter_ms=300), "d") for segment in segments]

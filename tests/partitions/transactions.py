@@ -1,4 +1,4 @@
-"""Transactions on one partition, for its tests: batches and markers of producers, and what they come to when read by hand."""
+"""Helpers that write transactional batches and markers to a partition, and a reference model of the result."""
 
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -17,10 +17,10 @@ def transactional(values: list[bytes], *, producer_id: int, epoch: int = 0, sequ
 
 
 def write(partition: Partition, values: list[bytes], *, producer_id: int, epoch: int = 0, sequence: int = 0) -> AppendResult:
-    """Append as the produce handler does, with a coordinator that vouches for everything."""
+    """Append a transactional batch as the Produce handler does, assuming that the coordinator verifies it."""
     batch = transactional(values, producer_id=producer_id, epoch=epoch, sequence=sequence)
-    asked = to_verify(partition, batch)
-    guard = asked[1] if asked is not None else None
+    verification = to_verify(partition, batch)
+    guard = verification[1] if verification is not None else None
     return inspect_and_append(partition, batch, acks=1, now=0.0, wall_ms=1000, guard=guard)
 
 
@@ -53,14 +53,14 @@ class Ended(NamedTuple):
 
 
 @dataclass
-class ReadByHand:
-    """The simple twin: every batch looked at, nothing remembered."""
+class ScannedTransactions:
+    """A reference model of a log's open and ended transactions, computed by scanning every batch."""
 
     opened: dict[int, int] = field(default_factory=dict)
     ended: list[Ended] = field(default_factory=list)
 
     @classmethod
-    def of(cls, batches: list[tuple[int, int, bytes]]) -> "ReadByHand":
+    def of(cls, batches: list[tuple[int, int, bytes]]) -> "ScannedTransactions":
         twin = cls()
         for base_offset, _, batch in batches:
             header = read_header(batch)
@@ -75,12 +75,12 @@ class ReadByHand:
         return twin
 
     def last_stable_offset(self, high_watermark: int) -> int:
-        undecided = [one.first_offset for one in self.ended if one.marker_offset >= high_watermark]
+        undecided = [transaction.first_offset for transaction in self.ended if transaction.marker_offset >= high_watermark]
         return min([high_watermark, *self.opened.values(), *undecided])
 
     def aborted(self, start: int, end: int) -> list[tuple[int, int]]:
         return [
-            (one.producer_id, one.first_offset)
-            for one in self.ended
-            if not one.is_commit and one.marker_offset >= start and one.first_offset < end
+            (transaction.producer_id, transaction.first_offset)
+            for transaction in self.ended
+            if not transaction.is_commit and transaction.marker_offset >= start and transaction.first_offset < end
         ]

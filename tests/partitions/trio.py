@@ -1,4 +1,4 @@
-"""Three replicas of one partition, a controller that elects from the ISR, and a network that delays, drops and cuts.
+"""A random simulation of three replicas of one partition, with a simple controller and an unreliable network.
 
 Positions and acknowledgments reach a leader in any order, late or never. What a leader sends on one stream arrives in order,
 until the follower begins another stream. Metadata reaches each node late. Every step checks that nothing committed changed.
@@ -37,7 +37,7 @@ Sent = (
 
 @dataclass(slots=True)
 class Stream:
-    """What a leader sends a follower for one begin."""
+    """A replication stream from a leader to a follower, with the messages that are in flight."""
 
     number: int
     follower: int
@@ -48,6 +48,8 @@ class Stream:
 
 
 class Node:
+    """The storage, open partition and replication streams of one simulated node."""
+
     def __init__(self, host: Host) -> None:
         self.host = host
         self.partition: Partition | None = None
@@ -59,8 +61,10 @@ class Node:
 
 
 class Trio:
+    """Three simulated replicas of one partition, with their controller, their network and their invariant checks."""
+
     TOPIC: Mapping[str, Any] = {}  # other settings of its topic
-    EXPECTED = EXPECTED  # refusals that are part of life
+    EXPECTED = EXPECTED  # errors that normal operation can cause
 
     def __init__(self, seed: int, *, min_insync_replicas: int = 1, power: bool = True, fsync: bool = True) -> None:
         self.rng = random.Random(seed)
@@ -74,14 +78,14 @@ class Trio:
         self.to_leader: list[tuple[Any, ...]] = []
         self.to_controller: list[tuple[int, Partition, int, int, tuple[int, ...]]] = []
         self.counter = 0
-        self.deleted = 0  # the greatest offset before which a leader has said that all is deleted
+        self.deleted = 0  # the highest low watermark that any leader has reported
         self.followers_read = 0  # times that a consumer got records from a follower
         self.events: list[str] = []
         for n in NODES:
             self.start(n)
 
     def partition_of(self, n: int) -> Partition:
-        """Of a node that runs."""
+        """Return the partition of node `n`, which must be running."""
         partition = self.nodes[n].partition
         assert partition is not None, f"node {n} does not run"
         return partition
@@ -98,7 +102,10 @@ class Trio:
 
     @staticmethod
     def truncate_torn_tail(partition: Partition) -> None:
-        """Nothing rots here, so what a power failure leaves was never synced; a controller would come to the same result."""
+        """Truncate the partition's torn tail without involving the controller.
+
+        This simulation has no bit rot, so a torn tail was never synced. A controller would decide the same.
+        """
         partition.follower.truncate_torn_tail()
 
     def crash(self, n: int) -> None:
@@ -152,17 +159,17 @@ class Trio:
     def decide(self) -> None:
         if not self.to_controller:
             return
-        n, asker, epoch, partition_epoch, isr = self.to_controller.pop(self.rng.randrange(len(self.to_controller)))
-        fate = self.rng.random()
-        if fate < 0.15:
-            return  # the question is lost
+        n, proposer, epoch, partition_epoch, isr = self.to_controller.pop(self.rng.randrange(len(self.to_controller)))
+        chance = self.rng.random()
+        if chance < 0.15:
+            return  # the proposal is lost
         is_current = (self.state.leader, self.state.leader_epoch, self.state.partition_epoch) == (n, epoch, partition_epoch)
         if is_current and all(self.nodes[m].partition is not None for m in isr if m not in self.state.isr):
             self.state = replace(self.state, isr=isr, partition_epoch=partition_epoch + 1)
-            if fate < 0.6:
+            if chance < 0.6:
                 self.learn(n)
-        elif fate < 0.8 and self.nodes[n].partition is asker and asker.partition_epoch == partition_epoch:
-            asker.replica.isr_refused()
+        elif chance < 0.8 and self.nodes[n].partition is proposer and proposer.partition_epoch == partition_epoch:
+            proposer.replica.isr_refused()
 
     # --- records
 
@@ -201,7 +208,7 @@ class Trio:
             self.to_leader.append(("ack", stream.leader, n, partition.leader_epoch, flushed, start))
 
     def begin(self, n: int) -> None:
-        """The follower opens a stream to whom it takes for the leader."""
+        """Open a new stream from follower `n` to the node that it believes is the leader."""
         node = self.nodes[n]
         if node.partition is not None and node.partition.role is ReplicaRole.FOLLOWER:
             self.counter += 1
@@ -221,10 +228,10 @@ class Trio:
             return
         at = self.rng.randrange(min(4, len(self.to_leader)))
         message = self.to_leader[at]
-        fate = self.rng.random()
-        if fate > 0.05 or message[0] == "begin":  # else it comes twice
+        chance = self.rng.random()
+        if chance > 0.05 or message[0] == "begin":  # else it comes twice
             del self.to_leader[at]
-        if fate > 0.95:
+        if chance > 0.95:
             return  # lost
         partition = self.nodes[message[1]].partition
         if partition is None:
@@ -247,7 +254,7 @@ class Trio:
                 stream.sent.append((position.leader_epoch, refusal))
 
     def send(self, n: int) -> None:
-        """The leader sends what is new on one of its streams."""
+        """Send the next records from leader `n` on a randomly chosen stream."""
         node = self.nodes[n]
         if node.partition is None or not node.serving:
             return
@@ -298,7 +305,7 @@ class Trio:
                     self.acknowledge(n)
 
     def allow(self, action: Callable[[], object]) -> None:
-        """Do it; a refusal for being late is part of life."""
+        """Run the action, and ignore the expected errors, such as those that stale metadata causes."""
         try:
             action()
         except ClusterError as error:
@@ -328,7 +335,7 @@ class Trio:
             assert self.committed.setdefault(batch[0], batch) == batch, (n, batch, self.committed[batch[0]])
 
     def check_readers(self) -> None:
-        """A consumer who reads from a follower gets what is committed, or is sent away (KIP-392)."""
+        """Check that each follower either serves only committed records or refuses the read (KIP-392)."""
         for node in self.nodes.values():
             if node.partition is not None and node.partition.role is ReplicaRole.FOLLOWER:
                 self.check_reader_of(node.partition)
@@ -347,7 +354,7 @@ class Trio:
         self.followers_read += bool(data)
 
     def check_isr(self) -> None:
-        """Each member of the ISR holds every committed batch that was not deleted, and none that was."""
+        """Check that each running ISR member has every committed batch, and no batch whose deletion was confirmed."""
         end = max((base for base in self.committed), default=-1)
         for n in self.state.isr:
             partition = self.nodes[n].partition
@@ -362,7 +369,7 @@ class Trio:
     # --- the end
 
     def heal(self) -> None:
-        """All faults are over: the replicas must agree, and a record must commit on all three."""
+        """Start all nodes, and replicate until all three are in the ISR with fully committed logs of equal length."""
         for n in NODES:
             self.start(n)
         if self.state.leader == NO_LEADER:
@@ -414,13 +421,13 @@ ACTIONS = (
 
 
 def run(seed: int, *, steps: int = 400, kind: type[Trio] | None = None, **options: Any) -> Trio:
-    """One history drawn from a seed; raises AssertionError where it breaks a promise."""
+    """Run a seeded random simulation of three replicas, and raise AssertionError if an invariant is violated."""
     trio = (kind or Trio)(seed, **options)
     rng = trio.rng
-    calm = rng.choice([20, 60, 200])
+    steps_per_fault = rng.choice([20, 60, 200])
     for _ in range(steps):
         trio.now += rng.choice([0.0, 0.1, 1.0])
-        if rng.random() < 1 / calm:
+        if rng.random() < 1 / steps_per_fault:
             fault = rng.choice(["crash", "crash", "start", "start", "change_leader", "delete"])
             match fault:
                 case "crash":

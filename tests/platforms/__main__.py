@@ -1,4 +1,4 @@
-"""Tries the package on other systems and Pythons. docs/reference/install.md says what this proves, and what it does not.
+"""Test the package on other operating systems and Python versions. docs/reference/install.md states the limits.
 
 python -m tests.platforms wheels         each system and version finds wheels for all dependencies
 python -m tests.platforms tools          pipx and `uv tool` install a command that runs the demo
@@ -29,7 +29,10 @@ OF_KIT_TESTS = ("aiokafka", "hypothesis", "kafka-python", "matplotlib", "pytest-
 
 
 def run(*command, cwd, **environment):
-    """All streams are pipes, which a Python under Wine needs."""
+    """Run a command and return its standard output, or exit if the command fails.
+
+    All standard streams are pipes, which Python under Wine needs.
+    """
     words = list(map(str, command))
     done = subprocess.run(
         words,
@@ -101,7 +104,7 @@ def conda(directory, *words):
 
 
 def source(directory):
-    """A copy of the working tree, in which the build may leave its files."""
+    """Copy the sources into `directory` so that a build leaves the working tree clean, and return the copy's path."""
     for folder in [ROOT / "deploy", *(marker.parent for marker in ROOT.glob("*/py.typed"))]:
         shutil.copytree(folder, directory / "source" / folder.name, ignore=shutil.ignore_patterns("__pycache__"))
     for file in ("pyproject.toml", "README.md", "LICENSE"):
@@ -110,7 +113,10 @@ def source(directory):
 
 
 def adapt_to_wine(home):
-    """Wine 8 hangs in WMI, which Python can do without. It also lacks the DLL from which Rust takes random numbers."""
+    """Patch a Windows installation of Python so that it runs under Wine 8.
+
+    Wine 8 hangs in WMI, which Python does not need. It also lacks the DLL from which Rust takes random numbers.
+    """
     (home / "DLLs" / "_wmi.pyd").unlink()
     (home / "forward.def").write_text("LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n")
     run("ld", "-m", "i386pep", "--shared", "--entry", "0", "-o", "bcryptprimitives.dll", "forward.def", cwd=home)

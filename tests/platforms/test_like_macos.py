@@ -1,4 +1,4 @@
-"""The demo and local clusters without the functions that only Linux has: `make weekly JOB=macos`."""
+"""Tests of the demo and of local clusters without Linux-only functions, run by `make weekly JOB=macos`."""
 
 import json
 import os

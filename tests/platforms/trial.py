@@ -1,4 +1,7 @@
-"""The client commands, the console and the demo on a system that runs nodes only in memory. __main__.py runs this file."""
+"""Tests of the client commands, the console and the demo on systems that run nodes only in memory.
+
+`python -m tests.platforms` runs this file.
+"""
 
 import json
 import mimetypes
@@ -109,8 +112,8 @@ def test_topics_never_share_the_folder_of_a_backup(server, tmp_path):
         run("topics", "create", topic, "--partitions", 1, *server)
     is_refused = sys.platform == "win32"
     (tmp_path / "dotted.txt").touch()  # the pattern must not be taken for one of files
-    said = run("backup", "create", tmp_path / "copy", "--topic", "dotted*", *server, status=int(is_refused), cwd=tmp_path)
-    assert (b"no folder with such a name" in said) == is_refused
+    output = run("backup", "create", tmp_path / "copy", "--topic", "dotted*", *server, status=int(is_refused), cwd=tmp_path)
+    assert (b"no folder with such a name" in output) == is_refused
 
 
 def test_a_command_gives_up_after_its_time(quorumlog, quorumlog_topic, server):
@@ -125,8 +128,11 @@ def test_the_console_shows_the_cluster(quorumlog, quorumlog_topic):
         assert quorumlog_topic in json.dumps(json.load(response))
 
 
-def test_the_console_ignores_the_types_of_the_registry(quorumlog, monkeypatch):
-    """Other programs change them on Windows, and browsers refuse scripts and styles of a wrong type."""
+def test_the_console_ignores_the_mime_types_of_the_windows_registry(quorumlog, monkeypatch):
+    """The console serves the right MIME types even if other programs have changed them in the Windows registry.
+
+    Browsers refuse scripts and styles with a wrong type.
+    """
     mimetypes.init()
     expected = {".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
     for suffix in expected:
@@ -203,10 +209,10 @@ def test_localhost_is_reached_past_ipv6_and_past_a_proxy(quorumlog):
 
 
 def test_the_demo_says_where_its_nodes_run_and_leaves_no_files(odd_folder):
-    said = run("demo", "--records", 2000, env=os.environ | dict.fromkeys(("TMPDIR", "TEMP", "TMP"), str(odd_folder))).decode()
+    output = run("demo", "--records", 2000, env=os.environ | dict.fromkeys(("TMPDIR", "TEMP", "TMP"), str(odd_folder))).decode()
     assert list(odd_folder.iterdir()) == []
-    assert "lost: 0, twice: 0, out of order: 0" in said
-    assert ("in memory" in said) == bool(why_node_unsupported())
+    assert "lost: 0, twice: 0, out of order: 0" in output
+    assert ("in memory" in output) == bool(why_node_unsupported())
 
 
 @pytest.mark.skipif(not why_node_unsupported(), reason="this system runs node processes")

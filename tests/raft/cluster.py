@@ -1,4 +1,4 @@
-"""Voters in one process, on virtual time, with links, disks and crashes in the test's hands."""
+"""An in-process Raft cluster in virtual time, whose links, disks and crashes a test controls."""
 
 import json
 import random
@@ -22,11 +22,11 @@ FRAMES_ON_ONE_LINK_MAX = 20_000
 
 
 class MessageStormError(Exception):
-    """One link holds more frames than any sane conversation needs."""
+    """Raised when one link has queued far more frames than a correct Raft exchange needs."""
 
 
 class ListMachine:
-    """The simplest state: the list of commands. `observe` sees each one applied."""
+    """A Raft state machine that appends each command to a list, and passes it to the `observe` callback."""
 
     def __init__(self, observe: Callable[[int, str], None] = lambda index, item: None) -> None:
         self.items: list[str] = []
@@ -44,7 +44,7 @@ class ListMachine:
 
 
 class EventListener:
-    """Writes down what it hears."""
+    """A quorum listener that records the events that it receives."""
 
     def __init__(self) -> None:
         self.events: list[tuple[Any, ...]] = []
@@ -66,7 +66,7 @@ class EventListener:
 
 
 class Links:
-    """First in, first out per direction; a cut loses what is under way."""
+    """The simulated links between Raft nodes: one FIFO queue of frames per direction, and the set of failed links."""
 
     def __init__(self) -> None:
         self.queues: dict[tuple[int, int], deque[bytes]] = defaultdict(deque)
@@ -86,8 +86,11 @@ class Links:
         self.queues[b, a].clear()
 
 
-class Cluster:
-    """Formatted voters and learners, fully linked once they are started. `nodes` holds the running ones."""
+class RaftCluster:
+    """A simulated Raft cluster of voters and learners, whose ticks and message deliveries a test drives.
+
+    `nodes` holds the running members. A started member is linked to all others.
+    """
 
     def __init__(
         self,
@@ -98,7 +101,10 @@ class Cluster:
         strangers: bool = False,
         **settings: Any,
     ) -> None:
-        """With `strangers` the voters were formatted one by one, and do not know each other's disks yet."""
+        """Format the storage of all voters and learners, without starting them.
+
+        With `strangers`, the voters are formatted separately and do not yet know each other's storage ids.
+        """
         self.voters = tuple(range(1, size + 1))  # at the beginning
         self.members = tuple(range(1, size + learners + 1))
         self.formatted_for: dict[int, tuple[int, ...]] = {}
@@ -127,13 +133,13 @@ class Cluster:
         format_quorum(self.stores[voter], cluster_id="c", node_id=voter, storage_id=storage_id, **options)
 
     def replace_disk(self, voter: int, storage_id: str, **options: Any) -> None:
-        """An empty disk takes the place of the voter's, whose process does not run."""
+        """Replace the disk of a stopped voter with an empty, freshly formatted one."""
         self._replacements += 1
         rng = random.Random(f"{self._seed} replacement {self._replacements}")
         self.stores[voter], self.disks[voter] = self.make_store(rng), self.make_disk(rng)
         self.format(voter, storage_id, **options)
 
-    def start_all(self) -> "Cluster":
+    def start_all(self) -> "RaftCluster":
         for voter in self.members:
             self.start(voter)
         return self
@@ -166,7 +172,7 @@ class Cluster:
         return sorted(self.nodes)
 
     def kill(self, voter: int, *, power: bool = False, process_gone: bool = False) -> None:
-        """End a process: what it wrote stays, with `power` only what it synced."""
+        """Kill a voter's process; with `power`, simulate a power cut that can lose its unsynced writes."""
         self.nodes.pop(voter)
         self.crash_storage(voter, power=power)
         for other in self.running():
@@ -210,7 +216,7 @@ class Cluster:
             self.nodes[voter].tick()
 
     def settle(self, rounds: int = 12, *voters: int) -> None:
-        """Heartbeats and answers back and forth, everything delivered."""
+        """Tick the given voters, or all running nodes, and deliver all messages, for `rounds` rounds."""
         for _ in range(rounds):
             self.tick(*voters)
             self.deliver_all()
@@ -221,7 +227,10 @@ class Cluster:
             self.deliver_all()
 
     def elect(self, candidate: int, among: Iterable[int], after_s: float = 1.2) -> bool:
-        """Let the candidate's election timer fire in `after_s` seconds, and only it and `among` speak."""
+        """Start an election at `candidate` after `after_s` seconds, and return whether the candidate wins.
+
+        Only messages between the candidate and the voters in `among` are delivered.
+        """
         self.clock.advance(after_s)
         core_of(self.nodes[candidate]).schedule_election(AT_ONCE)
         for _ in range(4):
@@ -241,13 +250,13 @@ class Cluster:
         return [voter for voter in self.running() if self.leads(voter)]
 
     def propose(self, voter: int, item: str, **arguments: Any) -> list[ProposeOutcome]:
-        """The outcome appears in the returned list once it is known."""
+        """Propose a command at a voter, and return a list that receives the outcome once it is known."""
         outcomes: list[ProposeOutcome] = []
         self.nodes[voter].propose(item.encode(), lambda outcome, index: outcomes.append(outcome), **arguments)
         return outcomes
 
     def change(self, voter: int, change: VoterChange, *, timeout_s: float = 5.0) -> list[tuple[ChangeOutcome, str]]:
-        """As `propose`, for a change of the voters."""
+        """Request a voter change at a node, and return a list that receives the outcome and its reason."""
         outcomes: list[tuple[ChangeOutcome, str]] = []
         self.nodes[voter].change_voters(change, lambda *outcome: outcomes.append(outcome), timeout_s=timeout_s)
         return outcomes
@@ -256,7 +265,7 @@ class Cluster:
         return self.machines[voter].items
 
     def log_of(self, voter: int) -> list[tuple[int, int]]:
-        """Index and term of each entry kept."""
+        """Return the index and term of each entry in the voter's Raft log."""
         return [(entry.index, entry.term) for entry in journal_of(self.nodes[voter])[:]]
 
 

@@ -1,11 +1,10 @@
-"""Random schedules against the quorum: crashes, cuts, resets, duplicated frames, snapshots, handovers, reads.
+"""A Raft fuzzer that mixes crashes, link failures, duplicate frames, snapshots, leadership transfers and reads.
 
-    python -m tests.raft.fuzz --seeds 0..100 --nodes 3 [--off g4,g6] [--duplicate] [--crash-points] [--replace-disks]
+Run it with `python -m tests.raft.fuzz --seeds 0..100 --nodes 3`; `--help` lists the options. `--learners 2` adds two nodes, and
+makes the fuzzer add and remove voters.
 
-With `--learners 2` there are two more nodes, and voters are added and removed.
-
-A run is decided by its seed. It ends with everything healed, and then everyone must agree, with every acknowledged command
-there. With a guard off (see unguarded.py) there must be seeds that fail: a judge who never finds anyone guilty is none.
+The seed determines a run. At its end, all faults are removed, and all nodes must agree and have every acknowledged command. With
+a guard off (`--off g4,g6`, see unguarded.py), some seeds must fail, which shows that the checks work.
 """
 
 import argparse
@@ -24,7 +23,7 @@ from quorumlog.raft.ports import AddVoter, ChangeOutcome, ProposeOutcome, Remove
 from quorumlog.raft.voter_configuration import VoterConfiguration
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.raft.cluster import Cluster, EventListener, ListMachine, MessageStormError, core_of, journal_of
+from tests.raft.cluster import EventListener, ListMachine, MessageStormError, RaftCluster, core_of, journal_of
 from tests.raft.unguarded import unguarded
 
 COMMAND_BYTES_MAX = 60
@@ -36,21 +35,21 @@ VOTERS_THAT_CAN_LOSE_A_DISK = 3
 
 
 class Violation(AssertionError):
-    """What must never happen, happened."""
+    """Raised when a fuzz run violates a safety or liveness invariant of Raft."""
 
 
 class CrashPoint(BaseException):
-    """The process dies here."""
+    """Raised to simulate that the process crashes at a durable write."""
 
 
 @dataclass(slots=True)
 class CrashPoints:
-    """Deaths right before and after something reaches the disk."""
+    """An injector of random crashes just before and after writes to the disk or the store."""
 
     rng: random.Random
     armed: bool = False
 
-    def pass_by(self) -> None:
+    def maybe_crash(self) -> None:
         if self.armed and self.rng.random() < CRASH_POINT_CHANCE:
             raise CrashPoint
 
@@ -61,13 +60,13 @@ class CrashingStore(SimStore):
         self._points = points
 
     def write(self, batch: WriteBatch) -> None:
-        self._points.pass_by()
+        self._points.maybe_crash()
         super().write(batch)
-        self._points.pass_by()
+        self._points.maybe_crash()
 
     def sync(self) -> None:
         super().sync()
-        self._points.pass_by()
+        self._points.maybe_crash()
 
 
 class CrashingDisk(SimDisk):
@@ -76,13 +75,13 @@ class CrashingDisk(SimDisk):
         self._points = points
 
     def write_atomic(self, path: str, data: bytes) -> None:
-        self._points.pass_by()
+        self._points.maybe_crash()
         super().write_atomic(path, data)
-        self._points.pass_by()
+        self._points.maybe_crash()
 
 
 class CountingMachine(ListMachine):
-    """Counts what the run reached: a search that never restores a snapshot judges none."""
+    """A state machine that counts its snapshots and restores, to show that a fuzz run has exercised them."""
 
     def __init__(self, observe: Callable[[int, str], None], stats: Counter[str]) -> None:
         super().__init__(observe)
@@ -97,7 +96,7 @@ class CountingMachine(ListMachine):
         super().restore(index, data)
 
 
-class FuzzCluster(Cluster):
+class FuzzCluster(RaftCluster):
     def __init__(self, points: CrashPoints, size: int, **arguments: Any) -> None:
         self._points = points
         super().__init__(size, **arguments)
@@ -109,8 +108,8 @@ class FuzzCluster(Cluster):
         return CrashingDisk(rng, self._points)
 
 
-class Judge:
-    """Remembers what was promised and compares it with what is."""
+class RaftInvariantChecker:
+    """A checker that records applied commands, acknowledgments and leaders, and raises Violation on a conflict."""
 
     def __init__(self) -> None:
         self.applied: dict[int, str] = {}
@@ -124,22 +123,22 @@ class Judge:
         if index > self._admitted[0]:
             self._admitted = (index, journal.admitted_at(index))
 
-    def counts_everybody(self, disks: dict[int, str]) -> bool:
-        """Whether it is committed that each voter counts with the disk that it has."""
+    def are_all_disks_admitted(self, disks: dict[int, str]) -> bool:
+        """Return whether the committed configuration admits every voter with its current disk."""
         admitted = self._admitted[1]
         return admitted is not None and dict(admitted.voters) == {voter: disks[voter] for voter in admitted.voter_ids or disks}
 
     @property
     def voters(self) -> tuple[int, ...]:
-        """By the last entry that is committed. Empty: those of the beginning."""
+        """The voter ids of the latest committed configuration, or an empty tuple for the initial voters."""
         return () if self._admitted[1] is None else self._admitted[1].voter_ids
 
     def on_changed(self, journal: RaftJournal) -> None:
-        """The leader has confirmed a change of the voters."""
+        """Record a voter change that the leader has reported as committed."""
         self._changes[journal.admitted_index] = journal.admitted
 
     def check_changes(self, journal: RaftJournal) -> None:
-        """What was confirmed must stay in the log, or in the snapshot before it."""
+        """Check that the journal still has each committed voter change that a snapshot has not replaced."""
         for index, admitted in self._changes.items():
             if index >= journal.first.index and journal.admitted_at(index) != admitted:
                 raise Violation(f"a change of the voters at {index} was confirmed and is lost: {admitted}")
@@ -164,12 +163,12 @@ class Judge:
             raise Violation(f"on_active and on_inactive do not alternate: {listener.events}")
 
 
-class Run:
-    """One seed's history."""
+class RaftFuzzRun:
+    """One fuzz run, which drives a Raft cluster through the random steps that a seed determines."""
 
     def __init__(self, seed: int, *, nodes: int, learners: int, duplicate: bool, crash_points: bool, replace_disks: bool) -> None:
         self.rng = random.Random(seed)
-        self.judge = Judge()
+        self.judge = RaftInvariantChecker()
         self.points = CrashPoints(random.Random(f"{seed} points"))
         self.stats: Counter[str] = Counter()
         self._duplicate, self._crash_points = duplicate, crash_points
@@ -213,20 +212,20 @@ class Run:
                 self._on(voter, lambda voter=voter: cluster.nodes[voter].tick())  # type: ignore[misc]
         for source, destination in sorted(cluster.links.queues):
             if cluster.links.queues[source, destination] and rng.random() < 0.55:
-                self._disturb(source, destination)
+                self._duplicate_or_reorder(source, destination)
                 count = rng.choice([1, 1, 2, 5])
                 self._on(destination, lambda s=source, d=destination, n=count: cluster.deliver(s, d, n))  # type: ignore[misc]
         if rng.random() < load:
             self._use()
-        self._break(rng.random() / chaos)
+        self._inject_fault(rng.random() / chaos)
         if self._replacing is not None and self._replacing.random() < REPLACE_CHANCE:
             self._replace_disk(self._replacing.choice(cluster.members))
         if self._changing is not None and self._changing.random() < CHANGE_CHANCE:
             self._change_voters(self._changing)
 
     def _replace_disk(self, voter: int) -> None:
-        """As an operator may at any time, unless another replaced disk is not admitted yet."""
-        if not self.judge.counts_everybody(self._disks) or not self._can_lose_a_disk(voter):
+        """Replace the voter's disk with an empty one, unless that is unsafe or another new disk is not yet admitted."""
+        if not self.judge.are_all_disks_admitted(self._disks) or not self._can_lose_a_disk(voter):
             return
         if voter in self.cluster.nodes:
             self._kill(voter)
@@ -237,7 +236,10 @@ class Run:
         self.points.armed = armed
 
     def _can_lose_a_disk(self, voter: int) -> bool:
-        """Nothing is lost with one disk of three voters, as long as no change is under way that would leave two."""
+        """Return whether the quorum can survive the loss of this voter's disk.
+
+        That needs three voters, and no pending change that would leave two.
+        """
         if self._changing is None:
             return True
         journals = [journal_of(node) for node in self.cluster.nodes.values()]
@@ -246,7 +248,7 @@ class Run:
         return is_settled and all(voter in held and len(held) >= VOTERS_THAT_CAN_LOSE_A_DISK for held in voter_ids)
 
     def _change_voters(self, rng: random.Random) -> None:
-        """Add or remove a node at a leader, which may refuse or wait."""
+        """Request that a leader add or remove a random voter; the leader may refuse or delay the change."""
         leaders, node = self.cluster.leaders(), rng.choice(self.cluster.members)
         if not leaders:
             return
@@ -276,8 +278,8 @@ class Run:
             self.judge.on_leader(voter, self.cluster.nodes[voter].status().term)
         self.judge.on_active(self.cluster.listeners[voter])
 
-    def _disturb(self, source: int, destination: int) -> None:
-        """Deliver a frame twice, or one late. gRPC does neither; Raft must not mind."""
+    def _duplicate_or_reorder(self, source: int, destination: int) -> None:
+        """Occasionally duplicate or reorder a frame on a link, which gRPC never does but Raft must tolerate."""
         queue = self.cluster.links.queues[source, destination]
         if self._duplicate and self.rng.random() < 0.05:
             queue.append(queue[0])
@@ -326,7 +328,7 @@ class Run:
             self.stats["crashes at start"] += 1
             self.cluster.crash_storage(voter, power=self.rng.random() < 0.5)
 
-    def _break(self, fate: float) -> None:
+    def _inject_fault(self, fate: float) -> None:
         cluster, rng = self.cluster, self.rng
         running = cluster.running()
         down = [voter for voter in cluster.members if voter not in cluster.nodes]
@@ -354,9 +356,9 @@ class Run:
         for voter in self.cluster.members:
             if voter not in self.cluster.nodes:
                 self._start(voter)
-        self._calm(30.0)
+        self._run_without_faults(30.0)
 
-    def _calm(self, seconds: float) -> None:
+    def _run_without_faults(self, seconds: float) -> None:
         for _ in range(int(seconds / 0.05)):
             self.cluster.clock.advance(0.05)
             for voter in self.cluster.members:
@@ -369,7 +371,7 @@ class Run:
         if not leaders:
             raise Violation("no leader 30 s after everything was healed")
         outcomes = self.cluster.propose(leaders[0], "final")
-        self._calm(5.0)
+        self._run_without_faults(5.0)
         for voter in self.cluster.members:
             self._check_items(voter)
             self.judge.check_changes(journal_of(self.cluster.nodes[voter]))
@@ -401,10 +403,10 @@ def run_seed(
     replace_disks: bool = False,
     steps: int = 1500,
 ) -> Counter[str]:
-    """Statistics of a clean run. Raises Violation."""
+    """Run the Raft fuzzer with one seed and return its statistics, or raise Violation."""
     try:
         with unguarded(*off):
-            run = Run(
+            run = RaftFuzzRun(
                 seed,
                 nodes=nodes,
                 learners=learners,

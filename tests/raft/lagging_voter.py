@@ -1,11 +1,11 @@
 """Builds a quorum in which one voter has missed a committed entry."""
 
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
 
-def written_without(absent: int, *, strangers: bool = False) -> Cluster:
-    """Three voters that have begun; the absent one was stopped before "precious" was committed. Nobody runs."""
-    cluster = Cluster(strangers=strangers).start_all()
+def written_without(absent: int, *, strangers: bool = False) -> RaftCluster:
+    """Return three stopped voters that committed the command "precious" while voter `absent` was down."""
+    cluster = RaftCluster(strangers=strangers).start_all()
     cluster.run(3.0)
     assert len(cluster.leaders()) == 1
     cluster.kill(absent)

@@ -1,4 +1,4 @@
-"""The journal: what a barrier made durable is there after any crash, and broken invariants are refused."""
+"""Tests that the Raft journal survives crashes, detects corruption, and refuses changes that break invariants."""
 
 import random
 from dataclasses import dataclass, field
@@ -27,19 +27,19 @@ def entry(index: int, term: int, text: str = "x") -> Entry:
 
 
 @dataclass
-class Twin:
-    """A journal without any cleverness."""
+class RaftJournalModel:
+    """A reference model of the Raft journal: a dictionary of entries, the term and the vote."""
 
     log: dict[int, tuple[bytes, int]] = field(default_factory=lambda: {1: (b"\x01", 0)})
     term: int = 0
     vote: int | None = None
 
-    def copy(self) -> "Twin":
-        return Twin(dict(self.log), self.term, self.vote)
+    def copy(self) -> "RaftJournalModel":
+        return RaftJournalModel(dict(self.log), self.term, self.vote)
 
 
-def content(journal: RaftJournal) -> Twin:
-    return Twin({e.index: (e.command, e.term) for e in journal[:]}, journal.term, journal.vote)
+def content(journal: RaftJournal) -> RaftJournalModel:
+    return RaftJournalModel({e.index: (e.command, e.term) for e in journal[:]}, journal.term, journal.vote)
 
 
 STEPS = st.lists(
@@ -60,9 +60,9 @@ STEPS = st.lists(
 @settings(max_examples=150, deadline=None)
 @given(steps=STEPS, seed=st.integers(0, 1000))
 def test_a_crash_leaves_what_the_last_barrier_made_durable(steps: list[tuple[str, int]], seed: int) -> None:
-    """Against a dict: after a kill or a power cut exactly the state of the last barrier is loaded again."""
+    """After a kill or a power cut, the Raft journal loads exactly the state of its last barrier."""
     store = empty_store(seed)
-    journal, twin = RaftJournal(store), Twin()
+    journal, twin = RaftJournal(store), RaftJournalModel()
     durable = twin.copy()
     for step, value in steps:
         if step == "barrier":
@@ -77,7 +77,7 @@ def test_a_crash_leaves_what_the_last_barrier_made_durable(steps: list[tuple[str
         assert content(journal) == twin
 
 
-def change(journal: RaftJournal, twin: Twin, step: str, value: int) -> None:
+def change(journal: RaftJournal, twin: RaftJournalModel, step: str, value: int) -> None:
     last = max(twin.log)
     match step:
         case "append":
@@ -104,7 +104,7 @@ def change(journal: RaftJournal, twin: Twin, step: str, value: int) -> None:
 
 @pytest.mark.parametrize("seed", range(8))
 def test_a_power_cut_between_write_and_sync_takes_all_of_a_barrier_or_nothing(seed: int) -> None:
-    """The batch is atomic: a voter never wakes up with the entries of a term that it does not know."""
+    """A barrier is atomic across a power cut, so a voter never restarts with entries of a term it does not know."""
     store = empty_store(seed)
     journal = RaftJournal(store)
     journal.set_vote(3, 2)
@@ -114,7 +114,7 @@ def test_a_power_cut_between_write_and_sync_takes_all_of_a_barrier_or_nothing(se
         journal.barrier()
     store.crash(power=True)
     store.reopen()
-    assert content(RaftJournal(store)) in (Twin(), Twin({1: (b"\x01", 0), 2: (b"\x00x", 3)}, 3, 2))
+    assert content(RaftJournal(store)) in (RaftJournalModel(), RaftJournalModel({1: (b"\x01", 0), 2: (b"\x00x", 3)}, 3, 2))
 
 
 REFUSED = [
@@ -133,14 +133,14 @@ refused = pytest.mark.parametrize("what", [what for _, what in REFUSED], ids=[na
 
 @refused
 def test_broken_invariants_are_refused(what: object) -> None:
-    """The last line of defence: what would break Raft's promises stops the process before it is durable."""
+    """The journal raises Fatal on a change that would break a Raft invariant, before the change becomes durable."""
     with pytest.raises(Fatal):
         what(RaftJournal(empty_store()))  # type: ignore[operator]
 
 
 @refused
-def test_refusing_is_what_stops_them(what: object) -> None:
-    """With the guard out (S1) nobody stops them."""
+def test_without_guard_s1_broken_invariants_are_accepted(what: object) -> None:
+    """With guard S1 disabled, the journal accepts the changes that break Raft's invariants."""
     with unguarded("s1"):
         what(RaftJournal(empty_store()))  # type: ignore[operator]
 
@@ -166,7 +166,7 @@ def filled_store() -> SimStore:
 
 @given(place=st.integers(0, 18), bit=st.integers(0, 7), index=st.integers(1, 5))
 def test_a_flipped_bit_in_an_entry_is_found(place: int, bit: int, index: int) -> None:
-    """Every byte of an entry is under its checksum."""
+    """Loading the journal fails if any bit of a stored entry is flipped."""
     store, key = filled_store(), b"raft/entry/" + index.to_bytes(8, "big")
     value = bytearray(store.get(key) or b"")
     value[place % len(value)] ^= 1 << bit
@@ -177,7 +177,7 @@ def test_a_flipped_bit_in_an_entry_is_found(place: int, bit: int, index: int) ->
 
 @given(place=st.integers(0, 19), bit=st.integers(0, 7))
 def test_a_flipped_bit_in_term_or_vote_is_found(place: int, bit: int) -> None:
-    """A voter that misremembers its vote could give a second one."""
+    """Loading the journal fails if the stored term or vote is corrupt, because the voter could vote twice."""
     store = filled_store()
     value = bytearray(store.get(b"raft/vote") or b"")
     value[place] ^= 1 << bit
@@ -187,8 +187,8 @@ def test_a_flipped_bit_in_term_or_vote_is_found(place: int, bit: int) -> None:
 
 
 @pytest.mark.parametrize("key", [b"raft/vote", b"raft/entry/" + (3).to_bytes(8, "big")], ids=["vote", "an entry within"])
-def test_what_is_missing_is_noticed(key: bytes) -> None:
-    """A vote that is gone is not no vote; a hole in the log is not its end."""
+def test_a_missing_vote_or_entry_is_fatal(key: bytes) -> None:
+    """Loading the journal fails if the vote record or an entry in the middle of the log is missing."""
     store = filled_store()
     damage(store, key, None)
     with pytest.raises(Fatal):

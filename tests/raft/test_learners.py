@@ -1,4 +1,4 @@
-"""A voter is known by its id and its disk: with another disk it counts when the others have admitted it, not before."""
+"""Tests that a voter with a replaced or rolled-back disk counts only after the quorum has admitted that disk."""
 
 import copy
 
@@ -11,59 +11,60 @@ from quorumlog.raft.identity import allow_old_cluster
 from quorumlog.raft.journal import ADMITTED, NO_OP, _entry_value, _parse_entry
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.raft.voter_configuration import VoterConfiguration
-from tests.raft.cluster import Cluster, journal_of
+from tests.raft.cluster import RaftCluster, journal_of
 from tests.raft.lagging_voter import written_without
 
 
-def storages(cluster: Cluster, voter: int) -> dict[int, str]:
+def storages(cluster: RaftCluster, voter: int) -> dict[int, str]:
     admitted = cluster.nodes[voter].status().admitted
     return {} if admitted is None else dict(admitted.voters)
 
 
-def lack(cluster: Cluster, voter: int) -> str:
+def unadmitted_reason_of(cluster: RaftCluster, voter: int) -> str:
     return cluster.nodes[voter].status().unadmitted_reason or ""
 
 
 def test_a_new_cluster_begins_when_all_voters_have_met() -> None:
-    """Voters that were formatted one by one learn each other's disks from the first election, in which all of them take part."""
-    cluster = Cluster(strangers=True)
+    """Separately formatted voters all have to join the first election, and afterwards a majority is enough.
+
+    The voters learn each other's storage ids in that election.
+    """
+    cluster = RaftCluster(strangers=True)
     cluster.start(1)
     cluster.start(2)
     cluster.run(5.0)
     assert not cluster.leaders()
-    assert "missing: 3" in lack(cluster, 1)
+    assert "missing: 3" in unadmitted_reason_of(cluster, 1)
     cluster.start(3)
     cluster.run(2.0)
     (leader,) = cluster.leaders()
     assert [storages(cluster, voter) for voter in (1, 2, 3)] == [{1: "s1", 2: "s2", 3: "s3"}] * 3
-    assert [lack(cluster, voter) for voter in (1, 2, 3)] == ["", "", ""]
+    assert [unadmitted_reason_of(cluster, voter) for voter in (1, 2, 3)] == ["", "", ""]
     cluster.kill(leader)
     cluster.run(3.0)
     assert len(cluster.leaders()) == 1, "from now on a majority is enough"
 
 
-def test_a_replaced_disk_elects_nobody_who_lacks_what_it_had() -> None:
-    """Voter 3 was away when something was committed, voter 1 lost its disk: the two would be a majority that knows nothing of
-    it.
-    """
+def test_a_replaced_disk_cannot_help_elect_a_stale_voter() -> None:
+    """A voter with an empty disk and a voter that missed a commit cannot elect a leader, which would lose the commit."""
     cluster = written_without(3)
     cluster.replace_disk(1, "new")
     cluster.start(1)
     cluster.start(3)
     cluster.run(10.0)
     assert not cluster.leaders()
-    assert "storage id new" in lack(cluster, 1)
-    assert "start them" in lack(cluster, 1)
+    assert "storage id new" in unadmitted_reason_of(cluster, 1)
+    assert "start them" in unadmitted_reason_of(cluster, 1)
     cluster.start(2)
     cluster.run(10.0)
     assert len(cluster.leaders()) == 1
     assert [cluster.items(voter) for voter in (1, 2, 3)] == [["precious"]] * 3
     assert [storages(cluster, voter) for voter in (1, 2, 3)] == [{1: "new", 2: "s2", 3: "s3"}] * 3
-    assert not lack(cluster, 1)
+    assert not unadmitted_reason_of(cluster, 1)
 
 
 def test_two_replaced_disks_begin_no_new_cluster() -> None:
-    """Two blank disks are a majority, and the third voter has all the data."""
+    """Two voters with empty disks elect no leader, although they are a majority, and the third keeps its log."""
     cluster = written_without(3, strangers=True)
     for voter in (1, 3):
         cluster.replace_disk(voter, f"new{voter}")
@@ -74,12 +75,12 @@ def test_two_replaced_disks_begin_no_new_cluster() -> None:
     cluster.run(10.0)
     assert not cluster.leaders()
     assert cluster.log_of(2)[-1][0] > 2
-    assert "lost" in lack(cluster, 1)
+    assert "lost" in unadmitted_reason_of(cluster, 1)
 
 
 def test_a_disk_replaced_under_a_living_leader_is_admitted_when_it_has_caught_up() -> None:
-    """The remaining voters decide it; from then on the voter elects and commits as before."""
-    cluster = Cluster().start_all()
+    """The remaining voters admit a replaced disk once it has caught up, and it then counts towards commits."""
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
     for number in range(5):
@@ -98,8 +99,8 @@ def test_a_disk_replaced_under_a_living_leader_is_admitted_when_it_has_caught_up
 
 
 def test_a_learner_does_not_commit() -> None:
-    """Voter 3 is away: what only the leader and a blank disk have is not committed."""
-    cluster = Cluster().start_all()
+    """An entry that only the leader and a voter with an unadmitted disk have is not committed."""
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
     cluster.kill(1)
@@ -113,9 +114,9 @@ def test_a_learner_does_not_commit() -> None:
     assert not cluster.leaders()
 
 
-def test_while_the_admitted_disk_lives_another_one_with_its_id_is_not_let_in() -> None:
-    """Two nodes with one id are an operator's mistake; the one that the cluster knows goes on."""
-    cluster = Cluster().start_all()
+def test_a_second_disk_with_the_id_of_a_live_voter_is_not_admitted() -> None:
+    """If two nodes use the same voter id by mistake, the one with the admitted disk keeps its place."""
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
     learners = cluster.nodes[2]._engine._membership._learners
@@ -126,14 +127,17 @@ def test_while_the_admitted_disk_lives_another_one_with_its_id_is_not_let_in() -
 
 
 def test_a_cluster_from_before_storage_ids_learns_them() -> None:
-    """Its log names nobody. The first leader admits those that elected it, then the others; a blank disk has no vote there."""
-    cluster = Cluster().start_all()
+    """A cluster whose log has no storage ids admits the disks of its voters, and an empty disk has no vote.
+
+    The first leader admits the voters that elected it, and then the others.
+    """
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.propose(2, "old")
     cluster.settle()
     for voter in (1, 2, 3):
         cluster.kill(voter)
-        make_older(cluster, voter)
+        remove_storage_ids(cluster, voter)
     cluster.replace_disk(3, "new")
     cluster.start(1)
     cluster.start(3)
@@ -146,37 +150,43 @@ def test_a_cluster_from_before_storage_ids_learns_them() -> None:
 
 
 def test_a_disk_for_new_clusters_only_takes_no_place_in_an_old_one() -> None:
-    """As a container's empty volume: somebody has to say that the loss is known."""
-    cluster = Cluster(strangers=True).start_all()
+    """A disk formatted with `only_new_cluster` joins an existing cluster only after an operator allows it.
+
+    The empty volume of a container is such a disk.
+    """
+    cluster = RaftCluster(strangers=True).start_all()
     cluster.run(3.0)
     for voter in (1, 2, 3):
-        assert not lack(cluster, voter)
+        assert not unadmitted_reason_of(cluster, voter)
     cluster.kill(1)
     cluster.replace_disk(1, "new", only_new_cluster=True)
     cluster.start(1)
     cluster.run(5.0)
-    assert "formatted for a new cluster only" in lack(cluster, 1)
+    assert "formatted for a new cluster only" in unadmitted_reason_of(cluster, 1)
     assert storages(cluster, cluster.leaders()[0])[1] == "s1"
     cluster.kill(1)
     cluster.stores[1].reopen()
     allow_old_cluster(cluster.stores[1])
     cluster.start(1)
     cluster.run(5.0)
-    assert not lack(cluster, 1)
+    assert not unadmitted_reason_of(cluster, 1)
 
 
 def test_disks_for_new_clusters_only_begin_one() -> None:
-    """The first start of containers."""
-    cluster = Cluster(strangers=True)
+    """Voters that are all formatted with `only_new_cluster`, as new containers are, elect a leader."""
+    cluster = RaftCluster(strangers=True)
     for voter in cluster.voters:
         cluster.replace_disk(voter, f"s{voter}", only_new_cluster=True)
     cluster.start_all().run(3.0)
     assert len(cluster.leaders()) == 1
-    assert [lack(cluster, voter) for voter in cluster.voters] == ["", "", ""]
+    assert [unadmitted_reason_of(cluster, voter) for voter in cluster.voters] == ["", "", ""]
 
 
 def test_an_operator_lets_new_disks_in_when_most_are_lost() -> None:
-    """From the one that has kept its data. The quorum does not decide that by itself: it cannot know what is lost."""
+    """After most disks are lost, `admit_disks` on the surviving voter restores the quorum.
+
+    The quorum cannot decide this itself, because it cannot know what was lost.
+    """
     cluster = written_without(3)
     for voter in (1, 3):
         cluster.replace_disk(voter, f"new{voter}")
@@ -191,11 +201,11 @@ def test_an_operator_lets_new_disks_in_when_most_are_lost() -> None:
     cluster.start_all().run(5.0)
     assert cluster.leaders() == [2]
     assert [cluster.items(voter) for voter in cluster.voters] == [["precious"]] * 3
-    assert [lack(cluster, voter) for voter in cluster.voters] == ["", "", ""]
+    assert [unadmitted_reason_of(cluster, voter) for voter in cluster.voters] == ["", "", ""]
 
 
 def test_a_learner_is_admitted_only_when_it_has_caught_up() -> None:
-    """First it is committed that the voter does not count. Its log must then reach the end that the leader's had at that time."""
+    """The leader first removes a voter's old disk, and admits the new one when it has replicated up to that change."""
     learners, everybody = Learners(), VoterConfiguration.of({1: "s1", 2: "s2", 3: "s3"})
     assert learners.on_message(1, "new", last_index=8)
     assert learners.next_change(everybody, (1, 2, 3), silent=set()) is None, "the disk that the cluster knows may still be there"
@@ -209,8 +219,8 @@ def test_a_learner_is_admitted_only_when_it_has_caught_up() -> None:
     assert learners.next_change(without, (1, 2, 3), silent={1}) == everybody.with_disk(1, "new")
 
 
-def set_back(cluster: Cluster, voter: int, older: tuple[object, object]) -> None:
-    """The copy of a disk takes the place of the disk."""
+def restart_on_older_copy(cluster: RaftCluster, voter: int, older: tuple[object, object]) -> None:
+    """Restart the voter on an older copy of its store and disk."""
     cluster.kill(voter)
     cluster.stores[voter], cluster.disks[voter] = copy.deepcopy(older)  # type: ignore[assignment]
     cluster.start(voter)
@@ -218,8 +228,11 @@ def set_back(cluster: Cluster, voter: int, older: tuple[object, object]) -> None
 
 @pytest.mark.parametrize("trailing_entries", [0, 1000])
 def test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up(trailing_entries: int) -> None:
-    """The leader remembers what the voter had acknowledged; it comes back by the log, or by a snapshot where that is trimmed."""
-    cluster = Cluster(trailing_entries=trailing_entries).start_all()
+    """A voter with a rolled-back disk is detected, and is readmitted after it catches up by log or by snapshot.
+
+    The leader remembers what the voter had acknowledged.
+    """
+    cluster = RaftCluster(trailing_entries=trailing_entries).start_all()
     assert cluster.elect(2, [1, 3])
     cluster.propose(2, "a")
     cluster.settle()
@@ -228,7 +241,7 @@ def test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up(trailing_en
     cluster.settle()
     cluster.nodes[2].snapshot_soon()
     cluster.settle()
-    set_back(cluster, 1, older)
+    restart_on_older_copy(cluster, 1, older)
     with pytest.raises(DiskRolledBack, match="lacks entries that it had acknowledged"):
         cluster.run(1.0)
     cluster.kill(1)
@@ -242,13 +255,14 @@ def test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up(trailing_en
     assert changes[-1][1] != "s1", "it counts as another disk, also for the partitions on it"
     assert cluster.leaders() == [2]
     assert cluster.items(1) == ["a", "b"]
-    assert not lack(cluster, 1)
+    assert not unadmitted_reason_of(cluster, 1)
 
 
 @pytest.mark.parametrize("arrive_first", range(5))
 def test_a_voter_with_an_uncommitted_tail_is_not_taken_for_set_back(arrive_first: int) -> None:
-    """It answers a conflict with the beginning of the term, which is before what it has acknowledged to the new leader. It still
-    has all that, however many frames are lost after the first ones.
+    """A voter with a conflicting uncommitted tail is not mistaken for a rolled-back disk, even if frames are lost.
+
+    Its conflict response names the start of the term, which precedes entries that it has acknowledged and still has.
     """
     cluster = with_uncommitted_tail(leader=3, voter=1)
     cluster.join(1, 3)
@@ -265,12 +279,13 @@ def test_a_voter_with_an_uncommitted_tail_is_not_taken_for_set_back(arrive_first
     assert cluster.log_of(1) == cluster.log_of(3)
 
 
-def with_uncommitted_tail(*, leader: int, voter: int) -> Cluster:
-    """The leader does not know yet what is committed. The voter, which is cut off, led before; a part of its last term is in the
-    leader's log, a long tail is not. The third voter is down.
+def with_uncommitted_tail(*, leader: int, voter: int) -> RaftCluster:
+    """Return a cluster with a new `leader`, and an isolated former leader `voter` with a long uncommitted tail.
+
+    The new leader does not yet know the commit index, and has only the start of the voter's last term. The third voter is down.
     """
     (third,) = {1, 2, 3} - {leader, voter}
-    cluster = Cluster(append_batch_bytes=100, command_bytes_max=60).start_all()
+    cluster = RaftCluster(append_batch_bytes=100, command_bytes_max=60).start_all()
     assert cluster.elect(voter, [leader, third])
     cluster.settle()
     propose_many(cluster, voter, 7)
@@ -289,15 +304,15 @@ def with_uncommitted_tail(*, leader: int, voter: int) -> Cluster:
     return cluster
 
 
-def propose_many(cluster: Cluster, voter: int, count: int) -> None:
+def propose_many(cluster: RaftCluster, voter: int, count: int) -> None:
     for number in range(count):
         cluster.propose(voter, f"{voter}-{number}" + "." * 40)
     cluster.nodes[voter].tick()
 
 
 def test_a_vote_cast_on_an_older_copy_does_not_count() -> None:
-    """Voter 3 was away when something was committed. But it knows that voter 1 had more once than it has now."""
-    cluster = Cluster().start_all()
+    """A candidate ignores the vote of a voter whose log it knows to have been longer before."""
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
     older = copy.deepcopy((cluster.stores[1], cluster.disks[1]))
@@ -323,8 +338,8 @@ def test_a_vote_cast_on_an_older_copy_does_not_count() -> None:
 
 
 def test_a_voter_refuses_a_leader_that_lacks_what_was_committed() -> None:
-    """An older copy and a voter that was away cannot know better. The one that has the entry keeps it and says what happened."""
-    cluster = Cluster().start_all()
+    """A voter stops with Fatal rather than drop a committed entry for a leader that a rolled-back disk has elected."""
+    cluster = RaftCluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
     older = copy.deepcopy((cluster.stores[1], cluster.disks[1]))
@@ -346,8 +361,8 @@ def test_a_voter_refuses_a_leader_that_lacks_what_was_committed() -> None:
         cluster.run(2.0)
 
 
-def make_older(cluster: Cluster, voter: int) -> None:
-    """As a version wrote it that knew nothing of storage ids in the log."""
+def remove_storage_ids(cluster: RaftCluster, voter: int) -> None:
+    """Rewrite the voter's journal in the format of a version that recorded no storage ids."""
     store = cluster.stores[voter]
     store.reopen()
     batch = WriteBatch()

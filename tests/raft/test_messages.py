@@ -1,4 +1,4 @@
-"""The door for frames: what passes is well formed, within bounds, from a voter and for us."""
+"""Tests of encoding Raft frames, and of refusing frames that are malformed, too large or misaddressed."""
 
 import contextlib
 
@@ -11,7 +11,7 @@ from quorumlog.raft import messages as m
 from quorumlog.raft.config import QuorumConfig
 from quorumlog.raft.errors import BadFrame
 from quorumlog.raft.journal import Entry
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
 CONFIG = QuorumConfig(node_id=1, voters=(1, 2, 3), command_bytes_max=50)
 TERM = 9
@@ -49,23 +49,23 @@ MESSAGES: st.SearchStrategy[m.Message] = st.one_of(
 
 
 @given(message=MESSAGES, round_=numbers)
-def test_every_message_survives_its_bytes(message: m.Message, round_: int) -> None:
-    """What one voter says is what the other hears."""
+def test_every_message_survives_encoding_and_decoding(message: m.Message, round_: int) -> None:
+    """Every Raft message decodes to the value that was encoded."""
     envelope = m.Envelope(2, 1, TERM, round_, message)
     assert m.decode(m.encode(envelope), 2, CONFIG) == envelope
 
 
 @given(message=MESSAGES, place=st.integers(0), value=st.integers(0, 255))
 def test_damaged_frames_are_refused_or_still_within_bounds(message: m.Message, place: int, value: int) -> None:
-    """No byte that differs makes the door raise anything but BadFrame."""
+    """Decoding a frame with one changed byte either succeeds or raises BadFrame, and no other exception."""
     frame = bytearray(m.encode(m.Envelope(2, 1, TERM, 1, message)))
     frame[place % len(frame)] = value
     _try(bytes(frame))
 
 
 @given(frame=st.binary(max_size=200))
-def test_rubbish_is_refused(frame: bytes) -> None:
-    """Random bytes are never a message that does anything, and never an error of another kind."""
+def test_random_bytes_raise_only_bad_frame(frame: bytes) -> None:
+    """Decoding random bytes raises no exception other than BadFrame."""
     _try(frame)
 
 
@@ -129,8 +129,8 @@ hostile = pytest.mark.parametrize("frame", HOSTILE.values(), ids=HOSTILE.keys())
 
 @hostile
 def test_hostile_frames_are_refused_and_change_nothing(frame: pb.Envelope) -> None:
-    """A bad frame raises BadFrame, and the voter is what it was before."""
-    cluster = Cluster(3, command_bytes_max=50).start_all()
+    """An invalid frame raises BadFrame, and leaves the voter's status and log unchanged."""
+    cluster = RaftCluster(3, command_bytes_max=50).start_all()
     before, log = cluster.nodes[1].status(), cluster.log_of(1)
     with pytest.raises(BadFrame):
         cluster.nodes[1].on_message(2, frame.SerializeToString())
@@ -138,16 +138,16 @@ def test_hostile_frames_are_refused_and_change_nothing(frame: pb.Envelope) -> No
     assert not cluster.links.queues[1, 2]
 
 
-def test_the_checks_are_what_refuses_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the checks out (S3) a hostile frame is taken in."""
+def test_without_validation_a_hostile_frame_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With frame validation (guard S3) disabled, a voter appends an oversized command."""
     monkeypatch.setattr(m, "_require", lambda holds, complaint: None)
-    cluster = Cluster(3, command_bytes_max=50).start_all()
+    cluster = RaftCluster(3, command_bytes_max=50).start_all()
     cluster.nodes[1].on_message(2, HOSTILE["a command over the limit"].SerializeToString())
     assert len(cluster.log_of(1)) == 2
 
 
-def test_strangers_and_giants_are_refused() -> None:
-    """A node speaks for itself, and no frame may be larger than a valid one can be."""
+def test_spoofed_and_oversized_frames_are_refused() -> None:
+    """A frame is refused if its source is not the connected peer, or if it exceeds the maximum frame size."""
     stranger = m.encode(m.Envelope(7, 1, TERM, 0, m.Vote()))
     with pytest.raises(BadFrame, match="claims 7"):
         m.decode(stranger, 2, CONFIG)

@@ -1,4 +1,4 @@
-"""The core by itself: what it decides, and in which order it calls its owner."""
+"""Tests of the pysyncobj-based Raft core in isolation: its decisions, and the order of its callbacks."""
 
 import random
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ from tests.support.sources import code_mentions
 
 
 class Owner:
-    """An engine that records what the core asks of it."""
+    """A fake Raft engine that records the callbacks and messages of the core."""
 
     def __init__(self, journal: RaftJournal) -> None:
         self._journal = journal
@@ -54,7 +54,7 @@ class Owner:
 
 
 class RaftCoreHarness:
-    """Voter 1 of three, on a clock that the test moves."""
+    """The Raft core of voter 1 of three, with a fake engine and a clock that the test advances."""
 
     def __init__(self) -> None:
         store, batch = SimStore(random.Random(1)), WriteBatch()
@@ -79,7 +79,7 @@ def stage() -> Iterator[RaftCoreHarness]:
 
 
 def test_a_majority_of_votes_elects(stage: RaftCoreHarness) -> None:
-    """The owner hears of it before the term's first entry is in the log, and sends that entry at once."""
+    """A candidate with a majority becomes leader, calls `on_elected`, and then appends and replicates its first entry."""
     stage.core.schedule_election(AT_ONCE)
     stage.core.tick()
     assert sorted(stage.owner.sent) == [(2, RequestVote(1, 0)), (3, RequestVote(1, 0))]
@@ -90,7 +90,7 @@ def test_a_majority_of_votes_elects(stage: RaftCoreHarness) -> None:
 
 
 def test_a_majority_of_acknowledgments_commits(stage: RaftCoreHarness) -> None:
-    """Followers are found by their ids."""
+    """The leader of three voters commits an entry once one follower has acknowledged it."""
     stage.elect()
     stage.core.tick()
     assert (stage.core.match_index, stage.core.commit_index) == ({2: 0, 3: 0}, 1)
@@ -108,7 +108,7 @@ def test_a_leader_that_no_majority_answers_is_deposed(stage: RaftCoreHarness) ->
 
 
 def test_a_voter_has_one_vote_in_a_term(stage: RaftCoreHarness) -> None:
-    """A second candidate gets it in the next term."""
+    """A voter refuses a second candidate in the same term, and votes for that candidate in the next term."""
     for candidate, term in ((2, 1), (3, 1), (3, 2)):
         stage.core.on_vote_request(candidate, term, RequestVote(1, 0))
     assert stage.owner.sent == [(2, Vote()), (3, Vote())]
@@ -116,7 +116,7 @@ def test_a_voter_has_one_vote_in_a_term(stage: RaftCoreHarness) -> None:
 
 
 def test_a_follower_acknowledges_what_it_appends(stage: RaftCoreHarness) -> None:
-    """What stands behind the previous entry is replaced."""
+    """A follower acknowledges each append, and replaces conflicting entries after the previous index."""
     first = stage.journal.first
     for term in (1, 2):
         entries = [first._replace(index=2, term=term), first._replace(index=3, term=term)][: 3 - term]
@@ -136,7 +136,7 @@ def test_leadership_goes_to_a_follower_with_the_whole_log(stage: RaftCoreHarness
 
 
 def test_no_other_module_uses_the_private_names_of_the_library() -> None:
-    """Another core is an exchange of this file."""
+    """Only pysyncobj_core.py uses the private names of pysyncobj, so replacing the core changes one file."""
     core = Path(quorumlog.raft.pysyncobj_core.__file__)
     packages = [marker.parent for marker in core.parents[1].glob("*/py.typed")]
     assert core.parent in packages

@@ -1,4 +1,4 @@
-"""pysyncobj as we use it: the expected version, without pickle, on the clock and the random numbers of the running quorum."""
+"""Tests of the guards around pysyncobj: a pinned version, no pickle, and an injected clock and random source."""
 
 import pickle
 import random
@@ -14,13 +14,13 @@ from pysyncobj.transport import Transport
 from quorumlog.raft import pysyncobj_guard as guard
 from quorumlog.raft.config import QuorumConfig
 from tests.fakes.clock import SimClock
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
 SOURCE = Path(pysyncobj.syncobj.__file__).read_bytes()
 
 
 def test_only_the_expected_library_is_accepted() -> None:
-    """Its private names are used: another version, or a changed file, must not be run."""
+    """Another version or a modified copy of pysyncobj is refused, because quorumlog uses its private names."""
     guard.check_library("0.3.17", SOURCE)
     with pytest.raises(ImportError, match="pysyncobj"):
         guard.check_library("0.3.18", SOURCE)
@@ -35,14 +35,14 @@ class Bomb:
         return setattr, (Bomb, "exploded", True)
 
 
-class DeafTransport(Transport):  # type: ignore[misc]
+class DiscardingTransport(Transport):  # type: ignore[misc]
     def send(self, node: Node, message: object) -> bool:
         return True
 
 
 def _receive_large_entry() -> None:
-    """A peer sends a node of the library an entry in two pieces, as it sends those that are too large for one message."""
-    own, peer, transport = Node("own"), Node("peer"), DeafTransport(None, None, None)
+    """Send a pysyncobj node a malicious pickle in two pieces, the way the library transmits large entries."""
+    own, peer, transport = Node("own"), Node("peer"), DiscardingTransport(None, None, None)
     bomb = pickle.dumps(Bomb())
     with guard.use_clock_and_rng(SimClock(), random.Random(1)):
         node = pysyncobj.SyncObj(own, [peer], pysyncobj.SyncObjConf(autoTick=False, pollerType="select"), transport=transport)
@@ -53,15 +53,15 @@ def _receive_large_entry() -> None:
 
 
 def test_nothing_in_the_library_unpickles() -> None:
-    """Even if a path to the library's unpickling were left, it would end in an error."""
+    """A message that reaches the unpickling code of pysyncobj raises an error and executes nothing."""
     Bomb.exploded = False
     with pytest.raises(RuntimeError, match="pickle is disabled"):
         _receive_large_entry()
     assert not Bomb.exploded
 
 
-def test_the_stub_is_what_stops_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the library's own pickle back (S3), an entry is code."""
+def test_without_the_pickle_stub_an_entry_executes_code(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With pysyncobj's own pickle module restored (guard S3 off), a received entry can execute code."""
     Bomb.exploded = False
     monkeypatch.setattr(pysyncobj.syncobj, "pickle", pysyncobj.pickle)
     with pytest.raises(TypeError):
@@ -70,7 +70,7 @@ def test_the_stub_is_what_stops_it(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_quorums_with_different_clocks_live_in_one_process() -> None:
-    """Each entry runs on its own clock and random numbers, also when one is entered from within another."""
+    """Each `use_clock_and_rng` block gives pysyncobj its own clock and random source, even when blocks are nested."""
     early, late = SimClock(start_s=1.0), SimClock(start_s=2.0)
     seen = []
     with guard.use_clock_and_rng(early, random.Random(1)):
@@ -84,12 +84,12 @@ def test_quorums_with_different_clocks_live_in_one_process() -> None:
 
 
 def test_the_same_seed_runs_the_same_way() -> None:
-    """No wall clock, no global chance, no order of a set decides anything."""
+    """Two Raft runs with the same seed send identical frames, and a run with another seed differs."""
     assert _trace(1) == _trace(1) != _trace(2)
 
 
 def _trace(seed: int) -> list[tuple[float, int, int, bytes]]:
-    cluster = Cluster(3, seed=seed).start_all()
+    cluster = RaftCluster(3, seed=seed).start_all()
     trace = []
     for number in range(150):
         if number == 50:
@@ -118,12 +118,15 @@ def _trace(seed: int) -> list[tuple[float, int, int, bytes]]:
     ids=str,
 )
 def test_settings_that_cannot_work_are_refused(wrong: dict[str, object]) -> None:
-    """Among them (S12) a batch that would send a large command down the core's pickling path."""
+    """`QuorumConfig` refuses unworkable settings with an error that names the setting.
+
+    One case (S12) is a batch size that would send a large command through the core's pickling path.
+    """
     settings: dict[str, object] = {"node_id": 1, "voters": (1, 2, 3)} | wrong
     with pytest.raises(ValueError, match=next(iter(wrong)).split("_")[0]):
         QuorumConfig(**settings)  # type: ignore[arg-type]
 
 
 def test_the_library_leaves_the_module_socket_as_it_was() -> None:
-    """A cluster in a test shares its process with the code of a service."""
+    """Importing pysyncobj does not break `socket.inet_ntop`, because a test cluster shares a process with user code."""
     assert socket.inet_ntop(socket.AF_INET6, bytes(15) + b"\x01") == "::1"

@@ -1,4 +1,4 @@
-"""The quorum's door: it elects, commits, refuses, hands over and says who leads."""
+"""Tests of the public interface of `Quorum`: elections, proposals, reads, leadership transfer and status."""
 
 import random
 from typing import Any
@@ -13,13 +13,13 @@ from quorumlog.raft.quorum import Quorum
 from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.raft.cluster import Cluster, EventListener, ListMachine, core_of
+from tests.raft.cluster import EventListener, ListMachine, RaftCluster, core_of
 
 COMMITTED = ProposeOutcome.COMMITTED
 
 
-def led_by_one(size: int = 3, **settings: Any) -> Cluster:
-    cluster = Cluster(size, **settings).start_all()
+def led_by_one(size: int = 3, **settings: Any) -> RaftCluster:
+    cluster = RaftCluster(size, **settings).start_all()
     assert cluster.elect(1, among=range(2, size + 1))
     cluster.settle()
     return cluster
@@ -27,8 +27,8 @@ def led_by_one(size: int = 3, **settings: Any) -> Cluster:
 
 @pytest.mark.parametrize("size", [1, 3, 5])
 def test_a_quorum_elects_itself_a_leader_and_commits(size: int) -> None:
-    """Voters that hear each other agree on one leader, and what it commits reaches all of them."""
-    cluster = Cluster(size).start_all()
+    """Connected voters agree on one leader, and all of them apply the command that it commits."""
+    cluster = RaftCluster(size).start_all()
     cluster.run(2.0)
     (leader,) = cluster.leaders()
     outcomes = cluster.propose(leader, "a")
@@ -39,8 +39,8 @@ def test_a_quorum_elects_itself_a_leader_and_commits(size: int) -> None:
 
 
 def test_a_single_voter_is_active_at_once() -> None:
-    """Nobody to wait for: the first tick elects it."""
-    cluster = Cluster(1).start_all()
+    """A single voter becomes the active leader on its first tick."""
+    cluster = RaftCluster(1).start_all()
     cluster.tick(seconds=0.0)
     assert cluster.nodes[1].status().active and cluster.nodes[1].status().role is RaftRole.LEADER
     answers: list[bool] = []
@@ -50,7 +50,7 @@ def test_a_single_voter_is_active_at_once() -> None:
 
 
 def test_a_proposal_commits_in_one_exchange() -> None:
-    """Propose, tick, one message there and one back, tick: no waiting for a heartbeat."""
+    """A proposal commits after one round trip to a follower, without waiting for a heartbeat."""
     cluster = led_by_one()
     outcomes = cluster.propose(1, "a")
     cluster.tick(1, seconds=0.0)
@@ -77,8 +77,8 @@ def test_followers_apply_a_commit_before_the_next_heartbeat() -> None:
     assert [cluster.items(voter) for voter in (1, 2, 3)] == [["a"], ["a"], ["a"]]
 
 
-def test_what_is_refused_was_not_appended() -> None:
-    """Followers, other terms, too large and too many: each is refused at once, and nothing of it stays."""
+def test_a_refused_proposal_is_not_appended() -> None:
+    """A proposal is refused at once on a follower, for another term, if too large, or if too many are pending."""
     cluster = led_by_one(command_bytes_max=10, in_flight_commands_max=2)
     term, end = cluster.nodes[1].status().term, cluster.log_of(1)[-1]
     assert cluster.propose(2, "a") == [ProposeOutcome.NOT_LEADER]
@@ -92,7 +92,7 @@ def test_what_is_refused_was_not_appended() -> None:
 
 
 def test_the_bytes_under_way_are_bounded() -> None:
-    """Large commands are refused before they fill the memory, and taken again once the first are committed."""
+    """A proposal above the limit of bytes in flight gets BUSY, and succeeds once earlier proposals are committed."""
     cluster = led_by_one(in_flight_bytes_max=10)
     first = cluster.propose(1, "seven..")
     assert cluster.propose(1, "four") == [ProposeOutcome.BUSY]
@@ -103,7 +103,7 @@ def test_the_bytes_under_way_are_bounded() -> None:
 
 
 def test_a_deposed_leader_answers_unknown() -> None:
-    """Who waits is answered when leadership is lost, for the outcome is decided elsewhere."""
+    """A leader that loses leadership ends its pending proposals with UNKNOWN, and fails its pending reads."""
     cluster = led_by_one()
     cluster.isolate(1)
     outcomes = cluster.propose(1, "lost")
@@ -115,7 +115,7 @@ def test_a_deposed_leader_answers_unknown() -> None:
 
 
 def test_active_means_everything_committed_is_applied() -> None:
-    """A new leader hears on_leader, then on_active, and by then it holds what its predecessor committed."""
+    """A new leader calls `on_active` only after it has applied everything that the previous leader committed."""
     cluster = led_by_one()
     outcomes = cluster.propose(1, "before")
     cluster.tick(1)
@@ -136,7 +136,7 @@ def test_active_means_everything_committed_is_applied() -> None:
 
 
 def test_a_read_barrier_answers_after_a_round() -> None:
-    """True comes once a majority confirmed the leader; followers answer False at once."""
+    """A read barrier succeeds once a majority has confirmed the leader, and fails at once on a follower."""
     cluster = led_by_one()
     answers: list[bool] = []
     cluster.nodes[1].read_barrier(answers.append)
@@ -151,7 +151,7 @@ def test_a_read_barrier_answers_after_a_round() -> None:
 
 
 def test_leadership_is_handed_over_at_once() -> None:
-    """A clean stop does not cost an election timeout, and nothing that was acknowledged."""
+    """A leadership transfer finishes without an election timeout, and commits the pending proposal."""
     cluster = led_by_one()
     pending = cluster.propose(1, "last words")
     cluster.nodes[1].transfer_leadership()
@@ -162,8 +162,8 @@ def test_leadership_is_handed_over_at_once() -> None:
     assert cluster.nodes[leader].status().active and cluster.items(leader) == ["last words"]
 
 
-def test_a_transfer_to_nobody_ends() -> None:
-    """Without anyone to hand over to, the leader goes on after a timeout."""
+def test_the_quorum_recovers_from_a_transfer_without_a_target() -> None:
+    """After a leadership transfer finds no reachable follower, the quorum recovers and commits again."""
     cluster = led_by_one()
     engine_settings = cluster.nodes[1].config
     cluster.cut(1, 2)
@@ -181,8 +181,8 @@ def test_a_transfer_to_nobody_ends() -> None:
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(5))
 def test_a_dead_leader_is_replaced_at_once(size: int, seed: int) -> None:
-    """Survivors that see the leader's process gone, one a little after the other, have an active leader well under 400 ms."""
-    cluster = Cluster(size, seed=seed).start_all()
+    """Voters that detect the exit of the leader's process have a new active leader within 300 ms."""
+    cluster = RaftCluster(size, seed=seed).start_all()
     cluster.run(3.0)
     (dead,) = cluster.leaders()
     cluster.nodes.pop(dead)
@@ -205,8 +205,8 @@ def test_a_dead_leader_is_replaced_at_once(size: int, seed: int) -> None:
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", range(5))
 def test_a_cluster_that_starts_has_a_leader_at_once(size: int, seed: int) -> None:
-    """No election timeout has to pass where a majority has met and none of it knows a leader."""
-    cluster = Cluster(size, seed=seed)
+    """A starting majority elects a leader without an election timeout, and later voters keep that leader."""
+    cluster = RaftCluster(size, seed=seed)
     starts = list(cluster.voters)
     random.Random(seed).shuffle(starts)
     majority = size // 2 + 1
@@ -223,7 +223,7 @@ def test_a_cluster_that_starts_has_a_leader_at_once(size: int, seed: int) -> Non
 
 
 def test_one_voter_that_believes_the_leader_dead_changes_nothing() -> None:
-    """The others hear the leader and keep it; the doubter comes back."""
+    """A voter that wrongly believes the leader is dead causes no new term, and follows the same leader again."""
     cluster = led_by_one()
     term = cluster.nodes[1].status().term
     cluster.cut(1, 3)
@@ -236,7 +236,7 @@ def test_one_voter_that_believes_the_leader_dead_changes_nothing() -> None:
 
 
 def test_a_restart_keeps_term_vote_and_log() -> None:
-    """After a power cut of all at once everything that was acknowledged is there."""
+    """The term and all acknowledged commands survive a simultaneous power cut of all voters."""
     cluster = led_by_one()
     outcomes = [cluster.propose(1, f"item {i}") for i in range(10)]
     cluster.settle(3)
@@ -252,7 +252,7 @@ def test_a_restart_keeps_term_vote_and_log() -> None:
 
 @pytest.mark.parametrize("operation", ["write", "sync"])
 def test_failing_storage_stops_the_quorum(operation: str) -> None:
-    """A failed write or sync is Fatal, nothing leaves after it, and the object refuses to go on."""
+    """After a failed write or sync, the quorum raises Fatal, sends no message, and refuses further ticks."""
     cluster = led_by_one()
     cluster.propose(1, "a")
     cluster.links.clear(1, 2)
@@ -264,8 +264,8 @@ def test_failing_storage_stops_the_quorum(operation: str) -> None:
     assert not cluster.links.queues[1, 2]
 
 
-def test_closing_answers_everyone() -> None:
-    """Whoever waits is answered; the storage stays open for its owner."""
+def test_closing_ends_pending_proposals_and_reads() -> None:
+    """Closing a quorum ends all pending proposals and reads, and leaves the store open."""
     cluster = led_by_one()
     outcomes = cluster.propose(1, "a")
     answers: list[bool] = []
@@ -278,7 +278,7 @@ def test_closing_answers_everyone() -> None:
 
 
 class TestStorage:
-    """Whose storage it is, is asked before anything else."""
+    """Tests that a quorum checks the identity of its store at startup."""
 
     def make(self, store: SimStore, node_id: int = 1, voters: tuple[int, ...] = (1, 2, 3)) -> Quorum:
         return Quorum(
@@ -298,19 +298,19 @@ class TestStorage:
         return store
 
     def test_an_unformatted_store_is_refused(self) -> None:
-        """A voter that lost its disk must not vote under its old id."""
+        """A quorum refuses an unformatted store, because a voter that lost its disk must not vote under its old id."""
         with pytest.raises(StorageRefused, match="not formatted"):
             self.make(SimStore(random.Random(1)))
 
     def test_a_foreign_store_is_refused(self) -> None:
-        """Another node's storage, or one of other voters, is named as such."""
+        """A quorum refuses a store that was formatted for another node or another set of voters."""
         with pytest.raises(StorageRefused, match="belongs to node 1"):
             self.make(self.formatted(), node_id=2)
         with pytest.raises(StorageRefused, match=r"voters \[1, 2, 3\]"):
             self.make(self.formatted(), voters=(1, 2, 3, 4, 5))
 
     def test_formatting_survives_a_power_cut_and_is_done_once(self) -> None:
-        """What format wrote is durable, and a second format is refused."""
+        """A formatted store survives a power cut, and cannot be formatted a second time."""
         store = self.formatted()
         store.crash(power=True)
         store.reopen()
@@ -322,7 +322,7 @@ class TestStorage:
 
 
 def test_a_quiet_quorum_rests_until_its_next_timer() -> None:
-    """The leader wakes for its heartbeat, and a follower exactly when its election timer fires."""
+    """An idle leader sleeps until its next heartbeat, and an idle follower wakes exactly at its election timeout."""
     cluster = led_by_one()
     leader, follower = cluster.nodes[1], cluster.nodes[2]
     heartbeat_s = leader.config.heartbeat_s
@@ -335,8 +335,8 @@ def test_a_quiet_quorum_rests_until_its_next_timer() -> None:
 
 
 def test_a_quorum_with_work_does_not_rest() -> None:
-    """Neither without a leader, nor with an entry that is not applied."""
-    assert Cluster().start_all().nodes[1].idle_timeout_s() == 0
+    """The idle timeout is 0 while the quorum has no leader or has an unapplied entry."""
+    assert RaftCluster().start_all().nodes[1].idle_timeout_s() == 0
     cluster = led_by_one()
     cluster.propose(1, "a")
     cluster.tick(1)

@@ -1,6 +1,7 @@
-"""Schedules made by hand, each of which breaks the stock core: the guard named with it must be what saves us.
+"""Scripted Raft scenarios that break unmodified pysyncobj, each paired with the guard that prevents the failure.
 
-A schedule returns what went wrong; nothing with the guards on, something (or Fatal) with its guard out.
+A scenario returns a list of violations. The list is empty with all guards on. With the scenario's guard off, it is not empty, or
+Fatal is raised.
 """
 
 from collections.abc import Callable
@@ -12,7 +13,7 @@ import pytest
 from quorumlog.raft.errors import Fatal
 from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.raft.pysyncobj_core import AT_ONCE
-from tests.raft.cluster import Cluster, ListMachine, core_of, journal_of
+from tests.raft.cluster import ListMachine, RaftCluster, core_of, journal_of
 from tests.raft.unguarded import unguarded
 
 COMMITTED = ProposeOutcome.COMMITTED
@@ -20,16 +21,16 @@ Wrong = list[str]
 Schedule = Callable[[], Wrong]
 
 
-def elected(size: int = 3, **settings: Any) -> Cluster:
-    """A settled cluster led by voter 1."""
-    cluster = Cluster(size, **settings).start_all()
+def elected(size: int = 3, **settings: Any) -> RaftCluster:
+    """Start a Raft cluster, elect voter 1, and return the cluster once it has settled."""
+    cluster = RaftCluster(size, **settings).start_all()
     assert cluster.elect(1, among=range(2, size + 1))
     cluster.settle()
     return cluster
 
 
 def t1_late_frame_truncates() -> Wrong:
-    """A frame that arrives again must not delete what followed it and was acknowledged since."""
+    """Redeliver an old append frame to a follower, and return the acknowledged commands that are lost."""
     cluster = elected()
     cluster.cut(1, 3)
     cluster.cut(2, 3)
@@ -53,7 +54,7 @@ def t1_late_frame_truncates() -> Wrong:
 
 
 def t2_snapshot_frame_commits() -> Wrong:
-    """A deposed leader must not apply its uncommitted tail because a snapshot is on its way."""
+    """Send a snapshot to a deposed leader, and return the uncommitted commands that it wrongly applies."""
     cluster = elected(snapshot_chunk_bytes=50, trailing_entries=0)
     cluster.isolate(1)
     cluster.propose(1, "never committed")
@@ -75,8 +76,8 @@ def t2_snapshot_frame_commits() -> Wrong:
 
 
 def t3e_vote_counted_twice() -> Wrong:
-    """One voter's frame delivered twice is one vote."""
-    cluster = Cluster(5).start_all()
+    """Deliver one vote twice, and report a violation if two of five voters then elect a leader."""
+    cluster = RaftCluster(5).start_all()
     core_of(cluster.nodes[1]).schedule_election(AT_ONCE)
     cluster.tick(1)
     for voter in (2, 3):
@@ -90,7 +91,7 @@ def t3e_vote_counted_twice() -> Wrong:
 
 
 def t3g_lonely_voter_unseats() -> Wrong:
-    """A voter cut off from the leader only must not depose a leader that the others hear."""
+    """Disconnect one voter from the leader only, and report a violation if the term increases."""
     cluster = elected()
     term = cluster.nodes[1].status().term
     cluster.cut(1, 3)
@@ -100,7 +101,7 @@ def t3g_lonely_voter_unseats() -> Wrong:
 
 
 def t3h_two_leaders_for_long() -> Wrong:
-    """An isolated leader stops calling itself one about when the others elect another."""
+    """Isolate the leader, and report a violation if it does not step down within 1.2 seconds."""
     cluster = elected()
     cluster.isolate(1)
     seconds = 0.0
@@ -111,7 +112,7 @@ def t3h_two_leaders_for_long() -> Wrong:
 
 
 def t4_acknowledgment_of_an_old_term() -> Wrong:
-    """An acknowledgment made in an earlier term must not count for entries that replaced the acknowledged ones."""
+    """Deliver acknowledgments from an earlier term, and report a violation if they count for newer entries."""
     cluster = elected(size=5)
     for voter in (3, 4, 5):
         cluster.cut(1, voter)
@@ -140,7 +141,7 @@ def t4_acknowledgment_of_an_old_term() -> Wrong:
 
 
 def t5_damaged_snapshot_acknowledged() -> Wrong:
-    """A follower that could not use a snapshot must not acknowledge it: its word would commit."""
+    """Send a follower a corrupt snapshot, and report a violation if the follower acknowledges it."""
     cluster = elected(trailing_entries=0)
     cluster.isolate(1)
     for i in range(40):
@@ -164,8 +165,11 @@ def t5_damaged_snapshot_acknowledged() -> Wrong:
     return ["a follower confirmed a snapshot it does not have"] if is_confirmed else []
 
 
-def t6_diverged_tail_never_mends() -> Wrong:
-    """A follower with a long tail of its own catches up, although each refusal of many frames on the way names another place."""
+def t6_diverged_tail_never_converges() -> Wrong:
+    """Reconnect a follower with a long diverged tail, and report a violation if it does not catch up.
+
+    Many frames are in flight, and the rejection of each one names a different index.
+    """
     cluster = elected(append_batch_bytes=100, command_bytes_max=60)
     cluster.isolate(1)
     for i in range(30):
@@ -188,7 +192,7 @@ def t6_diverged_tail_never_mends() -> Wrong:
 
 
 def s2_promise_before_sync() -> Wrong:
-    """What was acknowledged survives a power cut of everyone at once."""
+    """Commit a command, and report each follower that acknowledged it without an fsync."""
     cluster = elected()
     outcomes = cluster.propose(1, "promised")
     cluster.tick(1)
@@ -201,12 +205,12 @@ def s2_promise_before_sync() -> Wrong:
     return [f"voter {voter} promised what it may lose" for voter in lost]
 
 
-def _journal_is_dirty(cluster: Cluster, voter: int) -> bool:
+def _journal_is_dirty(cluster: RaftCluster, voter: int) -> bool:
     return bool(journal_of(cluster.nodes[voter])._batch)
 
 
 def s8_callback_raises() -> Wrong:
-    """A callback that raises is its owner's trouble: the entry is not applied again and the node goes on."""
+    """Propose a command whose callback raises, and report a violation if the command is applied more than once."""
     cluster = elected()
 
     def raising(outcome: ProposeOutcome, index: int) -> None:
@@ -221,7 +225,7 @@ def s8_callback_raises() -> Wrong:
 
 
 def s9_prefix_without_snapshot() -> Wrong:
-    """The log's beginning goes only when a durable snapshot covers it."""
+    """Cut a voter's power after it has trimmed its log, and report a violation if it loses state."""
     cluster = elected(trailing_entries=0)
     for i in range(5):
         cluster.propose(1, f"a{i}")
@@ -236,7 +240,7 @@ def s9_prefix_without_snapshot() -> Wrong:
 
 
 def s11_stale_read() -> Wrong:
-    """A leader that was replaced without noticing must not vouch for its state."""
+    """Request a read barrier on a leader that was replaced unnoticed, and report a violation unless it fails."""
     cluster = elected()
     cluster.isolate(1)
     assert cluster.elect(2, among=[3], after_s=0.6)
@@ -253,7 +257,7 @@ def s11_stale_read() -> Wrong:
 
 
 def s12_commit_index_from_disk() -> Wrong:
-    """A commit index from before a crash is not believed: a leader must not commit without followers."""
+    """Restart the leader after a power cut, and report a violation if it trusts its old commit index."""
     cluster = elected()
     cluster.propose(1, "a")
     cluster.settle(4)
@@ -271,7 +275,7 @@ SCHEDULES: list[tuple[Schedule, str]] = [
     (t3h_two_leaders_for_long, "s10c"),
     (t4_acknowledgment_of_an_old_term, "g2"),
     (t5_damaged_snapshot_acknowledged, "g5"),
-    (t6_diverged_tail_never_mends, "g6"),
+    (t6_diverged_tail_never_converges, "g6"),
     (s2_promise_before_sync, "s2"),
     (s8_callback_raises, "s8"),
     (s9_prefix_without_snapshot, "s9"),
@@ -282,14 +286,14 @@ by_name = pytest.mark.parametrize(("schedule", "guard"), SCHEDULES, ids=[schedul
 
 
 @by_name
-def test_guarded(schedule: Schedule, guard: str) -> None:
-    """The schedule does no harm."""
+def test_a_schedule_is_harmless_with_all_guards(schedule: Schedule, guard: str) -> None:
+    """With all guards enabled, no scripted Raft scenario causes a violation."""
     assert schedule() == []
 
 
 @by_name
-def test_unguarded(schedule: Schedule, guard: str) -> None:
-    """The schedule has teeth: without its guard it breaks a promise, or an invariant that stops the process."""
+def test_a_schedule_fails_without_its_guard(schedule: Schedule, guard: str) -> None:
+    """With its guard disabled, each scripted Raft scenario causes a violation or raises Fatal."""
     try:
         with unguarded(guard):
             wrong = schedule()
@@ -305,8 +309,8 @@ class RaisingMachine(ListMachine):
 
 @pytest.mark.parametrize(("off", "error"), [((), Fatal), (("s8",), ArithmeticError)])
 def test_a_state_machine_that_raises_stops_the_process(off: tuple[str, ...], error: type[BaseException]) -> None:
-    """An entry that cannot be applied is Fatal, not tried again for ever on every node."""
-    cluster = Cluster(1)
+    """An exception from the state machine is Fatal, so that the entry is not retried for ever."""
+    cluster = RaftCluster(1)
     cluster.make_machine = lambda voter: RaisingMachine()
     cluster.start_all()
     cluster.run(0.2)

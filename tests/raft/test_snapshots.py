@@ -1,4 +1,4 @@
-"""Snapshots: nothing damaged is believed, and a transfer is bounded and ends."""
+"""Tests of the checksums, creation, transfer and restoration of Raft snapshots."""
 
 import random
 
@@ -17,7 +17,7 @@ from quorumlog.raft.snapshots import (
     parse_snapshot,
 )
 from tests.fakes.disk import SimDisk
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
 BODY = bytes(range(256)) * 3
 
@@ -31,7 +31,7 @@ def store_with(body: bytes = BODY, index: int = 7) -> tuple[SimDisk, SnapshotSto
 
 @given(place=st.integers(0), bit=st.integers(0, 7), body=st.binary(max_size=60))
 def test_a_flipped_bit_is_found(place: int, bit: int, body: bytes) -> None:
-    """Index and term are under the checksum as the body is."""
+    """Parsing a snapshot fails if any bit of its index, term or body is flipped."""
     blob = bytearray(encode_snapshot(RaftSnapshot(7, 2, body)))
     assert parse_snapshot(bytes(blob)) == RaftSnapshot(7, 2, body)
     blob[place % len(blob)] ^= 1 << bit
@@ -40,14 +40,14 @@ def test_a_flipped_bit_is_found(place: int, bit: int, body: bytes) -> None:
 
 
 @given(size=st.integers(0, 40))
-def test_a_cut_file_is_found(size: int) -> None:
-    """No prefix of a snapshot passes for one."""
+def test_a_truncated_snapshot_is_refused(size: int) -> None:
+    """Parsing a truncated snapshot file fails."""
     with pytest.raises(ValueError):
         parse_snapshot(encode_snapshot(RaftSnapshot(7, 2, b"0123456789"))[:size])
 
 
 def test_what_is_saved_survives_a_power_cut_and_damage_is_fatal() -> None:
-    """Saved means durable; a damaged file stops the node, for the log before it is gone."""
+    """A saved snapshot survives a power cut, and a corrupt one is Fatal because the log before it is gone."""
     disk, store = store_with()
     assert store.durable_index == 7
     disk.crash(power=True)
@@ -58,7 +58,7 @@ def test_what_is_saved_survives_a_power_cut_and_damage_is_fatal() -> None:
 
 
 def test_a_failing_disk_is_fatal() -> None:
-    """A snapshot that could not be written does not count."""
+    """A failed sync of a snapshot is Fatal, and does not advance the durable snapshot index."""
     disk, store = store_with()
     disk.fail_next("sync")
     with pytest.raises(Fatal):
@@ -67,7 +67,7 @@ def test_a_failing_disk_is_fatal() -> None:
 
 
 def test_a_transfer_keeps_its_window_and_arrives_whole() -> None:
-    """Never more chunks under way than allowed, and what arrives is what was sent."""
+    """A snapshot transfer respects the limit of chunks in flight, and delivers the snapshot intact."""
     _, store = store_with()
     sender, receiver = SnapshotSender(store, chunk_bytes=100, chunks_in_flight=2, stall_s=0.5), SnapshotReceiver()
     blob = None
@@ -85,7 +85,7 @@ def test_a_transfer_keeps_its_window_and_arrives_whole() -> None:
 
 
 def test_a_stalled_transfer_begins_again() -> None:
-    """A chunk that got lost does not hang the follower for ever."""
+    """The sender restarts a snapshot transfer that stays unacknowledged, so a lost chunk cannot block a follower."""
     _, store = store_with()
     sender = SnapshotSender(store, chunk_bytes=100, chunks_in_flight=1, stall_s=0.5)
     first = sender.next_chunk(2, now=1.0)
@@ -94,7 +94,7 @@ def test_a_stalled_transfer_begins_again() -> None:
 
 
 def test_chunks_out_of_order_or_of_another_leader_are_ignored() -> None:
-    """A snapshot is put together from one leader's chunks in one term, in order."""
+    """The receiver assembles a snapshot only from consecutive chunks of one leader and term."""
     _, store = store_with()
     sender, receiver = SnapshotSender(store, chunk_bytes=100, chunks_in_flight=9, stall_s=0.5), SnapshotReceiver()
     chunks = []
@@ -109,8 +109,8 @@ def test_chunks_out_of_order_or_of_another_leader_are_ignored() -> None:
 
 
 def test_a_follower_far_behind_gets_a_snapshot_and_the_log_is_trimmed() -> None:
-    """Snapshots are taken by themselves, keep trailing entries, and bring back a voter that missed everything."""
-    cluster = Cluster(3, snapshot_every_entries=20, trailing_entries=5, snapshot_chunk_bytes=64).start_all()
+    """The leader takes snapshots automatically, trims its log, and sends a snapshot to a voter that is far behind."""
+    cluster = RaftCluster(3, snapshot_every_entries=20, trailing_entries=5, snapshot_chunk_bytes=64).start_all()
     assert cluster.elect(1, among=[2, 3])
     cluster.settle()
     cluster.kill(3)
@@ -125,8 +125,8 @@ def test_a_follower_far_behind_gets_a_snapshot_and_the_log_is_trimmed() -> None:
 
 
 def test_a_restart_goes_on_from_the_snapshot() -> None:
-    """After a power cut the state is the snapshot's plus the log behind it."""
-    cluster = Cluster(3, snapshot_every_entries=7, trailing_entries=0).start_all()
+    """After a power cut, each voter restores its state from the snapshot and the later log entries."""
+    cluster = RaftCluster(3, snapshot_every_entries=7, trailing_entries=0).start_all()
     assert cluster.elect(1, among=[2, 3])
     for i in range(30):
         cluster.propose(1, f"item {i}")
@@ -139,8 +139,8 @@ def test_a_restart_goes_on_from_the_snapshot() -> None:
 
 
 def test_a_lost_snapshot_is_noticed() -> None:
-    """A log that begins late needs the snapshot it began after."""
-    cluster = Cluster(1, snapshot_every_entries=5, trailing_entries=0).start_all()
+    """A voter with a trimmed log refuses to start if its snapshot file is missing."""
+    cluster = RaftCluster(1, snapshot_every_entries=5, trailing_entries=0).start_all()
     cluster.run(0.1)
     for i in range(10):
         cluster.propose(1, f"item {i}")
@@ -152,8 +152,8 @@ def test_a_lost_snapshot_is_noticed() -> None:
 
 
 def test_a_transfer_takes_as_many_frames_as_it_has_chunks() -> None:
-    """While a snapshot is on its way, the two do not keep each other busy with signs of life."""
-    cluster = Cluster(3, trailing_entries=0, snapshot_chunk_bytes=64, snapshot_chunks_in_flight=2).start_all()
+    """A snapshot transfer takes about one or two frames per chunk, and causes no flood of heartbeats."""
+    cluster = RaftCluster(3, trailing_entries=0, snapshot_chunk_bytes=64, snapshot_chunks_in_flight=2).start_all()
     assert cluster.elect(1, among=[2, 3])
     cluster.settle()
     cluster.kill(3)
@@ -173,9 +173,9 @@ def test_a_transfer_takes_as_many_frames_as_it_has_chunks() -> None:
     assert chunks <= frames < chunks * 2 + 8
 
 
-def test_a_snapshot_that_is_not_what_its_chunks_said_is_dropped() -> None:
-    """The acknowledgment names the chunks' index, so the file must end there."""
-    cluster = Cluster(3).start_all()
+def test_a_snapshot_with_another_index_than_its_chunks_is_dropped() -> None:
+    """A follower drops a snapshot whose index differs from the index in its chunks, which it would acknowledge."""
+    cluster = RaftCluster(3).start_all()
     blob = encode_snapshot(RaftSnapshot(7, 1, b"[]"))
     for index in (8, 7):
         chunk = SnapshotChunk(index, 1, 0, len(blob), blob)
@@ -184,8 +184,11 @@ def test_a_snapshot_that_is_not_what_its_chunks_said_is_dropped() -> None:
 
 
 def test_a_large_snapshot_takes_many_ticks_in_which_commands_are_committed() -> None:
-    """It contains the state of its beginning: the later commands are applied once after a restart."""
-    cluster = Cluster(1, snapshot_every_entries=10, trailing_entries=0, snapshot_pieces_per_tick=2).start_all()
+    """Commands commit while a snapshot is being written, and are applied exactly once after a restart.
+
+    The snapshot holds the state from the time when it began.
+    """
+    cluster = RaftCluster(1, snapshot_every_entries=10, trailing_entries=0, snapshot_pieces_per_tick=2).start_all()
     cluster.run(0.1)
     items = [f"item {i}" for i in range(15)]
     for item in items:
@@ -201,7 +204,7 @@ def test_a_large_snapshot_takes_many_ticks_in_which_commands_are_committed() -> 
 
 
 def test_a_snapshot_that_is_too_large_is_tried_again_only_after_further_entries(caplog: pytest.LogCaptureFixture) -> None:
-    cluster = Cluster(1, snapshot_every_entries=10, snapshot_bytes_max=10).start_all()
+    cluster = RaftCluster(1, snapshot_every_entries=10, snapshot_bytes_max=10).start_all()
     cluster.run(0.1)
     for attempts in (1, 2):
         for i in range(10):
@@ -211,7 +214,7 @@ def test_a_snapshot_that_is_too_large_is_tried_again_only_after_further_entries(
 
 
 def test_the_snapshot_of_the_leader_ends_an_older_one_that_is_in_the_making() -> None:
-    cluster = Cluster(3, snapshot_every_entries=10, trailing_entries=0, snapshot_pieces_per_tick=1).start_all()
+    cluster = RaftCluster(3, snapshot_every_entries=10, trailing_entries=0, snapshot_pieces_per_tick=1).start_all()
     assert cluster.elect(1, among=[2, 3])
     for i in range(12):
         cluster.propose(1, f"item {i}")

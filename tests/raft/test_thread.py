@@ -1,4 +1,4 @@
-"""The raft thread: it wakes, groups, answers across threads, and dies loudly. Real time, a few milliseconds of it."""
+"""Tests of `QuorumThread` in real time: group commits, callbacks across threads, and fatal errors."""
 
 import queue
 import random
@@ -31,7 +31,7 @@ class RealClock:
 
 
 class Process:
-    """One voter on its thread; what it delivers is run by `pump`, on the test's thread."""
+    """One voter on its own Raft thread, whose callbacks `pump` runs on the test's thread."""
 
     def __init__(self, voter: int, voters: tuple[int, ...], network: dict[int, "Process"], **arguments: int) -> None:
         self.store, self.machine, self.listener = SimStore(random.Random(voter)), ListMachine(), EventListener()
@@ -78,7 +78,7 @@ def alone() -> Iterator[Process]:
 
 
 def test_three_threads_elect_and_commit() -> None:
-    """Three voters on three threads agree, and the answer to a proposal arrives where it was asked for."""
+    """Three voters on three threads commit a proposal, and its callback runs outside the Raft thread."""
     network: dict[int, Process] = {}
     for voter in (1, 2, 3):
         network[voter] = Process(voter, (1, 2, 3), network)
@@ -110,7 +110,7 @@ def wait_for(event: threading.Event) -> None:
 
 
 def test_proposals_of_one_round_share_a_sync(alone: Process) -> None:
-    """What arrived together becomes durable together: one sync, not one each."""
+    """Twenty proposals that arrive together are committed with at most two syncs."""
     answers: list[ProposeOutcome] = []
     hold = threading.Event()
     alone.thread.start()
@@ -127,7 +127,7 @@ def test_proposals_of_one_round_share_a_sync(alone: Process) -> None:
 
 
 def test_a_full_inbox_refuses(alone: Process) -> None:
-    """The inbox is bounded: what does not fit is refused at once and was certainly not appended."""
+    """When the Raft thread's inbox is full, proposals and reads are refused at once."""
     answers: list[ProposeOutcome] = []
     for _ in range(50):
         assert alone.thread.post(lambda: None)
@@ -140,8 +140,8 @@ def test_a_full_inbox_refuses(alone: Process) -> None:
     alone.thread.start()
 
 
-def test_stopping_answers_everyone() -> None:
-    """A proposal that cannot be committed any more is answered when the thread stops, and later ones are refused."""
+def test_stopping_completes_queued_proposals() -> None:
+    """Stopping the Raft thread completes a queued proposal, and later calls are refused."""
     network: dict[int, Process] = {}
     network[1] = Process(1, (1,), network)
     process, answers = network[1], []
@@ -155,7 +155,7 @@ def test_stopping_answers_everyone() -> None:
 
 
 def test_failing_storage_is_fatal_and_ends_the_thread() -> None:
-    """A sync that fails reaches on_fatal, and nothing is answered after it."""
+    """A failed sync is passed to `on_fatal` and ends the Raft thread, without completing the pending proposal."""
     process = Process(1, (1,), {})
     process.thread.start()
     wait_until(lambda: process.thread.status().active, process.thread.status, timeout_s=WAIT_S, pause_s=0.002)
@@ -168,7 +168,7 @@ def test_failing_storage_is_fatal_and_ends_the_thread() -> None:
 
 
 def test_a_bad_frame_is_reported_and_survived() -> None:
-    """Rubbish from a peer is told to the owner, who may drop the connection; the voter goes on."""
+    """A malformed frame is passed to `on_bad_frame`, and does not stop the Raft thread."""
     process = Process(1, (1, 2, 3), {})
     process.thread.start()
     assert process.thread.on_message(2, b"\xff\xff rubbish")

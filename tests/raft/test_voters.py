@@ -1,4 +1,4 @@
-"""Voters are added and removed while the quorum works: one at a time, and none counts before it has the log."""
+"""Tests of adding, removing and readdressing Raft voters, one at a time, while the quorum runs."""
 
 from typing import Any
 
@@ -6,12 +6,12 @@ import pytest
 
 from quorumlog.raft.ports import AddVoter, ChangeOutcome, RemoveVoter, UpdateVoter, VoterChange
 from quorumlog.raft.voter_configuration import VoterConfiguration, encode_admitted, parse_admitted, time_of
-from tests.raft.cluster import Cluster, core_of, journal_of
+from tests.raft.cluster import RaftCluster, core_of, journal_of
 
 
-def begun(size: int, learners: int, **options: Any) -> tuple[Cluster, int]:
-    """With a few entries in the log. Returns the leader, too."""
-    cluster = Cluster(size, learners=learners, **options).start_all()
+def begun(size: int, learners: int, **options: Any) -> tuple[RaftCluster, int]:
+    """Start a Raft cluster, commit five commands, and return the cluster and its leader."""
+    cluster = RaftCluster(size, learners=learners, **options).start_all()
     cluster.run(2.0)
     (leader,) = cluster.leaders()
     for number in range(5):
@@ -20,16 +20,16 @@ def begun(size: int, learners: int, **options: Any) -> tuple[Cluster, int]:
     return cluster, leader
 
 
-def done(cluster: Cluster, change: VoterChange) -> None:
-    """Let the leader make the change."""
+def done(cluster: RaftCluster, change: VoterChange) -> None:
+    """Request the voter change at the leader, and assert that it is committed."""
     (leader,) = cluster.leaders()
     outcomes = cluster.change(leader, change)
     cluster.run(1.0)
     assert [outcome for outcome, _ in outcomes] == [ChangeOutcome.COMMITTED], outcomes
 
 
-def reason(cluster: Cluster, change: VoterChange, expected: ChangeOutcome) -> str:
-    """Why the leader did not make the change."""
+def reason(cluster: RaftCluster, change: VoterChange, expected: ChangeOutcome) -> str:
+    """Request a voter change, assert that it fails with the expected outcome, and return the leader's reason."""
     (leader,) = cluster.leaders()
     outcomes = cluster.change(leader, change, timeout_s=0.5)
     cluster.run(1.0)
@@ -38,20 +38,20 @@ def reason(cluster: Cluster, change: VoterChange, expected: ChangeOutcome) -> st
     return sentence
 
 
-def commits(cluster: Cluster, item: str) -> bool:
+def commits(cluster: RaftCluster, item: str) -> bool:
     leaders = cluster.leaders()
     outcomes = [cluster.propose(leader, item) for leader in leaders]
     cluster.run(0.5)
-    return any(one.name == "COMMITTED" for outcome in outcomes for one in outcome)
+    return any(result.name == "COMMITTED" for outcome in outcomes for result in outcome)
 
 
-def voters(cluster: Cluster) -> list[tuple[int, ...]]:
-    """As each running node has them."""
+def voters(cluster: RaftCluster) -> list[tuple[int, ...]]:
+    """Return the voter ids that each running node reports."""
     return [cluster.nodes[node].status().voters for node in cluster.running()]
 
 
 def test_a_quorum_grows_from_one_to_three_to_five_and_back() -> None:
-    """A majority of the present voters commits and elects, at each size."""
+    """A quorum grows from one to five voters and back, and a majority of the current voters can commit."""
     cluster, _ = begun(1, learners=4)
     assert voters(cluster) == [(1,)] * 5
     assert [cluster.items(node) for node in (1, 5)] == [[f"v{number}" for number in range(5)]] * 2, "learners copy the log"
@@ -75,7 +75,7 @@ def test_a_quorum_grows_from_one_to_three_to_five_and_back() -> None:
 
 
 def test_a_single_voter_that_was_left_leads_after_a_restart() -> None:
-    """The disk was formatted for two others, too. The log counts."""
+    """The last remaining voter leads alone after a restart, although its disk was formatted for three voters."""
     cluster, _ = begun(3, learners=0)
     while len(cluster.nodes[1].status().voters) > 1:
         done(cluster, RemoveVoter(cluster.nodes[1].status().voters[-1]))
@@ -99,7 +99,7 @@ def test_a_dead_voter_is_replaced() -> None:
 
 
 def test_a_leader_that_is_removed_hands_over() -> None:
-    """It leads until the change is committed, without counting itself. No election timeout passes."""
+    """A leader that removes itself commits the change without counting itself, and then transfers leadership at once."""
     cluster, leader = begun(3, learners=0)
     term = cluster.nodes[leader].status().term
     others = sorted({1, 2, 3} - {leader})
@@ -119,7 +119,7 @@ def test_a_leader_that_is_removed_hands_over() -> None:
 
 
 def test_a_voter_that_was_removed_while_it_was_down_disrupts_nothing() -> None:
-    """Its log still names it. The others hear their leader, and do not let it enter a new term."""
+    """A removed voter whose log still lists it cannot start a new term while the other voters have a leader."""
     cluster, leader = begun(3, learners=0)
     removed = max({1, 2, 3} - {leader})
     cluster.kill(removed)
@@ -136,7 +136,7 @@ def test_a_voter_that_was_removed_while_it_was_down_disrupts_nothing() -> None:
 
 
 def test_a_learner_counts_only_when_it_has_the_log() -> None:
-    """The request waits meanwhile, and says what is missing if that takes too long."""
+    """Adding a voter waits until the learner has caught up, or times out with the reason."""
     cluster, leader = begun(1, learners=2, trailing_entries=0)
     cluster.kill(2)
     cluster.cut(1, 3)
@@ -171,7 +171,7 @@ def test_what_would_stop_the_quorum_or_makes_no_sense_is_refused() -> None:
 
 
 def test_a_new_leader_does_not_take_the_dead_one_for_live() -> None:
-    """Without the third voter, the new leader would need the one that has just died."""
+    """A new leader refuses to remove a live voter if the remaining majority would need the dead former leader."""
     cluster, leader = begun(3, learners=0)
     cluster.kill(leader, process_gone=True)
     while not cluster.leaders():
@@ -184,7 +184,7 @@ def test_a_new_leader_does_not_take_the_dead_one_for_live() -> None:
 
 
 def test_a_second_change_waits_for_the_first() -> None:
-    """Majorities before and after one change have a common member. With two changes they may have none."""
+    """A voter change gets BUSY while another is pending, because majorities across two changes need not overlap."""
     cluster, leader = begun(3, learners=2)
     cluster.change(leader, RemoveVoter(min({1, 2, 3} - {leader})))
     cluster.isolate(leader)
@@ -194,7 +194,10 @@ def test_a_second_change_waits_for_the_first() -> None:
 
 
 def test_a_new_leader_changes_nothing_before_it_has_committed_an_entry_of_its_term() -> None:
-    """Otherwise a change of the term before, which it does not know, could be committed as well (Ongaro, 2015)."""
+    """A new leader refuses voter changes until it has committed an entry of its own term.
+
+    Otherwise a change of the term before, which it does not know, could be committed as well (Ongaro, 2015).
+    """
     cluster, leader = begun(3, learners=1)
     candidate = min({1, 2, 3} - {leader})
     cluster.kill(leader)
@@ -205,7 +208,7 @@ def test_a_new_leader_changes_nothing_before_it_has_committed_an_entry_of_its_te
 
 
 def test_a_disk_that_was_replaced_under_an_added_voter_comes_back() -> None:
-    """It was formatted for the first voter alone, and is a voter by the log."""
+    """An added voter with a replaced disk is readmitted, although that disk was formatted for the initial voter only."""
     cluster, _ = begun(1, learners=2)
     done(cluster, AddVoter(2))
     done(cluster, AddVoter(3))
@@ -218,7 +221,7 @@ def test_a_disk_that_was_replaced_under_an_added_voter_comes_back() -> None:
 
 
 def test_the_first_voter_returns_with_an_empty_disk() -> None:
-    """It was formatted for itself alone, and would begin another cluster if no leader were there."""
+    """The initial single voter, back with an empty disk, joins the grown quorum instead of starting a new cluster."""
     cluster, _ = begun(1, learners=2)
     done(cluster, AddVoter(2))
     done(cluster, AddVoter(3))
@@ -233,7 +236,7 @@ def test_the_first_voter_returns_with_an_empty_disk() -> None:
 
 
 def test_a_learner_forgets_a_silent_leader() -> None:
-    """It cannot elect the next one, and if the voters have changed it must search for them."""
+    """An isolated learner forgets its leader, because it may have to search for a changed set of voters."""
     cluster, leader = begun(1, learners=1)
     assert cluster.nodes[2].status().leader == leader
     cluster.isolate(2)
@@ -244,14 +247,14 @@ def test_a_learner_forgets_a_silent_leader() -> None:
     assert cluster.nodes[2].status().leader == leader
 
 
-def addresses(cluster: Cluster) -> list[dict[int, str]]:
-    """As each running node was told last."""
-    told = [[event for event in cluster.listeners[node].events if event[0] == "voters"] for node in cluster.running()]
-    return [dict(events[-1][2:]) if events else {} for events in told]
+def addresses(cluster: RaftCluster) -> list[dict[int, str]]:
+    """Return the voter addresses that the listener of each running node received last."""
+    voter_events = [[event for event in cluster.listeners[node].events if event[0] == "voters"] for node in cluster.running()]
+    return [dict(events[-1][2:]) if events else {} for events in voter_events]
 
 
 def test_a_voter_changes_its_address() -> None:
-    """All nodes are told, also after a restart and from a snapshot. The address stays until the voter is removed."""
+    """A voter's new address reaches all nodes, survives restarts and snapshots, and is removed with the voter."""
     cluster, leader = begun(3, learners=1, trailing_entries=0)
     moved, away = sorted({1, 2, 3} - {leader})
     cluster.kill(away)
@@ -289,7 +292,7 @@ def test_an_address_changes_once_and_only_for_a_voter() -> None:
 
 
 def test_an_address_that_the_log_cannot_contain_is_refused() -> None:
-    """Each voter would stop at the entry, and first of all the leader."""
+    """An overlong voter address is refused, because its log entry would stop every voter."""
     cluster, leader = begun(3, learners=1)
     long = "a." * 150 + ":1"
     assert "302 characters" in reason(cluster, UpdateVoter(leader, address=long), ChangeOutcome.REFUSED)
@@ -298,7 +301,7 @@ def test_an_address_that_the_log_cannot_contain_is_refused() -> None:
 
 
 def test_an_address_that_was_never_committed_is_taken_back() -> None:
-    """It applies as soon as it is appended. The next leader does not have the entry."""
+    """An address change applies when it is appended, and is reverted if the next leader lacks the entry."""
     cluster, leader = begun(3, learners=0)
     others = {1, 2, 3} - {leader}
     cluster.isolate(leader)
@@ -313,8 +316,8 @@ def test_an_address_that_was_never_committed_is_taken_back() -> None:
     assert addresses(cluster) == [{}] * 3
 
 
-def test_the_voters_of_an_entry() -> None:
-    """Entries of older versions name no voter set."""
+def test_a_voter_configuration_survives_encoding_and_parsing() -> None:
+    """A voter configuration survives encoding and parsing, including the format of version 0.1 without a voter set."""
     assert encode_admitted(VoterConfiguration.of({1: "a"})) == bytes.fromhex("0a05 0801 1201 61"), "as version 0.1 wrote it"
     old, new = VoterConfiguration.of({1: "a"}), VoterConfiguration.of({1: "a", 3: "c"}, (1, 2, 3))
     moved = new.with_address(3, "host:1")

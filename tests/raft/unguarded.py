@@ -1,7 +1,7 @@
-"""Guards taken out: what a test of a guard must be able to find.
+"""Code patches that disable individual Raft safety guards, so that tests can show that each guard is needed.
 
-The numbers are those of the review of pysyncobj 0.3.17. Inside `with unguarded("g4", "g6"):` each quorum of the process lacks the
-two.
+The guard numbers come from the review of pysyncobj 0.3.17. Inside `with unguarded("g4", "g6"):`, every quorum in the process runs
+without those two guards.
 """
 
 from contextlib import AbstractContextManager
@@ -115,6 +115,6 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
 
 
 def unguarded(*guards: str) -> AbstractContextManager[None]:
-    """Take the named guards out of the production code of this process until the context ends."""
-    edits = tuple(one for guard in guards for one in GUARDS[guard])
+    """Return a context manager that disables the named Raft guards in this process."""
+    edits = tuple(guard_edit for guard in guards for guard_edit in GUARDS[guard])
     return Mutant(f"without {guards}", breaks="", needs="", edits=edits, seeds=0).planted()

@@ -1,4 +1,4 @@
-"""Long runs of the oracles for schemas, and trials with real ones.
+"""Compare the schema registry with reference implementations, on random schemas or on real schema files.
 
 python -m tests.registry                    fresh seeds for each oracle
 python -m tests.registry --only json --seeds 100..200
@@ -57,16 +57,16 @@ def trial(directories: Sequence[Path]) -> int:
 
 def _protobuf(name: str, directories: Sequence[Path]) -> str:
     texts, left = {}, [name]
-    for one in left:
-        path = next((directory / one for directory in directories if (directory / one).is_file()), None)
-        if path is not None and one not in texts:
-            texts[one] = path.read_text()
-            left += IMPORT.findall(texts[one])
-    return "passed" if oracle_protobuf.judge(name, texts) else "refused by protoc"
+    for imported in left:
+        path = next((directory / imported for directory in directories if (directory / imported).is_file()), None)
+        if path is not None and imported not in texts:
+            texts[imported] = path.read_text()
+            left += IMPORT.findall(texts[imported])
+    return "passed" if oracle_protobuf.compare_with_protoc(name, texts) else "refused by protoc"
 
 
 def _json(path: Path) -> str:
-    """With the files beside it to which it refers."""
+    """Check a JSON Schema file together with the sibling files that it references, and return the result as text."""
     texts, left = {}, [path.name]
     for name in left:
         other = path.parent / f"{name.rpartition('/')[2].removesuffix('.json')}.json"

@@ -1,4 +1,7 @@
-"""What Avro's Java library accepts, the registry accepts; and to that library, the stored text is the same schema."""
+"""A differential test of the registry's Avro parser against Avro's Java library.
+
+The registry must accept every schema that the library accepts, and the library must read the stored text as the same schema.
+"""
 
 import base64
 import json
@@ -27,7 +30,10 @@ GAPS = ["/* { */", '// "a" é\n', "/***/", "\t", "\r\n"]
 
 
 def by_java(texts: list[str]) -> list[str | None]:
-    """Each as the library writes it; None if it refuses it. Raises LackingError."""
+    """Return each schema as Avro's Java library prints it, or None if the library rejects the schema.
+
+    Raise LackingError if Java or the library is not available.
+    """
     path = os.pathsep.join((cache.classpath(JAVA), str(cache.java_classes(JAVA))))
     lines = b"".join(base64.b64encode(text.encode()) + b"\n" for text in texts)
     done = subprocess.run(
@@ -37,7 +43,7 @@ def by_java(texts: list[str]) -> list[str | None]:
 
 
 def run(seeds: range) -> Counter[str]:
-    texts = [_Drawing(random.Random(seed)).text() for seed in seeds]
+    texts = [_AvroSchemaGenerator(random.Random(seed)).text() for seed in seeds]
     counts, faults, stored = Counter[str](), [], []
     for seed, text, written in zip(seeds, texts, by_java(texts), strict=True):
         try:
@@ -57,7 +63,9 @@ def run(seeds: range) -> Counter[str]:
     return counts
 
 
-class _Drawing:
+class _AvroSchemaGenerator:
+    """A generator of random Avro schemas, some of them invalid."""
+
     def __init__(self, rng: random.Random) -> None:
         self.rng, self.pick = rng, rng.choice
 
@@ -85,17 +93,17 @@ class _Drawing:
             case "union":
                 return [self.type(depth + 1) for _ in range(self.rng.randint(0, 3))]
             case "object":
-                made = {"type": self.pick(PRIMITIVES), "logicalType": self.pick(["date", "decimal", "x"]), "precision": 4}
+                schema = {"type": self.pick(PRIMITIVES), "logicalType": self.pick(["date", "decimal", "x"]), "precision": 4}
             case "array" | "map":
-                made = {"type": kind, "items" if kind == "array" else "values": self.type(depth + 1)}
+                schema = {"type": kind, "items" if kind == "array" else "values": self.type(depth + 1)}
             case "enum":
-                made = self.named(kind) | {"symbols": ["A", *self.rng.sample(NAMES[6:], 2)]} | self.pick([{}, {"default": "A"}])
+                schema = self.named(kind) | {"symbols": ["A", *self.rng.sample(NAMES[6:], 2)]} | self.pick([{}, {"default": "A"}])
             case "fixed":
-                made = self.named(kind) | {"size": self.pick([0, 1, 16])}
+                schema = self.named(kind) | {"size": self.pick([0, 1, 16])}
             case _:
                 fields = [self.field(depth) for _ in range(self.rng.randint(0, 3))]
-                made = self.named(self.pick(["record"] * 5 + ["error"])) | {"fields": fields}
-        return self.odd(made)
+                schema = self.named(self.pick(["record"] * 5 + ["error"])) | {"fields": fields}
+        return self.odd(schema)
 
     def named(self, kind: str) -> dict:
         more = [
@@ -109,9 +117,9 @@ class _Drawing:
 
     def field(self, depth: int) -> dict:
         kind = self.type(depth + 1)
-        made = {"name": self.name().rpartition(".")[2] + self.pick(["", "1", "2"]), "type": kind}
-        made |= {"default": self.default(kind)} if self.chance(0.4) else {}
-        return self.odd(made | self.pick([{}, {}, {"order": self.pick(["ignore", "DESCENDING"])}, {"aliases": ["a b"]}]))
+        definition = {"name": self.name().rpartition(".")[2] + self.pick(["", "1", "2"]), "type": kind}
+        definition |= {"default": self.default(kind)} if self.chance(0.4) else {}
+        return self.odd(definition | self.pick([{}, {}, {"order": self.pick(["ignore", "DESCENDING"])}, {"aliases": ["a b"]}]))
 
     def default(self, kind: Any) -> Any:
         if self.chance(0.1) or kind == []:
@@ -123,8 +131,8 @@ class _Drawing:
             inner = self.default(kind.get("items", kind.get("values")))
             return [inner] if name == "array" else {"k": inner}
         if isinstance(kind, dict) and isinstance(kind.get("fields"), list):
-            fields = [one for one in kind["fields"] if isinstance(one, dict) and self.chance(0.7)]
-            return {str(one.get("name")): self.default(one.get("type")) for one in fields}
+            fields = [member for member in kind["fields"] if isinstance(member, dict) and self.chance(0.7)]
+            return {str(member.get("name")): self.default(member.get("type")) for member in fields}
         return self.pick(DEFAULTS.get(name, ["A", "\u00ff"]))
 
     def odd(self, made: dict) -> dict:

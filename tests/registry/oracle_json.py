@@ -1,6 +1,7 @@
-"""Each JSON Schema is compatible with itself, and a compatible schema accepts the documents of the old one.
+"""A randomized test of JSON Schema compatibility, with the `jsonschema` library as the reference.
 
-The library `jsonschema` validates. Schemas and documents are drawn from the same few names and values, so that they often meet.
+Each schema must be compatible with itself, and a compatible schema must accept the old schema's documents. Schemas and documents
+use the same few names and values, so that they often match.
 """
 
 import json
@@ -44,27 +45,27 @@ def schemas_in(schema: Any) -> Iterator[dict]:
     if not isinstance(schema, dict):
         return
     yield schema
-    for key, held in schema.items():
-        if key in NAMED and isinstance(held, dict):
-            inner = list(held.values())
+    for key, value in schema.items():
+        if key in NAMED and isinstance(value, dict):
+            inner = list(value.values())
         else:
-            inner = held if key in LISTED and isinstance(held, list) else [held] if key in SINGLE else []
-        for one in inner:
-            yield from schemas_in(one)
+            inner = value if key in LISTED and isinstance(value, list) else [value] if key in SINGLE else []
+        for subschema in inner:
+            yield from schemas_in(subschema)
 
 
 def check_itself(schema: Any, referenced=()) -> None:
-    """It is compatible with itself, and in both directions with itself plus annotations."""
+    """Check that a JSON Schema is compatible with itself, and in both directions with an annotated copy."""
     annotated = deepcopy(schema)
-    for one in list(schemas_in(annotated)):
-        one |= {"description": "Another text", "title": "Title", "examples": [{"$ref": "#"}], "x-owner": "sales"}
-    first, again, other = (JsonSchema(json.dumps(one), referenced) for one in (schema, schema, annotated))
+    for part in list(schemas_in(annotated)):
+        part |= {"description": "Another text", "title": "Title", "examples": [{"$ref": "#"}], "x-owner": "sales"}
+    first, again, other = (JsonSchema(json.dumps(part), referenced) for part in (schema, schema, annotated))
     for reader, writer in ((first, again), (first, other), (other, first)):
-        assert not (found := reader.incompatibilities(writer)), found[0]
+        assert not (incompatibilities := reader.incompatibilities(writer)), incompatibilities[0]
 
 
 def refused_document(old: Any, new: Any, documents: list[Any]) -> list[Any]:
-    """The first one that only the old schema accepts, in a list."""
+    """Return a list with the first document that only the old schema accepts, or an empty list."""
     accepts_old, accepts_new = (_validator(schema).is_valid for schema in (old, new))
     return next(([document] for document in documents if accepts_old(document) and not accepts_new(document)), [])
 
@@ -74,18 +75,18 @@ def _validator(schema: Any):
 
 
 def exact(value: Any) -> Any:
-    """With decimals, which the library divides correctly."""
+    """Return a copy of a JSON value with floats as Decimals, so that `jsonschema` evaluates `multipleOf` exactly."""
     return json.loads(json.dumps(value), parse_float=Decimal)
 
 
 def run(seeds: range) -> Counter[str]:
     counts = Counter[str]()
     for seed in seeds:
-        drawing = _Drawing(random.Random(seed))
-        first = drawing.root()
+        generator = _JsonSchemaGenerator(random.Random(seed))
+        first = generator.root()
         check_itself(first)
-        documents = exact([*SCALARS, *(drawing.document(0) for _ in range(DOCUMENTS))])
-        for changed in (drawing.changed(first) for _ in range(CHANGES)):
+        documents = exact([*SCALARS, *(generator.document(0) for _ in range(DOCUMENTS))])
+        for changed in (generator.changed(first) for _ in range(CHANGES)):
             try:
                 parsed(changed).check_new()
             except JsonSchemaError:
@@ -95,12 +96,14 @@ def run(seeds: range) -> Counter[str]:
                     counts["incompatible"] += 1
                     continue
                 counts["compatible"] += 1
-                found = refused_document(old, new, documents)
-                assert not found, f"seed {seed}: {found[0]!r} fits only the first one:\n{json.dumps(old)}\n{json.dumps(new)}"
+                refused = refused_document(old, new, documents)
+                assert not refused, f"seed {seed}: {refused[0]!r} fits only the first one:\n{json.dumps(old)}\n{json.dumps(new)}"
     return counts
 
 
-class _Drawing:
+class _JsonSchemaGenerator:
+    """A generator of random JSON Schemas, of changes to them, and of documents to validate."""
+
     def __init__(self, rng: random.Random) -> None:
         self.rng, self.pick = rng, rng.choice
         self.uri = self.pick(list(DRAFTS))
@@ -119,7 +122,11 @@ class _Drawing:
         return self.rng.sample(values, self.rng.randint(1, most))
 
     def schema(self, depth: int, *, refers: bool, is_object: bool = False) -> Any:
-        """Without `refers` it refers to others only within properties and items: a schema must not apply itself to its value."""
+        """Generate a random subschema.
+
+        Without `refers`, it has references only inside properties and items, because a schema must not apply itself to its own
+        value.
+        """
         if not is_object and self.draft > 4 and self.rng.random() < 0.1:
             return self.pick([True, False])
         made: dict = {}

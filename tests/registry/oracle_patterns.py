@@ -1,4 +1,7 @@
-"""A pattern that JavaScript accepts is valid, and matches the same texts. SchemaNode.js is the oracle."""
+"""A differential test of the registry's regular expressions against Node.js.
+
+A pattern that JavaScript accepts must be valid, and must match the same texts.
+"""
 
 import json
 import random
@@ -33,8 +36,11 @@ console.log(JSON.stringify(patterns.map(pattern => {
 
 
 def run(seeds: range) -> Counter[str]:
-    """Raises LackingError."""
-    patterns = [_drawn(random.Random(seed), 0) for seed in seeds]
+    """Compare one random pattern per seed with Node.js, and return the counts of the outcomes.
+
+    Raise LackingError if Node.js is not available.
+    """
+    patterns = [_random_pattern(random.Random(seed), 0) for seed in seeds]
     given = json.dumps([patterns, TEXTS])
     done = subprocess.run(
         [cache.node(), "-e", PROGRAM], input=given, capture_output=True, text=True, timeout=TIMEOUT_S, check=True
@@ -57,9 +63,11 @@ def run(seeds: range) -> Counter[str]:
     return counts
 
 
-def _drawn(rng: random.Random, depth: int) -> str:
+def _random_pattern(rng: random.Random, depth: int) -> str:
     parts = []
     for _ in range(rng.randint(1, 3)):
         is_group = depth < 2 and rng.random() < 0.2
-        parts.append((f"{rng.choice(GROUPS)}{_drawn(rng, depth + 1)})" if is_group else rng.choice(ATOMS)) + rng.choice(REPEATS))
+        parts.append(
+            (f"{rng.choice(GROUPS)}{_random_pattern(rng, depth + 1)})" if is_group else rng.choice(ATOMS)) + rng.choice(REPEATS)
+        )
     return "".join(parts)

@@ -1,4 +1,7 @@
-"""What `protoc` accepts, the registry accepts; and what it stores and returns compiles to the same descriptor."""
+"""A differential test of the registry's Protobuf parser against `protoc`.
+
+The registry must accept every file that `protoc` accepts. What it stores and returns must compile to the same descriptor.
+"""
 
 import base64
 import difflib
@@ -51,8 +54,8 @@ DEFAULTS = {
 GAPS = [" ", " ", " ", "\n", "\t", "\r\n", ' /* { " */ ', " // ; é\n", "/**/", "\f"]
 
 
-def judge(name: str, texts: Mapping[str, str]) -> bool:
-    """Whether `protoc` accepts the file. Raises AssertionError if the registry does not agree."""
+def compare_with_protoc(name: str, texts: Mapping[str, str]) -> bool:
+    """Return whether `protoc` accepts the file, and if so assert that the registry yields the same descriptor."""
     try:
         files = compiled(name, texts)
     except Refused:
@@ -63,10 +66,12 @@ def judge(name: str, texts: Mapping[str, str]) -> bool:
     expected = comparer.normal(files[-1].SerializeToString())
 
     def check(what: str, data: bytes) -> None:
-        if (found := comparer.normal(data)).SerializeToString(deterministic=True) != expected.SerializeToString(
+        if (actual := comparer.normal(data)).SerializeToString(deterministic=True) != expected.SerializeToString(
             deterministic=True
         ):
-            lines = difflib.unified_diff(*(MessageToString(one).splitlines() for one in (expected, found)), lineterm="")
+            lines = difflib.unified_diff(
+                *(MessageToString(descriptor).splitlines() for descriptor in (expected, actual)), lineterm=""
+            )
             assert not (difference := "\n".join(lines)), f"{what} differs from that of protoc:\n{difference[:2000]}"
 
     meanings = set()
@@ -89,10 +94,10 @@ def judge(name: str, texts: Mapping[str, str]) -> bool:
 def run(seeds: range) -> Counter[str]:
     counts = Counter[str]()
     for seed in seeds:
-        text = _Drawing(random.Random(seed)).file()
+        text = _ProtoFileGenerator(random.Random(seed)).file()
         try:
-            is_valid = judge("drawn.proto", {**IMPORTED, META: TEXTS[META], "drawn.proto": text})
-            _survives(random.Random(seed), text)
+            is_valid = compare_with_protoc("drawn.proto", {**IMPORTED, META: TEXTS[META], "drawn.proto": text})
+            _check_corrupted_variants(random.Random(seed), text)
         except Exception as error:
             error.add_note(f"seed {seed}:\n{text}")
             raise
@@ -100,8 +105,8 @@ def run(seeds: range) -> Counter[str]:
     return counts
 
 
-def _survives(rng: random.Random, text: str) -> None:
-    """A damaged text or descriptor is a schema, or is refused with a ValueError."""
+def _check_corrupted_variants(rng: random.Random, text: str) -> None:
+    """Corrupt the schema's text and descriptor, and check that each either parses or raises ValueError."""
     words = re.findall(r"\w+|\s+|.", text)
     words[rng.randrange(len(words))] = rng.choice([*words, "", "99999999999", "\\", '"'])
     damaged = ["".join(words)]
@@ -109,18 +114,18 @@ def _survives(rng: random.Random, text: str) -> None:
         data = bytearray(base64.b64decode(ProtobufSchema(text, IMPORTED.items()).formatted("serialized")))
         data[rng.randrange(len(data))] = rng.choice([0, 1, 10, 11, 46, 127, 255])
         damaged.append(base64.b64encode(data).decode())
-    for one in damaged:
+    for variant in damaged:
         try:
-            schema = ProtobufSchema(one, IMPORTED.items())
+            schema = ProtobufSchema(variant, IMPORTED.items())
         except ValueError:
             continue
         stored = ProtobufSchema(schema.text, IMPORTED.items())
-        assert stored.comparison_text == schema.comparison_text and not stored.incompatibilities(schema), one
+        assert stored.comparison_text == schema.comparison_text and not stored.incompatibilities(schema), variant
         assert all(schema.former_texts()) and schema.formatted("serialized")
 
 
-class _Drawing:
-    """Of one file. Each `~` becomes spaces or a comment."""
+class _ProtoFileGenerator:
+    """A generator of one random .proto file, in whose templates each `~` becomes whitespace or a comment."""
 
     def __init__(self, rng: random.Random) -> None:
         self.rng, self.pick = rng, rng.choice
@@ -218,14 +223,14 @@ class _Drawing:
     def options(self, kind: str, *standard: str) -> list[str]:
         rule = self.pick([f"(opt.{kind}_rule)", f"(~.opt.{kind}_rule~)"])
         rules = [f"{rule}~=~{self.literal(0)}", f"{rule}~.~ratio~=~{self.pick(FLOATS)}", f"{rule}.(opt.more) = -0x10"]
-        found = [*standard, self.pick(rules), f"(opt.{kind}_note) = {self.pick(STRINGS)}", f"(opt.{kind}_note) = 'z'"]
-        return list(dict.fromkeys(self.rng.sample(found, self.pick([0, 0, 1, 3]))))
+        candidates = [*standard, self.pick(rules), f"(opt.{kind}_note) = {self.pick(STRINGS)}", f"(opt.{kind}_note) = 'z'"]
+        return list(dict.fromkeys(self.rng.sample(candidates, self.pick([0, 0, 1, 3]))))
 
     def statements(self, kind: str, *standard: str) -> list[str]:
-        return [f"option~{one}~;" for one in self.options(kind, *standard)]
+        return [f"option~{option}~;" for option in self.options(kind, *standard)]
 
     def listed(self, kind: str, *standard: str) -> str:
-        return f"[~{'~,~'.join(found)}~]" if (found := self.options(kind, *standard)) else ""
+        return f"[~{'~,~'.join(chosen)}~]" if (chosen := self.options(kind, *standard)) else ""
 
     def literal(self, depth: int) -> str:
         fields = [

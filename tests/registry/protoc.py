@@ -1,4 +1,4 @@
-"""The real compiler of Protobuf, as the oracle for the registry's own."""
+"""Helpers that run the real `protoc`, as a reference for the registry's own Protobuf compiler."""
 
 import os
 import sys
@@ -21,11 +21,11 @@ UNORDERED = ("field", "nested_type", "extension")  # the stored text has the one
 
 
 class Refused(Exception):
-    """By `protoc`."""
+    """Raised when `protoc` rejects a file."""
 
 
 def compiled(name: str, texts: Mapping[str, str]) -> list[FileDescriptorProto]:
-    """The imports of the file, and then the file."""
+    """Compile a file with `protoc`, and return the descriptors of its imports followed by its own."""
     with tempfile.TemporaryDirectory() as directory:
         for path, text in texts.items():
             Path(directory, path).parent.mkdir(parents=True, exist_ok=True)
@@ -57,7 +57,7 @@ def _errors_to(path: Path) -> Iterator[None]:
 
 
 class Comparer:
-    """Reads descriptors with the custom options that these files define."""
+    """A parser that normalizes file descriptors for comparison, using the custom options of the given files."""
 
     def __init__(self, defining: list[FileDescriptorProto]) -> None:
         self._pool = DescriptorPool()
@@ -70,7 +70,7 @@ class Comparer:
             self._kind = FileDescriptorProto
 
     def normal(self, data: bytes) -> Message:
-        """Without what has no meaning: the file's name, the order of fields, default JSON names, empty options."""
+        """Parse a file descriptor, and drop the file name, field order, default JSON names and empty options."""
         file = self._kind.FromString(data)
         file.ClearField("name")
         _normalize(file)

@@ -1,4 +1,4 @@
-"""A registry without a node: each request is decided, and its records are replayed."""
+"""An in-memory schema registry for tests, which handles requests and replays their records without a node."""
 
 import json
 from typing import Any
@@ -13,6 +13,8 @@ from quorumlog.registry.state import RegistryState
 
 
 class Registry:
+    """An in-memory schema registry, with the records that it has written in `log`."""
+
     def __init__(self, *records: Record) -> None:
         self.state = RegistryState()
         self.log: list[Record] = []
@@ -24,7 +26,7 @@ class Registry:
             self.log.append((key, value))
 
     def ask(self, method: str, target: str, body: object = None, *, takes_all: bool = False) -> Any:
-        """The body of the answer, or the code of the error."""
+        """Handle a REST request, and return the response body or the numeric error code."""
         path, _, query = target.partition("?")
         data = b"" if body is None else json.dumps(body).encode()
         try:
@@ -38,7 +40,7 @@ class Registry:
         return decision.body
 
     def register(self, subject: str, schema: object, **more: object) -> Any:
-        """The id, or the code of the error."""
+        """Register the schema under the subject, and return its id or the numeric error code."""
         answer = self.ask("POST", f"/subjects/{subject}/versions", requested(schema, **more))
         return answer["id"] if isinstance(answer, dict) else answer
 

@@ -1,4 +1,4 @@
-"""What the registry answers, in the order of a subject's life. Codes and bodies are those of Confluent's registry."""
+"""Tests of the schema registry's REST API, whose error codes and bodies match Confluent's registry."""
 
 import json
 
@@ -36,7 +36,7 @@ def test_a_schema_has_one_id_in_all_subjects() -> None:
 
 
 def test_newer_clients_get_the_guid_with_which_they_mark_records() -> None:
-    """It is a hash of the schema, and the same in each registry."""
+    """Newer clients receive a schema's GUID, which is a hash of the schema and therefore equal in every registry."""
     registry = Registry()
     answer = registry.ask("POST", "/subjects/s/versions", {"schema": '"string"'}, takes_all=True)
     guid = "095d71cf-1255-6b9d-5e33-0ad575b3df5d"  # the MD5 of the text
@@ -98,7 +98,7 @@ def test_errors_have_the_codes_that_clients_know(method: str, target: str, body:
 
 
 def test_a_deletion_has_two_steps() -> None:
-    """Ids of softly deleted schemas can still be read, and an id is never given twice."""
+    """A softly deleted schema stays readable by id until its permanent deletion, and no other schema reuses its id."""
     registry = Registry()
     for schema in (V1, V2):
         registry.register("orders", schema)
@@ -132,7 +132,7 @@ def test_the_latest_version_can_be_deleted_again_and_again() -> None:
 
 
 def compacted(registry: Registry) -> Registry:
-    """The next leader, whose log has only the last record of each key."""
+    """Return a new registry that is loaded from a compacted copy of this registry's log."""
     last = dict(registry.log)
     return Registry(*((key, value) for key, value in last.items() if value is not None))
 
@@ -150,7 +150,10 @@ def test_the_next_leader_knows_all_that_was_registered() -> None:
 
 
 def test_levels_say_which_earlier_versions_matter() -> None:
-    """The third schema lacks a default that the second one has, and the first one has no such field."""
+    """The compatibility level decides in which direction, and against which versions, a new schema is checked.
+
+    The third schema lacks a default that the second one has, and the first one has no such field.
+    """
     allowed = {"NONE", "BACKWARD", "FORWARD", "FORWARD_TRANSITIVE", "FULL"}
     for level in ("NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"):
         registry = Registry()
@@ -202,7 +205,10 @@ def test_schemas_use_types_of_other_subjects() -> None:
 
 
 def test_a_schema_with_the_types_written_out_is_the_same() -> None:
-    """Clients that know no references send schemas so. Normalized, the order of references does not matter either."""
+    """A lookup with referenced types inlined finds the schema that was registered with references.
+
+    Clients without support for references send that form. With normalization, the order of references does not matter either.
+    """
     registry = Registry()
     registry.register("a", record(name="A"))
     registry.register("b", record(name="B"))
@@ -282,7 +288,10 @@ OTHERS: list[Record] = [  # as Confluent's registry and Karapace write them, and
 
 
 def test_an_existing_topic_is_taken_over() -> None:
-    """A key is written as it is there: otherwise, compaction would keep the older record, too."""
+    """The registry loads records of Confluent's registry and Karapace, and reuses their exact keys for tombstones.
+
+    With a differently encoded key, compaction would keep the older record too.
+    """
     registry = Registry(*OTHERS)
     assert registry.ask("GET", "/config") == {"compatibilityLevel": "NONE"}
     assert registry.ask("GET", "/subjects/a/versions") == [1, 2]
@@ -311,7 +320,7 @@ def test_references_that_are_malformed_are_refused(references: object) -> None:
     assert Registry().register("orders", "string", references=references) == 422
 
 
-def test_an_invalid_schema_is_called_as_confluent_calls_it() -> None:
+def test_an_invalid_schema_gets_the_error_message_of_confluent() -> None:
     with pytest.raises(RegistryError, match=r"^Invalid schema"):
         parsed("AVRO", '"array"', ())
 

@@ -1,4 +1,4 @@
-"""Avro schemas: what is valid, how it is written, and what is compatible."""
+"""Tests of the validation, canonical text and compatibility of Avro schemas."""
 
 import json
 import warnings
@@ -62,7 +62,7 @@ NORMAL = (
 
 
 def test_a_schema_has_one_text_however_its_author_wrote_it() -> None:
-    """The texts are those of Avro's Java library, and of Confluent's normalization. Each is the same schema again."""
+    """An Avro schema is stored as Avro's Java library prints it, and normalized as Confluent normalizes it."""
     schema = AvroSchema(ORDER, [])
     assert schema.text == WRITTEN
     assert schema.normalized_text == AvroSchema(NORMAL, []).text
@@ -77,7 +77,7 @@ def test_types_of_other_schemas_are_used_but_not_repeated() -> None:
 
 
 def test_only_new_schemas_need_valid_defaults() -> None:
-    """Older registries accepted any default."""
+    """An invalid field default is refused only in a new schema, because older registries accepted any default."""
     for kind, default, is_valid in (
         ("int", 1, True), ("int", 1 << 31, False), ("long", 1 << 31, True), ("int", True, False), ("int", "1", False),
         ("double", 1, True), (["null", "string"], "null", True), (["null", "string"], 1, False), ("null", None, True),
@@ -95,7 +95,7 @@ def test_only_new_schemas_need_valid_defaults() -> None:
 
 
 def test_compatibility_is_that_of_avros_own_library() -> None:
-    """All pairs of the schemas with which that library is tested."""
+    """The compatibility check agrees with the `avro` library on all pairs of that library's test schemas."""
     from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
     from avro.schema import Schema
 
@@ -120,14 +120,17 @@ def test_a_recursive_schema_is_compared_once() -> None:
 
 
 def test_a_field_with_several_old_names_is_ambiguous() -> None:
-    """Avro's library raises an error, which Confluent's registry reports as an incompatibility."""
+    """A reader field that matches two writer fields, by name and by alias, is an incompatibility.
+
+    Avro's library raises an error there, which Confluent's registry reports as an incompatibility.
+    """
     fields = [{"name": "a", "type": "int", "aliases": ["b"]}, {"name": "b", "type": "int"}]
     schema = AvroSchema(json.dumps({"type": "record", "name": "R", "fields": fields}), [])
     assert [one.path for one in schema.incompatibilities(schema)] == ["/fields/0"]
 
 
-def test_a_repeated_definition_is_its_name() -> None:
-    """Since version 1.12.1, as in Avro's library. The documentation may differ."""
+def test_a_repeated_definition_is_stored_as_a_reference() -> None:
+    """A named type that is defined twice, differing at most in `doc`, is stored as a reference, as in Avro 1.12.1."""
     state = {"type": "enum", "name": "State", "symbols": ["A"]}
     fields = [{"name": "old", "type": state}, {"name": "new", "type": state | {"doc": "the present one"}}]
     schema = AvroSchema(json.dumps({"type": "record", "name": "R", "fields": fields}), [])

@@ -1,4 +1,4 @@
-"""Whether data fit a schema. The judges are Avro's and JSON Schema's own libraries for Python."""
+"""Tests of validating record payloads against schemas, with `fastavro` and `jsonschema` as references."""
 
 import io
 import json
@@ -54,7 +54,7 @@ KINDS: list[tuple[Any, st.SearchStrategy[Any]]] = [
 
 @st.composite
 def avro_data(draw: st.DrawFn) -> tuple[Any, Any]:
-    """A record with a field of some kind, alone, in an array, in a map and in a union."""
+    """Generate an Avro record schema and a value that use one random type alone and in an array, a map and a union."""
     kind, values = draw(st.sampled_from(KINDS))
     name = kind["name"] if isinstance(kind, dict) else kind
     several = [("list", {"type": "array", "items": name}), ("map", {"type": "map", "values": name})]
@@ -71,7 +71,7 @@ def avro_data(draw: st.DrawFn) -> tuple[Any, Any]:
 @settings(max_examples=30, deadline=None)
 @given(avro_data(), st.data())
 def test_avro_data_are_read_as_by_its_library(case: tuple[Any, Any], data: st.DataObject) -> None:
-    """Also after a byte has changed: what one of them can read, the other can."""
+    """The validator accepts what fastavro writes, and accepts corrupted data only if fastavro can read it."""
     schema, value = case
     parsed, sound = avro(schema), written(schema, value)
     assert parsed.mismatch(sound, (), Effort(ENOUGH)) is None
@@ -90,7 +90,7 @@ def test_a_mismatch_names_the_field() -> None:
 
 
 def test_avro_data_of_an_attacker_take_little_time() -> None:
-    """A billion nulls in five bytes, a million records within each other, and many records that cost work and have few bytes."""
+    """Avro validation does bounded work on a billion nulls, a million nested records, and many wide records."""
     nulls = avro({"type": "array", "items": "null"})
     assert fits(nulls, b"\x80\xa8\xd6\xb9\x07\0")
     chain = avro({"type": "record", "name": "N", "fields": [{"name": "next", "type": ["null", "N"]}]})
@@ -139,7 +139,7 @@ SCHEMAS = st.recursive(st.one_of(st.booleans(), st.fixed_dictionaries({}, option
 
 @settings(max_examples=examples(quick=25, rest=250), deadline=None)
 @given(SCHEMAS, DOCUMENTS)
-def test_documents_are_judged_as_by_the_library(schema: Any, document: Any) -> None:
+def test_json_validation_agrees_with_the_jsonschema_library(schema: Any, document: Any) -> None:
     try:
         is_right = Draft7Validator(schema).is_valid(document)
     except TypeError:
@@ -148,7 +148,7 @@ def test_documents_are_judged_as_by_the_library(schema: Any, document: Any) -> N
 
 
 def test_a_json_schema_uses_others_and_itself() -> None:
-    """Also one that consists of a single reference. What leads nowhere is not checked, and no server is asked for it."""
+    """JSON validation follows references to the same and other schemas, and neither fetches nor checks unknown ones."""
     tree = {"type": "object", "properties": {"left": {"$ref": "#"}, "color": {"$ref": "colors.json#/definitions/color"}}}
     schema = JsonSchema(json.dumps(tree), [("colors.json", '{"definitions": {"color": {"enum": ["red"]}}}')])
     assert fits(schema, b'{"left": {"left": {"color": "red"}}}')
@@ -171,13 +171,16 @@ BRANCHES = {str(number): {"anyOf": [{"$ref": f"#/definitions/{number + 1}"}] * 2
     ids=["branches", "items", "itself", "depth"],
 )
 def test_json_of_an_attacker_takes_little_time(schema: dict[str, Any], data: str) -> None:
-    """Schemas with billions of branches, or without an end; items that are compared with each other; arrays within arrays."""
+    """JSON validation does bounded work on exponential or endless schemas, and on huge or deeply nested arrays."""
     with suppress(TooMuchWork):
         assert not fits(JsonSchema(json.dumps(schema), ()), data.encode())
 
 
 def test_a_regular_expression_takes_little_time() -> None:
-    """It would take years in Python, and block all threads. One that cannot be limited is not checked."""
+    """A pattern with catastrophic backtracking is evaluated quickly, or skipped if its cost cannot be bounded.
+
+    Python's `re` would take years, and block all threads.
+    """
     text = json.dumps("a" * 60 + "b").encode()
     assert not fits(JsonSchema('{"pattern": "^(a+)+$"}', ()), text)
     assert fits(JsonSchema('{"pattern": "^(?=x)(a+)+$"}', ()), text)
@@ -188,7 +191,7 @@ def test_a_regular_expression_takes_little_time() -> None:
 
 
 def test_protobuf_messages_are_chosen_by_their_indexes() -> None:
-    """Serializers of other languages do not count the messages that stand for maps."""
+    """Message indexes select the Protobuf message to validate, whether or not the serializer counted map entries."""
     text = 'syntax = "proto2"; message A { map<string, int32> m = 1; message B { required string x = 1; } } message C {}'
     schema = ProtobufSchema(text, ())
     assert [schema.record_names(indexes) for indexes in ((0,), (0, 0), (1,), (2,))] == [["A"], ["A.MEntry", "A.B"], ["C"], []]
@@ -200,7 +203,7 @@ def test_protobuf_messages_are_chosen_by_their_indexes() -> None:
 
 
 def test_a_protobuf_message_between_maps_or_before_a_group_is_found() -> None:
-    """The stored text has maps and groups first. A serializer counts in the order of the source."""
+    """Message indexes in source order find the right message, although the stored text puts maps and groups first."""
     text = """message M { message B { required int32 i = 1; } map<string, string> m = 1; message C { required bytes b = 2; }
         map<string, string> n = 2; optional group G = 3 { required int32 g = 3; } }"""
     schema = ProtobufSchema(ProtobufSchema(text, ()).text, ())

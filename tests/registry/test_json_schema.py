@@ -1,4 +1,4 @@
-"""JSON Schemas: what is valid, and what is compatible."""
+"""Tests of the validation and compatibility of JSON Schemas."""
 
 import json
 from typing import Any
@@ -55,7 +55,10 @@ DOCUMENTS: list[Any] = [
 
 
 def test_a_compatible_schema_accepts_every_earlier_document() -> None:
-    """All pairs of some schemas, judged by documents and another library. Equal schemas are compatible."""
+    """For all pairs of sample schemas, a compatible new schema accepts every sample document that the old one does.
+
+    The `jsonschema` library validates the documents. Every schema is compatible with itself.
+    """
     accepted = {
         name: {number for number, document in enumerate(DOCUMENTS) if Draft7Validator(schema).is_valid(document)}
         for name, schema in SCHEMAS.items()
@@ -96,7 +99,7 @@ def test_reasons_have_the_names_and_places_that_users_know(old: object, new: obj
 
 
 def test_the_registry_knows_documents_by_the_names_of_references() -> None:
-    """The text keeps its order. Normalized, schemas that differ in it only are one."""
+    """The registry resolves a JSON Schema's `$ref` by reference name, and keeps the key order unless it normalizes."""
     registry = Registry()
     json_type = {"schemaType": "JSON"}
     assert registry.register("users", {"type": "object", "title": "User"}, **json_type) == 1

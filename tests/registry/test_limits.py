@@ -1,4 +1,4 @@
-"""The limits in docs/reference/limits.md: a schema at a limit can be used, and one beyond it is refused in plain words."""
+"""Tests that a schema at a limit of docs/reference/limits.md is accepted, and one beyond it gets a clear error."""
 
 import json
 
@@ -16,7 +16,7 @@ DRAFT = '"$schema": "https://json-schema.org/draft/2020-12/schema", '
 
 
 def nested(kind: str, depth: int, *, is_wide: bool = False) -> str:
-    """The innermost type is a number, which can be a wider one."""
+    """Return a schema that nests types `depth` levels deep around an integer, or a wider number with `is_wide`."""
     if kind == "PROTOBUF":
         return (
             "message M {" * depth + f"optional int{64 if is_wide else 32} a = 1 [(confluent.field_meta).doc = 'a'];" + "}" * depth
@@ -34,12 +34,12 @@ def nested(kind: str, depth: int, *, is_wide: bool = False) -> str:
 
 
 def answer(body: dict, path: str = "/subjects/s/versions") -> tuple[int, str]:
-    found, _ = decide(RegistryState(), RegistryRequest("POST", path, body=json.dumps(body).encode()), record_bytes_max=1 << 20)
-    return found.status, json.loads(found.body).get("message", "")
+    response, _ = decide(RegistryState(), RegistryRequest("POST", path, body=json.dumps(body).encode()), record_bytes_max=1 << 20)
+    return response.status, json.loads(response.body).get("message", "")
 
 
 @pytest.mark.parametrize(("kind", "depth"), [("AVRO", 100), ("JSON", 100), ("PROTOBUF", 96)])
-def test_types_within_each_other(kind, depth) -> None:
+def test_types_nested_beyond_the_limit_are_refused(kind, depth) -> None:
     registry = Registry()
     for number, is_wide in ((1, False), (2, True)):
         body = {"schemaType": kind, "schema": nested(kind, depth, is_wide=is_wide)}
@@ -50,7 +50,7 @@ def test_types_within_each_other(kind, depth) -> None:
 
 
 @pytest.mark.parametrize("depth", [450, 900, 990, 100_000])
-def test_values_within_each_other(depth) -> None:
+def test_deeply_nested_values_are_refused(depth) -> None:
     value = "[" * depth + "]" * depth
     for kind, text in (
         ("AVRO", f'{{"type": "int", "note": {value}}}'),
@@ -84,7 +84,7 @@ def test_the_size_is_checked_first_and_does_not_count_comments(monkeypatch) -> N
     ],
     ids=["package", "names", "fields", "enough fields"],
 )
-def test_names_and_fields_of_protobuf(text, reason) -> None:
+def test_protobuf_name_lengths_and_field_counts_are_limited(text, reason) -> None:
     status, message = answer({"schemaType": "PROTOBUF", "schema": text})
     assert status == (422 if reason else 200) and reason in message
 
@@ -101,7 +101,7 @@ def test_an_import_is_parsed_once(monkeypatch) -> None:
 
 
 @pytest.mark.slow
-def test_a_chain_of_200_references() -> None:
+def test_a_reference_chain_is_limited_to_200() -> None:
     registry, references = Registry(), []
     for number in range(202):
         text = f'import "{number - 1}.proto"; ' * bool(number) + f"message M{number} {{}}"
@@ -128,8 +128,8 @@ def test_reads_and_small_lookups_do_not_wait_for_examinations() -> None:
 def is_compatible(kind: str, old: object, new: object):
     registry = Registry()
     assert registry.register("s", old, schemaType=kind) == 1
-    found = registry.ask("POST", "/compatibility/subjects/s/versions", requested(new, schemaType=kind))
-    return found["is_compatible"] if isinstance(found, dict) else found
+    response = registry.ask("POST", "/compatibility/subjects/s/versions", requested(new, schemaType=kind))
+    return response["is_compatible"] if isinstance(response, dict) else response
 
 
 def chain(count: int) -> dict:
@@ -156,12 +156,12 @@ def chain(count: int) -> dict:
     ids=lambda value: str(value)[:30],
 )
 @pytest.mark.slow
-def test_long_lists_and_patterns_of_a_json_schema(schema, reason) -> None:
+def test_long_lists_and_patterns_in_a_json_schema_get_a_clear_response(schema, reason) -> None:
     status, message = answer(requested(schema, schemaType="JSON"))
     assert status == (422 if reason else 200) and reason in message
 
 
-def test_long_prefixes_and_chains_of_a_json_schema() -> None:
+def test_long_prefixes_and_reference_chains_take_bounded_work() -> None:
     old, new = ({"patternProperties": {one: {"type": "string"}}} for one in ("^b", "^" + "a" * 200_000 + "|b"))
     assert is_compatible("JSON", old, new) is False
     schema = json_schema.JsonSchema(json.dumps(chain(10_000)), ())
@@ -170,7 +170,7 @@ def test_long_prefixes_and_chains_of_a_json_schema() -> None:
 
 
 @pytest.mark.slow
-def test_large_unions_of_avro() -> None:
+def test_large_avro_unions_take_bounded_work() -> None:
     fixed = [{"type": "fixed", "name": f"a{n}", "size": 1} for n in range(10_000)]
     assert is_compatible("AVRO", fixed, fixed[::-1]) is True
     assert is_compatible("AVRO", fixed[:2], [fixed[0], fixed[2] | {"aliases": ["a1"]}]) is True
@@ -180,7 +180,7 @@ def test_large_unions_of_avro() -> None:
     assert "steps" in answer(requested(record(default)))[1]
 
 
-def test_a_large_avro_schema_within_many_records() -> None:
+def test_a_large_deeply_nested_avro_schema_is_refused() -> None:
     text = nested("AVRO", 100).replace('"int"', json.dumps({"type": "int", "x": [0] * 600_000}))
     assert "too large" in answer({"schema": text})[1]
 
@@ -192,6 +192,6 @@ def test_a_pattern_with_too_many_choices_is_not_compiled() -> None:
     assert regex_of("^(a|b){1,1000}.{0,1000}$").search("abc")
 
 
-def test_a_long_namespace_of_many_avro_types() -> None:
+def test_a_long_namespace_shared_by_many_avro_types_is_refused() -> None:
     fields = [field(f"a{n}", record(name=f"R{n}")) for n in range(200)]
     assert "characters together" in answer(requested(record(*fields, namespace="n" * 100_000)))[1]

@@ -1,6 +1,6 @@
-"""What catalogues and administrators do with a registry: tags, aliases, groups of versions, contexts, defaults.
+"""Tests of the registry's management API: tags, aliases, compatibility groups, contexts and defaults.
 
-The expected answers are those of Confluent's registry, whose tests have the same cases.
+The expected responses are those of Confluent's registry, whose tests have the same cases.
 """
 
 import json
@@ -23,7 +23,7 @@ PROTO_ORDER = 'syntax = "proto3"; package shop; message Order { string id = 1; s
     ],
 )
 def test_tags_are_a_new_version_of_the_schema(schema_type: str, text: str, record_path: str, field_path: str) -> None:
-    """They can be found again, stay if the next version asks for it, and can be removed."""
+    """Adding tags creates a new schema version, whose tags can be searched, propagated and removed."""
     registry, given = Registry(), {"schemaType": schema_type, "schema": text}
     registry.ask("POST", "/subjects/orders/versions", given)
     tags = [
@@ -76,7 +76,7 @@ def test_reserved_names_of_fields_stay_free() -> None:
 
 
 def test_the_configuration_completes_metadata_and_rules() -> None:
-    """Defaults can be changed by a schema, overrides cannot."""
+    """A schema's own metadata replaces the configured defaults, and the configured overrides replace both."""
     registry = Registry()
     rules = {"domainRules": [{"name": "check", "type": "CEL", "mode": "WRITE"}]}
     config = {
@@ -124,7 +124,7 @@ def test_modes_of_a_whole_context_are_deleted_at_once() -> None:
 
 
 def test_references_must_lead_somewhere() -> None:
-    """Of a JSON Schema, within it and to others; a URL is not fetched."""
+    """A JSON Schema with an unresolvable `$ref` is refused, but a URL is accepted without being fetched."""
     registry = Registry()
     for reference, expected in (("#/definitions/a", 1), ("#/definitions/b", 42201), ("b.json", 42201), ("https://x.org/y", 2)):
         schema = {
@@ -142,11 +142,11 @@ def test_clients_of_other_registries_find_their_paths(prefix: str) -> None:
 
 
 def topic(resource_id: str, name: str, **association: object) -> dict[str, object]:
-    """A request about the values of a topic."""
+    """Build the request body for an association between a topic and the subject of its values."""
     return {"resourceName": name, "resourceNamespace": "c1", "resourceId": resource_id, "associations": [association]}
 
 
-def test_a_batch_of_changes_ends_although_their_kind_equals_nothing() -> None:
+def test_a_batch_mutation_with_a_nan_operation_type_terminates() -> None:
     registry = Registry()
     registry.register("shared", ORDER)
     request = topic("a", "a", subject="shared", opType=float("nan"))
@@ -154,7 +154,7 @@ def test_a_batch_of_changes_ends_although_their_kind_equals_nothing() -> None:
 
 
 def test_a_topic_owns_its_subject_or_shares_one() -> None:
-    """A strong association is made with the topic and its schema. Nothing else may use the subject, until both are deleted."""
+    """A strong association reserves a subject for one topic until both are deleted, and weak ones can share it."""
     registry, schema = Registry(), {"schema": json.dumps(ORDER)}
     made = registry.ask("POST", "/associations", topic("t1", "orders", schema=schema))
     subject = ":.c1:orders-value"

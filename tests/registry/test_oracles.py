@@ -1,4 +1,7 @@
-"""Short runs of the oracles. `python -m tests.registry` makes long ones."""
+"""Short differential tests of the registry against reference implementations.
+
+`python -m tests.registry` runs the long versions.
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Protobuf schemas: what is valid, how they are written, and what is compatible."""
+"""Tests of the validation, canonical text and compatibility of Protobuf schemas."""
 
 import base64
 
@@ -96,13 +96,16 @@ def test_schemas_that_differ_in_order_only_are_one_if_they_are_normalized() -> N
 
 
 def test_a_reference_can_have_another_name_than_the_import() -> None:
-    """Older registries did not compare them."""
+    """A Protobuf import resolves even if its reference has another name, as it did in older registries."""
     schema = 'syntax = "proto3"; import "people.proto"; message M { shop.User user = 1; }'
     assert "shop.User user = 1" in ProtobufSchema(schema, USER).text
 
 
 def test_a_descriptor_means_the_same_as_its_text() -> None:
-    """But it lacks options that the schema defines itself. Names of types count by what they mean."""
+    """A Protobuf schema equals its serialized descriptor, although the descriptor uses fully qualified type names.
+
+    A descriptor lacks custom options, so a schema that has them compares as different.
+    """
     schema = ProtobufSchema(ORDER.replace(', (shop.meta) = { tags: "PII", rank: 2 }', ""), USER)
     other = ProtobufSchema(schema.formatted("serialized"), USER)
     assert other.comparison_text == schema.comparison_text
@@ -162,7 +165,7 @@ def test_data_can_be_read_as_long_as_numbers_and_encodings_stay(before: str, aft
 
 
 def test_the_registry_returns_descriptors_to_clients_that_need_them() -> None:
-    """Confluent's client for Python registers the descriptor of a generated class, and reads it back."""
+    """A schema can be registered and read as a serialized descriptor, as Confluent's Python client does."""
     registry = Registry()
     descriptor = base64.b64encode(timestamp_pb2.DESCRIPTOR.serialized_pb).decode()
     body = {"schema": descriptor, "schemaType": "PROTOBUF"}

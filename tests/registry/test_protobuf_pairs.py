@@ -1,6 +1,7 @@
-"""Protobuf's own library judges 10,000 pairs of drawn schemas: if the registry calls them compatible, the data arrives.
+"""A test of 10,000 random pairs of Protobuf schemas: if the registry calls a pair compatible, its data must decode.
 
-The library has no check of compatibility, so it cannot judge a refusal. Confluent's rules refuse more than it needs to.
+The protobuf library has no compatibility check, so refusals are not verified. Confluent's rules are stricter than the library
+needs.
 """
 
 import itertools
@@ -29,13 +30,13 @@ def drawn(rng: random.Random) -> ProtobufSchema:
 
 
 def one_of(field: Any) -> Any:
-    """The value 1 in the type of the field: every type has it."""
+    """Return the value 1 in the field's type, wrapped in a list if the field is repeated."""
     value = {field.TYPE_STRING: "1", field.TYPE_BYTES: b"1"}.get(field.type, 1)
     return [value] if field.is_repeated else value
 
 
 def arrives(reader: Descriptor, writer: Descriptor) -> bool:
-    """Whether the reader finds each written field that it knows."""
+    """Return whether the reader's message type correctly decodes every field that it shares with the writer's."""
     written = GetMessageClass(writer)(**{field.name: one_of(field) for field in writer.fields})
     read = GetMessageClass(reader).FromString(written.SerializeToString())
     numbers = {field.number for field, _ in written.ListFields()}

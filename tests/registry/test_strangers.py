@@ -1,4 +1,4 @@
-"""Requests that no client should send: each gets an answer, whatever it contains."""
+"""Fuzz tests that the registry responds to malformed and pathological requests without crashing."""
 
 import json
 import random
@@ -40,7 +40,7 @@ QUERIES = (
 
 
 def changed(rng: random.Random, value: Any) -> Any:
-    """With something odd in some places."""
+    """Return a copy of a JSON value in which random parts are replaced by unexpected values."""
     if rng.random() < 0.2:
         return rng.choice(ODD)
     if isinstance(value, dict):
@@ -81,7 +81,7 @@ def test_the_registry_answers_everything(seed: int) -> None:
 
 
 def doubled(steps: int, leaf: str) -> str:
-    """A JSON Schema in which two ways lead from each definition to the next one."""
+    """Return a JSON Schema with a chain of definitions, each of which references the next one twice."""
     definitions: dict[str, Any] = {f"d{steps}": {"type": leaf}}
     for step in range(steps):
         reference = {"$ref": f"#/definitions/d{step + 1}"}
@@ -90,7 +90,7 @@ def doubled(steps: int, leaf: str) -> str:
 
 
 def crossed(records: int, first: str) -> str:
-    """An Avro schema in which each record can contain the ten before it."""
+    """Return an Avro schema in which each record can contain any of the ten records before it."""
     fields = [
         {
             "name": f"f{index}",
@@ -115,7 +115,7 @@ def crossed(records: int, first: str) -> str:
     ],
 )
 def test_schemas_with_many_ways_through_them_are_answered(schema_type: str, old: str, new: str, status: int) -> None:
-    """There are exponentially many, so each pair of types must be compared once."""
+    """The registry responds to schemas with exponentially many paths, because it compares each pair of types once."""
     state = RegistryState()
     for schema, expected in ((old, 200), (new, status)):
         body = json.dumps({"schemaType": schema_type, "schema": schema}).encode()

@@ -1,4 +1,4 @@
-"""Which records a topic accepts whose producers must use schemas of the registry."""
+"""Tests of broker-side schema validation, which accepts only records that use a registered schema."""
 
 import json
 from dataclasses import dataclass, field, replace
@@ -31,14 +31,14 @@ def framed(schema_id: int, data: bytes = DATA) -> bytes:
 
 @dataclass
 class ValidationHarness:
-    """A leader with a registry, for the topic `orders`."""
+    """A schema registry and a leader's schema cache, for validating batches of the topic `orders`."""
 
     registry: Registry = field(default_factory=Registry)
     known: KnownSchemas = field(default_factory=KnownSchemas)
     questions: int = 0
 
     def refused(self, config: TopicConfig, *records: Record, compression: Compression = Compression.NONE) -> dict[int, str]:
-        """The reasons by the index of the record."""
+        """Validate the records as one batch, and return the error message of each refused record by its index."""
         batch = build_batch(list(records), compression=compression)
         rules = rules_of("orders", config)
         examination = BatchValidation(
@@ -57,7 +57,7 @@ class ValidationHarness:
 
 
 def test_values_begin_with_the_id_of_a_schema_of_the_topic() -> None:
-    """The others are named. Deletions have no value."""
+    """A value is refused with a reason unless it is null or begins with the id of one of the topic's schemas."""
     scene = ValidationHarness()
     mine, other = scene.registry.register("orders-value", ORDER), scene.registry.register("bills-value", record(of("sum")))
     values = [framed(mine), b"{}", framed(99), framed(other), None, framed(mine, b"?"), b""]
@@ -75,7 +75,7 @@ def test_values_begin_with_the_id_of_a_schema_of_the_topic() -> None:
 
 
 def test_keys_need_a_schema_if_the_topic_has_some_for_keys() -> None:
-    """Usually they are plain texts. A setting can demand a schema in any case."""
+    """Plain keys are accepted unless the topic has a key subject or a setting requires key validation."""
     scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", ORDER)
     assert scene.takes(PAYLOADS, framed(schema_id), key=b"plain")
@@ -89,7 +89,7 @@ def test_keys_need_a_schema_if_the_topic_has_some_for_keys() -> None:
 
 
 def test_a_header_can_name_the_schema() -> None:
-    """By its id, or by its GUID. The value then consists of data only."""
+    """A record header can give the schema's id or GUID, and the value then has no id prefix."""
     scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", ORDER)
     (version,) = scene.registry.state.versions("orders-value")
@@ -104,7 +104,7 @@ def test_a_header_can_name_the_schema() -> None:
 
 @pytest.mark.parametrize(("strategy", "subject"), [(RECORD_NAME, "shop.Order"), (TOPIC_RECORD_NAME, "orders-shop.Order")])
 def test_subjects_can_be_named_after_records(strategy: str, subject: str) -> None:
-    """Of each kind of schema. A Protobuf schema has several messages."""
+    """The record name strategies work for Avro, for JSON Schema, and for the indexed message of a Protobuf schema."""
     scene = ValidationHarness()
     scene.registry.ask("PUT", f"/config/{subject}", {"compatibility": "NONE"})
     avro = scene.registry.register(subject, record(of("id"), namespace="shop"))
@@ -123,7 +123,7 @@ def test_subjects_can_be_named_after_records(strategy: str, subject: str) -> Non
     ("context", "strategy", "subject"), [(".staging", TOPIC_NAME, "orders-value"), ("staging", RECORD_NAME, "Order")]
 )
 def test_a_topic_can_have_its_schemas_in_a_context(context: str, strategy: str, subject: str) -> None:
-    """The same id means another schema there."""
+    """A topic with a schema context resolves ids in that context, where the same id can mean another schema."""
     scene = ValidationHarness()
     schema_id = scene.registry.register(subject, ORDER)
     plain = replace(PAYLOADS, confluent_value_subject_name_strategy=strategy)
@@ -137,7 +137,7 @@ def test_a_topic_can_have_its_schemas_in_a_context(context: str, strategy: str, 
 
 
 def test_the_subjects_of_a_topic_can_be_aliases() -> None:
-    """Its serializers get their ids through them."""
+    """Validation follows subject aliases, because serializers get their schema ids through those aliases."""
     scene = ValidationHarness()
     value, key = scene.registry.register("old-value", ORDER), scene.registry.register("old-key", "string")
     for part in ("key", "value"):
@@ -175,8 +175,8 @@ def test_a_deleted_schema_is_refused_and_its_id_can_return() -> None:
     assert scene.takes(IDS, framed(schema_id))
 
 
-def test_known_schemas_cost_no_question_and_no_text() -> None:
-    """The answer about a schema that is known has its subjects only."""
+def test_a_cached_schema_needs_no_registry_request() -> None:
+    """Validation with a cached schema sends no registry request, and refreshing the cache omits the schema text."""
     scene = ValidationHarness()
     schema_id = str(scene.registry.register("orders-value", ORDER))
 
@@ -195,8 +195,11 @@ def test_known_schemas_cost_no_question_and_no_text() -> None:
     assert scene.questions == 0
 
 
-def test_what_was_learned_earlier_is_no_reason_to_refuse() -> None:
-    """A schema of another topic is registered for this one, too, and has the same id. And the schemas for keys are deleted."""
+def test_a_stale_schema_cache_causes_no_refusal() -> None:
+    """The leader queries the registry before it refuses a record, so a stale cache causes no refusal.
+
+    In the scenario, a cached schema gains this topic's subject, and the key subject is deleted.
+    """
     scene = ValidationHarness()
     schema_id = scene.registry.register("bills-value", ORDER)
     scene.registry.register("orders-key", "string")
@@ -208,8 +211,8 @@ def test_what_was_learned_earlier_is_no_reason_to_refuse() -> None:
     assert scene.takes(IDS, framed(schema_id), key=b"plain")
 
 
-def test_work_is_limited() -> None:
-    """A large value is not decoded, a batch ends where the work does, and nothing is parsed on the event loop."""
+def test_validation_work_is_limited() -> None:
+    """Validation refuses an oversized value without decoding it, and stops a batch when its work budget is spent."""
     scene = ValidationHarness()
     schema_id = scene.registry.register("orders-value", "string")
     found = scene.refused(PAYLOADS, Record(value=framed(schema_id, b"\xd0\x0f" + bytes(1_000))))

@@ -1,4 +1,4 @@
-"""Which schemas are one version, also beside versions that an earlier release has stored."""
+"""Tests of which schemas count as the same version, including versions that an earlier release has stored."""
 
 import base64
 import json

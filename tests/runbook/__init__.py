@@ -1,4 +1,4 @@
-"""Scenarios that plant the fault of each entry of docs/runbook.md, and follow the entry word for word.
+"""Test scenarios that inject the fault of each entry in docs/runbook.md, and then follow the entry's steps exactly.
 
 pages.py           reads the entries and their commands
 scenarios.py       finds the scenarios and the commands that they run; lists what has no scenario

@@ -1,4 +1,4 @@
-"""Evaluates the rules of deploy/monitoring/alerts.yml with a Prometheus that scrapes a test's cluster.
+"""Helpers that run a Prometheus against a test cluster, to evaluate the rules of deploy/monitoring/alerts.yml.
 
 A test cannot wait for hours, so each range of a rule becomes a few seconds, and `for` is left out. The thresholds stay.
 """
@@ -27,25 +27,25 @@ QUICK_DISCOVERY = "--scrape.discovery-reload-interval=100ms"  # or the first scr
 
 
 class Prometheus:
-    """A client of a running Prometheus."""
+    """A client that queries a running Prometheus server and sets its scrape targets."""
 
     def __init__(self, address: str, targets_file: Path) -> None:
         self._address = address
         self._targets_file = targets_file
 
     def discover(self, nodes: Sequence) -> None:
-        """Make exactly these nodes the targets, as Kubernetes does with the pods that run."""
+        """Replace the scrape targets with the given nodes, as Kubernetes service discovery does with running pods."""
         new = self._targets_file.with_suffix(".new")
         new.write_text(json.dumps([{"targets": [node.http for node in nodes]}]))
         new.replace(self._targets_file)
 
     def query(self, expression: str) -> list[dict]:
-        """Return the series that an expression has now. Raises URLError."""
+        """Evaluate a PromQL expression and return the resulting series, or raise URLError."""
         with urlopen(f"http://{self._address}/api/v1/query?{urlencode({'query': expression})}", timeout=30) as response:
             return json.load(response)["data"]["result"]
 
     def has_scraped(self, node_count: int) -> bool:
-        """Return whether the last scrapes of so many nodes have succeeded."""
+        """Return whether the latest scrape succeeded for at least `node_count` nodes."""
         try:
             return len(self.query("up == 1")) >= node_count
         except URLError:  # it is starting
@@ -59,7 +59,7 @@ def expression_of(alert: str, range_s: int) -> str:
 
 @contextmanager
 def scraping(cluster: Controls, directory: Path, interval_s: int) -> Iterator[Prometheus]:
-    """Run a Prometheus that scrapes all nodes. The block begins when it has the metrics of each."""
+    """Run a Prometheus that scrapes all nodes, and yield its client once every node has been scraped."""
     targets_file = directory / "targets.json"
     job = {"job_name": "quorumlog", "file_sd_configs": [{"files": [str(targets_file)]}]}
     directory.mkdir()

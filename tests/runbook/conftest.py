@@ -1,4 +1,4 @@
-"""The fixture with which a scenario follows an entry of the runbook."""
+"""The `follow` fixture, with which a test performs the steps of a runbook entry."""
 
 from contextlib import contextmanager, nullcontext
 
@@ -13,12 +13,14 @@ from tests.runbook.scenarios import scenarios_in
 
 @pytest.fixture
 def follow(request, tmp_path):
-    """Return a context manager that yields the operator of an entry, for a cluster whose alert does not fire yet.
+    """A context manager factory that yields an `Operator` for one runbook entry, once the entry's alert is quiet.
 
     The block fails unless the operator has seen the symptom come and go, and has run each command in the test's source.
     `range_s` replaces the ranges of the alert's rule. `scrape_s` is the interval of scrapes, and their timeout.
     """
-    (scenario,) = (found for found in scenarios_in(request.path.read_text("utf-8")) if found.test == request.node.originalname)
+    (scenario,) = (
+        candidate for candidate in scenarios_in(request.path.read_text("utf-8")) if candidate.test == request.node.originalname
+    )
 
     @contextmanager
     def following(name, cluster, *, range_s=8, scrape_s=1):

@@ -1,4 +1,4 @@
-"""The operator of a scenario, who watches one alert and runs the commands of its entry."""
+"""A simulated on-call operator, which watches one alert and runs the commands of its runbook entry."""
 
 import os
 import re
@@ -25,7 +25,7 @@ PLACEHOLDER = re.compile(r"\b[A-Z][A-Z_]+\b")
 
 
 class Operator:
-    """A person who follows one entry of the runbook on one cluster."""
+    """A simulated on-call operator that follows one runbook entry on one cluster."""
 
     def __init__(self, entry: Entry, cluster: Controls, prometheus: Prometheus | None, range_s: int) -> None:
         self.entry = entry
@@ -48,7 +48,7 @@ class Operator:
         answer: str = "",
         shows: str = "",
     ) -> str:
-        """Run a command of the page, check its exit status and that its output has the text `shows`, and return the output.
+        """Run a runbook command, check its exit status and that its output contains `shows`, and return the output.
 
         `fill` replaces the placeholders and the example values. `arguments` are those that the page leaves to the reader.
         """
@@ -69,17 +69,20 @@ class Operator:
         return output
 
     def do(self, *words: object, answer: str | None = None) -> str:
-        """Perform a step that the page describes in words, with a command that must succeed. Return its output."""
+        """Run a `quorumlog` command for a step that the runbook gives only in prose, and return its output.
+
+        The command must succeed.
+        """
         result = self._invoke(*words, answer=answer)
         assert result.exit_code == 0, f"{words}: {result.output} {result.exception!r}"
         return result.stdout
 
     def set_targets(self, nodes: Sequence) -> None:
-        """Let Prometheus find only these nodes."""
+        """Make the given nodes the only scrape targets of Prometheus."""
         self._prometheus.discover(nodes)
 
     def read_settings(self) -> dict[str, object]:
-        """Return the node settings in the TOML block of the linked page."""
+        """Return the node settings from the TOML block on the page that the runbook entry links to."""
         (block,) = set(re.findall(r"```toml\n(.*?)```", self.entry.reachable_text, re.DOTALL))
         return tomllib.loads(block)
 
@@ -95,14 +98,14 @@ class Operator:
         self.has_seen_symptom, self.has_seen_recovery = True, False
 
     def sees_recovery(self, *, lost_nodes: int = 0) -> None:
-        """Wait until the alert has ended although the nodes are scraped, and until the cluster is healthy."""
+        """Wait until the alert has stopped firing, the nodes are being scraped, and the cluster is healthy."""
         assert self.has_seen_symptom, "the symptom must be seen first"
         self.sees_no_alert(lost_nodes=lost_nodes)
         self.sees_health("all in sync", status=0)
         self.has_seen_recovery = True
 
     def sees_no_alert(self, *, lost_nodes: int = 0, quiet_s: float = QUIET_S) -> None:
-        """Wait until the alert has not fired for `quiet_s`. A node without metrics must not be the reason."""
+        """Wait until the alert has not fired for `quiet_s` seconds while all nodes but `lost_nodes` were scraped."""
         if not self._alert:
             return
         noisy_at = time.monotonic()
@@ -117,7 +120,7 @@ class Operator:
         _wait_while(problem, f"{self.entry.name} does not end")
 
     def sees(self, expression: str) -> None:
-        """Wait until an expression of Prometheus has a result."""
+        """Wait until a PromQL expression returns at least one series."""
         _wait_while(lambda: not self._prometheus.query(expression), f"no result of {expression}")
 
     def sees_health(self, text: str, *, status: int) -> None:
@@ -131,7 +134,7 @@ class Operator:
         _wait_while(problem, f"`cluster health` does not show {text!r} with the status {status}")
 
     def _invoke(self, *words: object, answer: str | None = None) -> Result:
-        """Run a command in this process, which is faster."""
+        """Run a `quorumlog` command in this process, which is faster than a subprocess, and return its result."""
         return CliRunner(env=self._variables).invoke(
             quorumlog, [str(word) for word in words], input=answer, prog_name="quorumlog"
         )

@@ -1,4 +1,4 @@
-"""Reads the entries of the runbook, and the commands that they and their linked pages name."""
+"""A parser for the entries of the runbook, and for the commands in those entries and their linked pages."""
 
 import re
 from dataclasses import dataclass
@@ -14,26 +14,26 @@ LINKED_PAGE = re.compile(r"\]\(([\w/.-]+\.md)")
 
 @dataclass(frozen=True)
 class Entry:
-    """One entry of the runbook."""
+    """The heading and the Markdown text of one runbook entry."""
 
     name: str
     text: str
 
     @property
     def commands(self) -> set[str]:
-        """The commands in the entry's own text."""
+        """The `quorumlog` commands in the runbook entry's own text, without those on linked pages."""
         return commands_in(self.text)
 
     @property
     def reachable_text(self) -> str:
-        """All that a reader of the entry is sent to: the runbook's introduction, the entry, and the pages that it links to."""
+        """The combined text of the runbook's introduction, this entry, and the pages that the entry links to."""
         introduction = RUNBOOK.read_text(encoding="utf-8").partition("\n##")[0]
         linked = [(RUNBOOK.parent / path).read_text(encoding="utf-8") for path in LINKED_PAGE.findall(self.text)]
         return "\n".join([introduction, self.text, *linked])
 
 
 def read_entries() -> dict[str, Entry]:
-    """Return the entries by their headings."""
+    """Return the runbook's entries keyed by heading, without the Kubernetes procedures."""
     entries, _ = RUNBOOK.read_text(encoding="utf-8").split(ON_KUBERNETES)
     return {name: Entry(name, text) for name, text in _sections(entries).items()}
 

@@ -1,4 +1,4 @@
-"""Finds the scenarios, and the commands that they run, in the source of the tests.
+"""Helpers that find the runbook scenarios, and the commands that they run, by parsing the test files.
 
 A scenario is a test with the block `with follow("ENTRY", cluster) as operator`. Each command is a literal in `operator.run`.
 """
@@ -31,7 +31,7 @@ LEFT_OUT: Mapping[str, str] = {
 
 @dataclass(frozen=True)
 class Scenario:
-    """One test, with the entry that it follows and the commands that it runs."""
+    """A runbook test: its name, the runbook entry that it follows, and the commands that it runs."""
 
     test: str
     entry: str

@@ -1,4 +1,4 @@
-"""What the scenarios share: their marks, clients, and faults that repeat."""
+"""Shared helpers for the runbook scenarios: pytest marks, producers, configuration changes and repeated faults."""
 
 import threading
 import tomllib
@@ -31,12 +31,12 @@ def send(cluster: Controls, topic: str, values: list[bytes], *, timeout_s: int =
 
 
 def commit(cluster: Controls, topic: str, *values: bytes, **options: object) -> None:
-    """Produce values, which must be acknowledged."""
+    """Produce the values to the topic, and assert that all are acknowledged."""
     assert send(cluster, topic, list(values), **options) == []
 
 
 def is_refused(cluster: Controls, topic: str) -> bool:
-    """Return whether a record is not acknowledged within three seconds."""
+    """Produce one record to the topic, and return True if it is not acknowledged within three seconds."""
     return bool(send(cluster, topic, [b"refused"], timeout_s=3))
 
 
@@ -45,12 +45,12 @@ def values_of(cluster: Controls, topic: str) -> list[bytes]:
 
 
 def change_file(node: LocalNode, **settings: object) -> None:
-    """Change settings in a node's file."""
+    """Write the given settings into the node's config file."""
     node.config_file.write_text(toml_text(tomllib.loads(node.config_file.read_text()) | settings))
 
 
 def reconfigure(cluster: LocalCluster, **settings: object) -> None:
-    """Change settings in the file of each node, and restart one node after another."""
+    """Write the given settings into each node's config file, and restart the nodes one at a time."""
     for node in cluster.nodes:
         change_file(node, **settings)
         cluster.restart(node.node_id)

@@ -1,4 +1,4 @@
-"""The entries about the object store, which is a directory here."""
+"""Tests of the runbook entries about the object store, with a local directory as the bucket."""
 
 import shutil
 
@@ -24,7 +24,7 @@ def bucket(tmp_path):
 
 @pytest.fixture
 def cluster(bucket):
-    """One node, whose file names the bucket."""
+    """A running single-node cluster that is configured to use the test's bucket."""
     with LocalCluster(nodes=1, settings=QUICK | {"remote_orphan_check_interval_ms": 1000}) as running:
         reconfigure(running, remote_storage_url=str(bucket))
         yield running
@@ -41,8 +41,8 @@ def objects_with(bucket, value):
     return [path for path in bucket.glob("topics/**/segments/*") if value in path.read_bytes()]
 
 
-def go_back_in_time(cluster, operator, directory):
-    """Upload two records, and start the node from a copy of its disk that has only the first, and lacks later metadata."""
+def restart_from_older_disk(cluster, operator, directory):
+    """Upload two records, and restart the node from an older disk copy, so that the bucket has newer metadata."""
     data_dir = cluster.nodes[0].data_dir
     cluster.create_topic("orders", partitions=1, configs=KEPT_LOCALLY)
     upload(cluster, b"first")
@@ -95,7 +95,7 @@ def test_a_second_cluster_gets_a_prefix_of_its_own(follow, cluster, bucket, tmp_
 
 def test_a_copy_of_a_cluster_runs_without_the_store(follow, cluster, bucket, tmp_path):
     with follow("ObjectStoreFails", cluster) as operator:
-        go_back_in_time(cluster, operator, tmp_path / "copy")
+        restart_from_older_disk(cluster, operator, tmp_path / "copy")
 
         reconfigure(cluster, remote_storage_url="")
         operator.run(
@@ -110,7 +110,7 @@ def test_a_copy_of_a_cluster_runs_without_the_store(follow, cluster, bucket, tmp
 
 def test_a_cluster_continues_without_the_newer_metadata(follow, cluster, bucket, tmp_path):
     with follow("ObjectStoreFails", cluster) as operator:
-        go_back_in_time(cluster, operator, tmp_path / "copy")
+        restart_from_older_disk(cluster, operator, tmp_path / "copy")
 
         (bucket / "metadata").rename(tmp_path / "metadata")
 
@@ -121,7 +121,7 @@ def test_a_cluster_continues_without_the_newer_metadata(follow, cluster, bucket,
 
 def test_a_new_cluster_is_built_from_the_newer_metadata(follow, cluster, bucket, tmp_path):
     with follow("ObjectStoreFails", cluster) as operator:
-        go_back_in_time(cluster, operator, tmp_path / "copy")
+        restart_from_older_disk(cluster, operator, tmp_path / "copy")
 
         (node,) = cluster.nodes
         cluster.stop(1)
@@ -182,7 +182,10 @@ def test_a_restored_object_is_found(follow, cluster, bucket):
 
 
 def test_groups_move_past_records_without_a_copy(follow, cluster, bucket):
-    """A scrape takes over a second here, because the node looks for the group's next record to measure its lag."""
+    """If records are lost from the bucket, resetting the group and deleting up to the gap clears the alert.
+
+    A scrape takes over a second here, because the node looks for the group's next record to measure its lag.
+    """
     with follow("RecordsMissingInBucket", cluster, scrape_s=4) as operator, Admin(cluster.bootstrap_servers) as admin:
         lose_second_record(cluster, bucket)
         admin.groups.commit("billing", {TopicPartition("orders", 0): 1})

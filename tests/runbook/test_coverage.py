@@ -1,4 +1,4 @@
-"""Each entry of the runbook has a scenario, and the scenarios run the commands that the page has now."""
+"""Tests that each runbook entry has a scenario, and that the scenarios run the entry's current commands."""
 
 import re
 

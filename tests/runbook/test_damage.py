@@ -1,4 +1,4 @@
-"""The entries about records that a disk has damaged, or that a leader lacked."""
+"""Tests of the runbook entries about corrupt records, and about committed records that a new leader lacks."""
 
 import shutil
 

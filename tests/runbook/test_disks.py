@@ -1,4 +1,4 @@
-"""The entries about disks that are full or slow."""
+"""Tests of the runbook entries about full or slow disks."""
 
 import errno
 import itertools
@@ -22,7 +22,7 @@ LEAST_FREE = 32 * MIB
 
 @pytest.fixture
 def small_cluster(tmp_path):
-    """One node with a disk of 160 MiB."""
+    """A running single-node cluster whose disk has 160 MiB."""
     settings = {
         "disk_free_min_bytes": LEAST_FREE,
         "segment_bytes": 4 * MIB,
@@ -37,7 +37,7 @@ def small_cluster(tmp_path):
 
 
 def fill_until_low(cluster, topic):
-    """Write 40 MiB of records that are two days old, and let another program take the rest of the room."""
+    """Write 40 MiB of two-day-old records, and fill the disk with a ballast file until its free space is too low."""
     cluster.create_topic(topic, partitions=1)
     commit(cluster, topic, *[LARGE_VALUE] * 80, timestamp=int(time.time() - 2 * 86_400) * 1000)
     data_dir = cluster.nodes[0].data_dir
@@ -104,7 +104,10 @@ def test_a_shorter_retention_ends_the_growth(follow, small_cluster):
 
 @pytest.mark.needs("mounts")
 def test_compaction_resumes_when_the_disk_has_room(follow, small_cluster):
-    """The disk runs out of inodes. A pass does not even begin on a disk that has too few free bytes."""
+    """Compaction that fails because the disk has no free inodes resumes once files are deleted.
+
+    The test exhausts inodes, because a pass does not even begin on a disk with too few free bytes.
+    """
     with follow("CompactionFails", small_cluster, range_s=15) as operator:
         small_cluster.create_topic("prices", partitions=6, configs={"segment.bytes": MIB})
         for partition in range(6):

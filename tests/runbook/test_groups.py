@@ -1,4 +1,4 @@
-"""The entries about consumer groups and share groups."""
+"""Tests of the runbook entries about consumer groups and share groups."""
 
 import time
 from contextlib import closing
@@ -37,7 +37,7 @@ def create_workers(cluster, operator):
 
 
 def finish_jobs(cluster, outcome=AcknowledgeType.ACCEPT):
-    """Let a worker finish the next jobs, and return their values."""
+    """Receive the next jobs with a share consumer, acknowledge them with `outcome`, and return their values."""
     with worker(cluster) as consumer:
         jobs = receive(consumer).values()
         for job in jobs:

@@ -1,4 +1,4 @@
-"""The entries about mirrors."""
+"""Tests of the runbook entries about mirrors."""
 
 import shutil
 from contextlib import ExitStack

@@ -1,4 +1,4 @@
-"""The entries about nodes that are down, cut off, slow or short of resources."""
+"""Tests of the runbook entries about nodes that are down, unreachable, slow or short of resources."""
 
 import resource
 import socket
@@ -17,7 +17,7 @@ pytestmark = SCENARIO
 
 
 def freeze(cluster, node_id, seconds):
-    """Give a node no CPU time for a while."""
+    """Pause a node's process for the given number of seconds."""
     cluster.pause(node_id)
     time.sleep(seconds)
     cluster.resume(node_id)
@@ -38,7 +38,7 @@ def test_a_crashed_node_is_started(follow):
         assert values_of(cluster, "orders") == [b"meanwhile"]
 
 
-def test_a_node_that_is_no_target_is_missed(follow):
+def test_node_missing_fires_while_a_node_is_no_scrape_target(follow):
     with LocalCluster(nodes=3) as cluster, follow("NodeMissing", cluster) as operator:
         cluster.kill(3)
         operator.set_targets(cluster.nodes[:2])
@@ -51,7 +51,7 @@ def test_a_node_that_is_no_target_is_missed(follow):
         operator.sees_recovery()
 
 
-def test_a_cluster_without_targets_is_missed(follow):
+def test_cluster_missing_fires_while_there_are_no_scrape_targets(follow):
     with LocalCluster(nodes=1) as cluster, follow("ClusterMissing", cluster) as operator:
         operator.set_targets([])
         operator.sees_alert()

@@ -1,4 +1,4 @@
-"""The entries about partitions that lack replicas."""
+"""Tests of the runbook entries about offline and under-replicated partitions."""
 
 import shutil
 import time
@@ -101,7 +101,7 @@ def test_another_node_takes_the_place_of_a_lost_one(follow):
 
 
 @pytest.mark.needs("cc")
-def test_the_isr_rests_when_the_disk_of_a_follower_is_fast_again(follow, tmp_path):
+def test_the_isr_stops_flapping_when_the_disk_of_a_follower_is_fast_again(follow, tmp_path):
     delays = Delays(tmp_path / "delays")
     with (
         LocalCluster(nodes=3, node_command=delays.node_command) as cluster,
@@ -110,13 +110,13 @@ def test_the_isr_rests_when_the_disk_of_a_follower_is_fast_again(follow, tmp_pat
         leader, follower = (node for node in (1, 2, 3) if node != cluster.controller())
         cluster.move(cluster.create_topic("orders", partitions=1), to=leader)
 
-        def slow_down_for_a_moment():
+        def slow_down_briefly():
             delays.set(cluster.pid(follower), sync_s=0.7)
             time.sleep(3)
             delays.set(cluster.pid(follower))
 
         with traffic(cluster, "orders"):
-            with repeating(slow_down_for_a_moment, pause_s=8):
+            with repeating(slow_down_briefly, pause_s=8):
                 operator.sees_alert()
                 assert f"node {follower}" in cluster.log(leader)
 

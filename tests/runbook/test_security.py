@@ -1,4 +1,4 @@
-"""The entries about the audit log, logins and certificates."""
+"""Tests of the runbook entries about the audit log, failed logins and expiring certificates."""
 
 import ssl
 
@@ -63,7 +63,7 @@ def test_a_renewed_certificate_is_read_without_a_restart(follow, run, tmp_path):
     certificate, key = certs / "listener-127.0.0.1.pem", certs / "listener-127.0.0.1.key"
 
     def renew(*options):
-        """Do what the linked page says: delete the two files, and run the command again."""
+        """Renew the listener's certificate as documented: delete it and its key, and run `quorumlog certs` again."""
         certificate.unlink(missing_ok=True)
         key.unlink(missing_ok=True)
         assert run("certs", "--dir", certs, "--cluster-id", "prod", "--listener", "127.0.0.1", *options).exit_code == 0

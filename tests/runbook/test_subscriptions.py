@@ -1,4 +1,4 @@
-"""The entries about push subscriptions."""
+"""Tests of the runbook entries about push subscriptions."""
 
 import pytest
 

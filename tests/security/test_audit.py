@@ -1,4 +1,4 @@
-"""The lines of the audit log: what they show, what they hide, and how many there may be."""
+"""Tests of the content, redaction and size limits of the audit log."""
 
 import json
 from typing import Any
@@ -18,7 +18,7 @@ def lines_of(trail: AuditTrail, now: float) -> list[dict[str, Any]]:
 
 
 def test_the_same_denial_is_counted() -> None:
-    """A client that tries again and again has two lines per round; another one has its own."""
+    """A repeated denial is logged once and then summarized with a count, separately for each principal."""
     trail = AuditTrail(node_id=1)
     for principal in ["User:alice"] * 1000 + ["User:bob"]:
         trail.add("denied", {"principal": principal}, now=1.0, wall_ms=1_700_000_000_123, is_repeatable=True)
@@ -31,7 +31,7 @@ def test_the_same_denial_is_counted() -> None:
 
 
 def test_a_flood_is_bounded_and_displaces_no_other_events(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What was left out is counted. Changes have room although denials have none."""
+    """Denials beyond the byte limit are dropped and counted, while change events are still logged."""
     monkeypatch.setattr(audit, "ROUND_BYTES_MAX", 10_000)
     trail = AuditTrail(node_id=1)
     for number in range(5_000):
@@ -45,8 +45,8 @@ def test_a_flood_is_bounded_and_displaces_no_other_events(monkeypatch: pytest.Mo
     assert left_out["count"] == 5_000 - (len(lines) - 1)
 
 
-def test_lines_that_nobody_takes_do_not_fill_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The disk hangs for an hour."""
+def test_the_buffer_of_unwritten_lines_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The audit buffer stays bounded if nothing drains it for an hour, as when the disk hangs."""
     monkeypatch.setattr(audit, "HELD_BYTES_MAX", 10_000)
     trail = AuditTrail(node_id=1)
     for second in range(3600):
@@ -55,7 +55,7 @@ def test_lines_that_nobody_takes_do_not_fill_the_memory(monkeypatch: pytest.Monk
 
 
 def test_no_secret_is_shown() -> None:
-    """Neither a password's hash nor the value of a setting that may be one."""
+    """An audited request omits password hashes, and hides the values of settings that may be secrets."""
     upsertion = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": b"secret"}
     body = {"deletions": [], "upsertions": [upsertion]}
     request = decode_request(ALTER_CREDENTIALS, 0, encode_request(ALTER_CREDENTIALS, 0, body))
@@ -68,7 +68,7 @@ def test_no_secret_is_shown() -> None:
 
 
 def test_long_requests_are_cut_off() -> None:
-    """A line has the first items and the number of the others."""
+    """A long list in an audited request is reduced to its first 200 items and a count of the rest."""
     names = [f"t{number}" for number in range(1_000)]
     request = decode_request(20, 5, encode_request(20, 5, {"topic_names": names}))
     items = redact_request(request, frozenset())["topic_names"]
@@ -76,7 +76,7 @@ def test_long_requests_are_cut_off() -> None:
 
 
 def test_errors_are_named_with_what_they_concern() -> None:
-    """The other items of the response are left out."""
+    """The audit log lists only the failed items of a response, each with its name and error."""
     topics = [{"name": "a", "error_code": ErrorCode.none}, {"name": "b", "error_code": ErrorCode.topic_already_exists}]
     assert errors_in({"topics": topics}) == [{"name": "b", "error": "TOPIC_ALREADY_EXISTS"}]
 

@@ -1,4 +1,4 @@
-"""Authorization by Kafka's rules, compared with a naive twin that looks at every rule for each question."""
+"""Tests of ACL authorization, compared with a naive implementation of Kafka's rules."""
 
 from dataclasses import replace
 from itertools import product
@@ -36,7 +36,7 @@ ACLS = st.builds(
 
 
 def naive(acls: set[Acl], policy: AccessPolicy, question: Question) -> bool:
-    """Every rule, every time."""
+    """Return whether the ACLs allow the request, by scanning every ACL without an index or a cache."""
     principal, host, operation, resource_type, name = question
     if principal in policy.super_users:
         return True
@@ -64,7 +64,7 @@ def naive(acls: set[Acl], policy: AccessPolicy, question: Question) -> bool:
 
 @given(st.sets(ACLS, max_size=8), st.tuples(PRINCIPALS, HOSTS, OPERATIONS, TYPES, NAMES), st.booleans())
 def test_decisions_are_those_of_the_naive_twin(acls: set[Acl], question: Question, allow_without_acl: bool) -> None:
-    """Any rules, any question: the same answer."""
+    """For random ACLs and requests, the indexed authorizer decides as the naive implementation does."""
     policy = AccessPolicy(True, ENFORCED.super_users, allow_without_acl)
     assert decide(AclIndex(acls).for_resource(*question[3:]), policy, question).is_allowed is naive(acls, policy, question)
 
@@ -89,7 +89,7 @@ ALICE = Client("10.0.0.1", principal=Principal("alice"))
 
 
 def test_a_change_of_the_rules_counts_at_once() -> None:
-    """What was remembered holds only for the rules by which it was decided."""
+    """Creating or deleting an ACL invalidates the authorizer's cached decisions immediately."""
     images = [Image("c")]
     judge = Authorizer(lambda: images[-1], ENFORCED)
     assert not judge.allows(ALICE, Operation.READ, ResourceType.TOPIC, "orders")
@@ -101,7 +101,10 @@ def test_a_change_of_the_rules_counts_at_once() -> None:
 
 @given(st.lists(st.tuples(ACLS, st.booleans()), max_size=12), st.tuples(PRINCIPALS, HOSTS, OPERATIONS, TYPES, NAMES))
 def test_rules_that_change_one_by_one_are_those_of_the_image(changes: list[tuple[Acl, bool]], question: Question) -> None:
-    """Also if a rule is created twice, or deleted without having existed."""
+    """An authorizer that applies ACL changes incrementally decides like one built from the final image.
+
+    The changes may create an ACL twice, or delete one that does not exist.
+    """
     images = [Image("c")]
     judge = Authorizer(lambda: images[-1], ENFORCED)
     for acl, is_in_force in changes:
@@ -115,7 +118,7 @@ def test_rules_that_change_one_by_one_are_those_of_the_image(changes: list[tuple
 
 
 def test_long_names_are_not_remembered() -> None:
-    """A client that asks for many groups with long names would otherwise fill the memory."""
+    """Decisions about very long resource names are not cached, so that a client cannot exhaust the memory."""
     judge = authorizer(rule("User:alice", Operation.READ, "o", pattern=PatternType.PREFIXED))
     for number in range(10):
         assert judge.allows(ALICE, Operation.READ, ResourceType.TOPIC, f"o{'x' * NAME_REMEMBERED_MAX}{number}")
@@ -123,12 +126,12 @@ def test_long_names_are_not_remembered() -> None:
 
 
 def test_without_enforcement_everybody_may_do_everything() -> None:
-    """A node without authentication is as it was before there were rules."""
+    """If authorization is not enforced, a request is allowed without any ACL."""
     assert authorizer(policy=AccessPolicy()).allows(ALICE, Operation.DELETE, ResourceType.TOPIC, "orders")
 
 
 def test_the_deciding_rule_is_named() -> None:
-    """An operator is told which rule denied."""
+    """`explain` returns the ACL that denied a request."""
     denial = rule("User:*", Operation.ALL, permission=Permission.DENY)
     judge = authorizer(rule("User:alice", Operation.READ), denial)
     question = ("User:alice", "10.0.0.1", Operation.READ, ResourceType.TOPIC, "orders")
@@ -136,8 +139,8 @@ def test_the_deciding_rule_is_named() -> None:
 
 
 @given(st.sets(ACLS, max_size=6), OPERATIONS, TYPES)
-def test_any_resource_is_one_that_exists_for_the_rules(acls: set[Acl], operation: Operation, resource_type: ResourceType) -> None:
-    """`allows_any` says yes exactly if one of the names for which there are rules, or a longer one, is allowed."""
+def test_allows_any_matches_a_check_of_each_name(acls: set[Acl], operation: Operation, resource_type: ResourceType) -> None:
+    """`allows_any` is true exactly if the ACLs allow the operation for at least one resource name."""
     judge = authorizer(*acls)
     names = {acl.resource_name for acl in acls if (acl.pattern_type, acl.resource_name) != (PatternType.LITERAL, "*")} | {"zzz"}
     names |= {name + "zzz" for name in names}
@@ -152,7 +155,7 @@ OPEN_WITHOUT_ACL = replace(ENFORCED, allow_without_acl=True)
 
 
 def allow(name: str, principal: str = "User:alice", operation: Operation = READ) -> Acl:
-    """A name that ends in `...` is a prefix."""
+    """Return an ALLOW ACL for a topic, or for a topic prefix if `name` ends in `...`."""
     pattern = PatternType.PREFIXED if name.endswith("...") else PatternType.LITERAL
     return rule(principal, operation, name.removesuffix("..."), pattern=pattern)
 
@@ -240,7 +243,7 @@ def test_some_resource_is_allowed_unless_denials_cover_all_permissions(acls: lis
 
 
 def test_a_deleted_rule_ends_at_once_and_leaves_similar_rules_in_force() -> None:
-    """Each rule is created and then deleted, beside others about the same resource or with a prefix of the same length."""
+    """Creating or deleting an ACL does not affect other ACLs for the same resource or an equally long prefix."""
     acls = [allow("a..."), allow("b..."), allow("c"), allow("c", "User:bob"), allow("c", operation=WRITE), deny("ab")]
     images = [Image("c")]
     judge = Authorizer(lambda: images[-1], ENFORCED)

@@ -1,4 +1,4 @@
-"""The credentials of HTTP's Basic scheme."""
+"""Tests of parsing the credentials of HTTP Basic authentication."""
 
 from base64 import b64encode
 

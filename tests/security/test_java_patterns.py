@@ -1,4 +1,4 @@
-"""Mapping rules use the regular expressions of Java. The expected names are those of Java 17."""
+"""Tests that principal mapping rules interpret regular expressions as Java 17 does."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Names of clients with certificates. Java 17 and Kafka 4.3.1 have given the same answers."""
+"""Tests of the principal names derived from client certificates, with results from Java 17 and Kafka 4.3.1."""
 
 from pathlib import Path
 
@@ -32,7 +32,7 @@ from tests.node.certificates import Authority, Subject
     ],
 )  # fmt: skip
 def test_the_name_is_that_of_java(tmp_path: Path, subject: Subject, name: str) -> None:
-    """ACLs and rules that were written for Kafka apply."""
+    """A certificate's subject is formatted as Java formats it, so that ACLs and rules written for Kafka apply."""
     pem = Authority(tmp_path).pair("client", subject).certificate.read_bytes()
     assert subject_name(x509.load_pem_x509_certificate(pem).public_bytes(Encoding.DER)) == name
 
@@ -51,12 +51,12 @@ def test_the_name_is_that_of_java(tmp_path: Path, subject: Subject, name: str) -
     ],
 )
 def test_the_first_rule_that_matches_applies(rules: str, subject: str, name: str | None) -> None:
-    """The replacement is that of Java's regular expressions."""
+    """The first matching mapping rule gives the principal name, using Java's replacement syntax."""
     assert name_of(subject, parse_rules(rules)) == name
 
 
 @pytest.mark.parametrize("rules", ["default", "RULE:a/x", "RULE:a/x/l", "RULE:a/x/L/U", "DEFAULT DEFAULT", "RULE:(/x/"])
 def test_a_wrong_rule_is_refused(rules: str) -> None:
-    """Rather than ignored: a client would get another name than its operator thinks."""
+    """A malformed mapping rule is refused, because ignoring it would give clients unexpected principal names."""
     with pytest.raises(ValueError, match=r"DEFAULT or RULE|is not valid"):
         parse_rules(f"DEFAULT,{rules}")

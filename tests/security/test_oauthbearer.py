@@ -1,4 +1,4 @@
-"""OAUTHBEARER: a token is accepted if its signature and all of its claims are right, and only then."""
+"""Tests that SASL OAUTHBEARER accepts a token only if its signature and all its claims are valid."""
 
 import base64
 import hmac
@@ -39,7 +39,7 @@ def check(token: str, rules: TokenRules = RULES) -> Authenticated:
 
 
 def test_a_token_names_its_user_until_it_expires() -> None:
-    """Signed with any of the provider's keys; its clock may differ a little."""
+    """A token signed with any of the provider's keys authenticates its subject, allowing for 30 s of clock skew."""
     alice = Authenticated(Principal("alice"), expires_ms=(NOW_S + 60 + 30) * 1000)
     assert check(signed()) == check(signed(EC, "ES256", {"nonce": "of a provider"})) == alice
     assert check(signed(exp=NOW_S - 29, nbf=NOW_S + 29)).principal == Principal("alice")
@@ -57,13 +57,13 @@ def test_a_token_names_its_user_until_it_expires() -> None:
     ],
 )  # fmt: skip
 def test_each_claim_must_be_right(claims: dict[str, Any]) -> None:
-    """A missing one is as bad as a wrong one."""
+    """A token is refused if it is oversized, or if any required claim is missing or wrong."""
     with pytest.raises(AuthenticationFailed):
         check(signed(**claims))
 
 
 def test_only_the_provider_can_sign() -> None:
-    """Not a stranger, not nobody, and not a client that takes the public key for a shared secret."""
+    """A token is refused if it is unsigned, altered, signed by another key, or HMAC-signed with the public key."""
     with pytest.raises(UnknownKey):
         check(signed(STRANGER))
     header, claims, signature = signed().split(".")
@@ -83,7 +83,7 @@ def test_only_the_provider_can_sign() -> None:
 
 
 def test_shared_secrets_are_not_among_the_keys() -> None:
-    """Nor are keys for encryption; unknown kinds are left out."""
+    """Loading a key set skips shared secrets, encryption keys and unknown key types, and fails if none is left."""
     usable = RSA.as_dict(private=False)
     others = [{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "new"}, {"kty": "RSA"}, {**usable, "use": "enc"}, 7]
     assert len(public_keys({"keys": [*others, usable]}).keys) == 1
@@ -94,7 +94,7 @@ def test_shared_secrets_are_not_among_the_keys() -> None:
 
 
 def test_the_message_of_the_client_holds_the_token() -> None:
-    """With extensions, and with the own name as the authorization id."""
+    """An OAUTHBEARER message may have extensions, and may give only the token's own user as authorization id."""
     for start, end in (("n,,", ""), ("n,a=alice,", "traceId=1\x01")):
         exchange = BearerExchange(KEYS, RULES, NOW_S * 1000)
         step = exchange.step(f"{start}\x01auth=Bearer {signed()}\x01{end}\x01".encode())
@@ -117,7 +117,7 @@ PIECES = st.binary(max_size=20) | JSON.map(lambda value: json.dumps(value).encod
 
 @given(st.lists(PIECES, max_size=5))
 def test_hostile_tokens_only_fail(pieces: list[bytes]) -> None:
-    """Whatever the parts of a token are, it is refused by AuthenticationFailed."""
+    """A token made of arbitrary parts raises AuthenticationFailed, and no other exception."""
     token = ".".join(map(encoded, pieces))
     with pytest.raises(AuthenticationFailed):
         check(token)
@@ -148,7 +148,7 @@ def test_a_refusal_names_what_is_wrong_with_the_signature() -> None:
 
 
 def test_each_public_key_algorithm_is_accepted_and_no_shared_secret() -> None:
-    """Also if such a secret were among the keys."""
+    """A PS512 token is accepted, but an HS256 token is refused even if its secret is in the key set."""
     assert check(signed(algorithm="PS512")).principal == Principal("alice")
     secret = OctKey.generate_key(256, auto_kid=True)
     with pytest.raises(AuthenticationFailed, match="not signed with one of"):

@@ -1,4 +1,4 @@
-"""Limits by Kafka's order, and rates on virtual time, both compared with a naive twin."""
+"""Tests of quota precedence and of rate accounting, compared with naive implementations."""
 
 from collections import Counter
 
@@ -26,7 +26,7 @@ SEPARATE_FOR_BOTH, SEPARATE_FOR_USER = {0, 1, 3, 4}, {2, 5}
 
 @given(held=st.sets(st.integers(0, len(ORDER) - 1)))
 def test_the_most_precise_limit_applies(held: set[int]) -> None:
-    """The first in Kafka's order that exists, shared by the clients for which the same entity was named."""
+    """The first quota in Kafka's precedence order applies, and its entity decides which clients share it."""
     limits = PersistentMap({QuotaEntity(*ORDER[index]): PersistentMap({PRODUCER_BYTE_RATE: index + 1.0}) for index in held})
     found = limit_of_client(limits, PRODUCER_BYTE_RATE, "alice", "app")
     if not held:
@@ -53,7 +53,7 @@ def test_each_kind_of_limit_applies_if_there_is_no_more_precise_one(index: int) 
 
 @given(steps=st.lists(st.tuples(st.integers(0, 15), st.integers(1, 1_000)), min_size=1, max_size=40))
 def test_no_period_has_more_than_its_share_and_the_reserve(steps: list[tuple[int, int]]) -> None:
-    """The wait ends when every period until now is within ten seconds' worth more than its length. Compared with a naive twin."""
+    """The throttle time ensures that no period exceeds the rate by more than a ten-second burst."""
     reserve, now, limit, used = Reserve(burst_s=10.0), 0, 50.0, list[tuple[int, int]]()
     for pause, amount in steps:
         now += pause
@@ -62,8 +62,8 @@ def test_no_period_has_more_than_its_share_and_the_reserve(steps: list[tuple[int
         assert reserve.use(amount, limit, now) == pytest.approx(excess, abs=1e-6)
 
 
-def test_a_client_that_waits_as_told_keeps_to_its_limit() -> None:
-    """It sends as much as it can for an hour. After the burst of the start, every second has the same share."""
+def test_a_client_that_obeys_throttling_keeps_to_its_limit() -> None:
+    """A greedy client that obeys its throttle times sends one initial burst, and then its quota every second."""
     reserve, now, sent = Reserve(burst_s=10.0), 0.0, Counter[int]()
     while now < 3600:
         sent[int(now)] += 100
@@ -72,22 +72,22 @@ def test_a_client_that_waits_as_told_keeps_to_its_limit() -> None:
     assert {sent[second] for second in range(1, 3600)} <= {900, 1000, 1100}
 
 
-def test_what_would_need_too_long_a_wait_is_forgiven() -> None:
-    """One very slow request does not slow down its client for minutes."""
+def test_usage_beyond_the_maximum_throttle_time_is_dropped() -> None:
+    """Usage beyond the maximum throttle time is dropped, so one costly request does not delay a client for minutes."""
     reserve = Reserve(burst_s=10.0)
     assert reserve.use(100_000, 100.0, now=5.0, wait_max_s=1.0) == 1.0
     assert reserve.use(0, 100.0, now=6.0, wait_max_s=1.0) == 0.0
 
 
 def test_a_lower_limit_does_not_punish_what_the_former_one_allowed() -> None:
-    """A client that used half of its reserve has half of the new one."""
+    """After its quota is lowered, a client that had used half of its burst allowance has half of the new one."""
     reserve = Reserve(burst_s=10.0)
     assert reserve.use(500_000_000, 100_000_000.0, now=5.0) == -5.0
     assert reserve.use(1_000, 1_000.0, now=5.0) == -4.0
 
 
 def test_partitions_are_changed_in_bursts() -> None:
-    """Eleven seconds' worth at once; what was taken beyond that must be earned first."""
+    """The partition mutation quota allows a burst of eleven seconds' worth, and throttles any excess."""
     usage = QuotaUsage(PersistentMap({QuotaEntity("alice"): PersistentMap({CONTROLLER_MUTATION_RATE: 2.0})}))
     limit = usage.limit(CONTROLLER_MUTATION_RATE, "alice", "any")
     assert limit is not None
@@ -95,8 +95,8 @@ def test_partitions_are_changed_in_bursts() -> None:
     assert usage.use(CONTROLLER_MUTATION_RATE, limit, 0, now=8.0) == 2
 
 
-def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """However many addresses come by, only the last ones are remembered; one that goes on is not forgotten."""
+def test_the_number_of_tracked_addresses_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Quota usage is tracked for a bounded number of recent addresses, and an active address is not evicted."""
     monkeypatch.setattr(quotas, "REMEMBERED_MAX", 10)
     usage = QuotaUsage(PersistentMap({QuotaEntity(ip=EACH): PersistentMap({CONNECTION_CREATION_RATE: 1.0})}))
     for number in range(100):

@@ -1,4 +1,4 @@
-"""SCRAM and PLAIN against the vectors of the RFC, another implementation of the client's side, and hostile messages."""
+"""Tests of SASL SCRAM and PLAIN with the RFC's test vectors, aiokafka's client, and hostile messages."""
 
 import base64
 import hashlib
@@ -27,8 +27,8 @@ SALT, ITERATIONS = b"pepper and salt", 16  # few, for the sake of time
 
 
 def credential(mechanism: ScramMechanism, password: str, salt: bytes = SALT, iterations: int = ITERATIONS) -> ScramCredential:
-    found = salted(mechanism, password, salt=salt, iterations=iterations)
-    return credential_of(mechanism, found, salt=salt, iterations=iterations)
+    salted_password = salted(mechanism, password, salt=salt, iterations=iterations)
+    return credential_of(mechanism, salted_password, salt=salt, iterations=iterations)
 
 
 def accounts(*users: tuple[str, ScramMechanism, str]) -> Accounts:
@@ -37,7 +37,7 @@ def accounts(*users: tuple[str, ScramMechanism, str]) -> Accounts:
 
 
 def log_in(exchange: ScramExchange, name: str, password: str, extension: str = "") -> Authenticated | None:
-    """With the client of aiokafka, which also verifies the server."""
+    """Complete a SCRAM exchange with aiokafka's client, which also verifies the server, and return the result."""
     client = ScramAuthenticator(
         loop=None, sasl_plain_username=name, sasl_plain_password=password, sasl_mechanism=exchange.mechanism.sasl_name
     )
@@ -50,7 +50,7 @@ def log_in(exchange: ScramExchange, name: str, password: str, extension: str = "
 
 
 def test_scram_answers_as_the_rfc_says() -> None:
-    """The conversation of RFC 7677, section 3, byte by byte."""
+    """The SCRAM server reproduces the example exchange of RFC 7677, section 3, byte for byte."""
     salt = base64.b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
     users = Accounts({("user", SHA_256): credential(SHA_256, "pencil", salt, 4096)}, b"secret")
     exchange = ScramExchange(SHA_256, users, nonce="%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0")
@@ -65,7 +65,7 @@ def test_scram_answers_as_the_rfc_says() -> None:
 
 @MECHANISMS
 def test_a_client_logs_in_with_its_password_only(mechanism: ScramMechanism) -> None:
-    """A wrong password and an unknown user get the same answer."""
+    """SCRAM accepts the right password, and gives the same error for a wrong password and an unknown user."""
     users = accounts(("a=b,c", mechanism, "right"))
     assert log_in(ScramExchange(mechanism, users, "n"), "a=b,c", "right") == Authenticated(
         Principal("a=b,c"), mechanism=mechanism
@@ -79,8 +79,11 @@ def test_a_client_logs_in_with_its_password_only(mechanism: ScramMechanism) -> N
 
 
 @pytest.mark.parametrize(("nonce", "is_right"), [("clientclientserver", True), ("client", False), ("otherclientserver", False)])
-def test_a_client_that_repeats_its_nonce(nonce: str, is_right: bool) -> None:
-    """librdkafka before 2.6.1 puts its own nonce once more before that of the server; anything else is refused."""
+def test_scram_tolerates_a_doubled_client_nonce(nonce: str, is_right: bool) -> None:
+    """SCRAM accepts a final nonce with the client's part doubled, as librdkafka before 2.6.1 sends it.
+
+    Other mismatching nonces are refused.
+    """
     exchange = ScramExchange(SHA_256, accounts(("user", SHA_256, "right")), nonce="server")
     first = exchange.step(b"n,,n=user,r=client").reply
     last = f"c=biws,r={nonce}".encode()
@@ -94,8 +97,8 @@ def test_a_client_that_repeats_its_nonce(nonce: str, is_right: bool) -> None:
             exchange.step(last + b",p=" + proof)
 
 
-def test_a_token_without_its_extension() -> None:
-    """Clients that lack `tokenauth=true`, such as librdkafka, can use tokens all the same, with PLAIN, too."""
+def test_a_delegation_token_works_without_the_tokenauth_extension() -> None:
+    """A delegation token works with SCRAM and PLAIN without `tokenauth=true`, which librdkafka cannot send."""
     token_id, secret = token_id_of(bytes(16)), "s" * 32
     tokens = {token_id: DelegationToken("User:alice", "User:alice", (), issued_ms=0, expires_ms=7, max_ms=9)}
     users, password = Accounts({}, b"s", partial(account_of_token, tokens, secret, 6)), password_of(hmac_of(secret, token_id))
@@ -105,7 +108,7 @@ def test_a_token_without_its_extension() -> None:
 
 
 def test_a_token_is_verified_by_its_own_credential() -> None:
-    """With `tokenauth=true` (KIP-48) the name is a token's id, and the client becomes the owner of the token until it expires."""
+    """With `tokenauth=true`, the user name is a token id, and logs in as the token's owner until expiry (KIP-48)."""
     token_id, secret = token_id_of(bytes(16)), "s" * 32
     tokens = {token_id: DelegationToken("User:alice", "User:alice", (), issued_ms=0, expires_ms=7, max_ms=9)}
     password = password_of(hmac_of(secret, token_id))
@@ -123,7 +126,7 @@ def test_a_token_is_verified_by_its_own_credential() -> None:
 
 
 def test_an_unknown_user_has_a_salt_like_everybody() -> None:
-    """The same for each attempt, another one for each name, and of the usual length."""
+    """An unknown user gets a stable, distinct fake salt with a real user's length and iteration count."""
     users = accounts(("alice", SHA_256, "right"))
     alice, bob, carol = (users.of_user(name, SHA_256).credential for name in ("alice", "bob", "carol"))
     assert bob == users.of_user("bob", SHA_256).credential
@@ -134,7 +137,10 @@ def test_an_unknown_user_has_a_salt_like_everybody() -> None:
 
 @MECHANISMS
 def test_no_user_has_a_salt_length_or_iterations_that_unknown_users_lack(mechanism: ScramMechanism) -> None:
-    """Users that different tools have created differ from each other, and so do the mechanisms."""
+    """The fake credentials of unknown users cover every salt length and iteration count that real users have.
+
+    These parameters differ between mechanisms, and between the tools that create users.
+    """
     credentials = {
         ("admin", SHA_256): credential(SHA_256, "a", bytes(32), 16),
         ("alice", SHA_256): credential(SHA_256, "b", bytes(25), 32),
@@ -163,7 +169,7 @@ def test_no_user_has_a_salt_length_or_iterations_that_unknown_users_lack(mechani
     ],
 )
 def test_plain_takes_the_password_of_any_credential(message: bytes, is_right: bool) -> None:
-    """alice has a credential of one mechanism, bob of the other one; nobody may act as another user."""
+    """PLAIN checks the password against a SCRAM credential of either mechanism, and refuses impersonation."""
     exchange = PlainExchange(accounts(("alice", SHA_256, "right"), ("bob", SHA_512, "other")))
     if is_right:
         assert exchange.step(message).authenticated is not None
@@ -172,8 +178,8 @@ def test_plain_takes_the_password_of_any_credential(message: bytes, is_right: bo
             exchange.step(message)
 
 
-def test_a_password_is_verified_at_length_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Unless it is wrong, or the credential has changed since."""
+def test_a_verified_password_is_not_hashed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """PLAIN caches a verified password, and hashes again only for a failed login or a changed credential."""
     users = accounts(("alice", SHA_512, "right"))
     PlainExchange(users).step(b"\0alice\0right")
     hashed: list[str] = []
@@ -194,7 +200,7 @@ HOSTILE = st.lists(PIECES | st.binary(max_size=8), max_size=8).map(b"".join)
 
 @given(st.lists(HOSTILE, min_size=1, max_size=2))
 def test_no_message_without_the_password_does_more_than_fail(messages: list[bytes]) -> None:
-    """Whatever a client sends, it is refused by AuthenticationFailed, or asked for a proof."""
+    """Arbitrary SCRAM messages never authenticate, and raise no exception other than AuthenticationFailed."""
     exchange = ScramExchange(SHA_256, accounts(("alice", SHA_256, "right")), "n")
     try:
         for message in messages:
@@ -204,7 +210,10 @@ def test_no_message_without_the_password_does_more_than_fail(messages: list[byte
 
 
 def test_a_password_of_a_mechanism_that_is_not_offered_counts_only_if_the_user_has_no_other() -> None:
-    """Kafka's tools replace the credential of one mechanism, and leave the other one."""
+    """A credential of a disabled SCRAM mechanism verifies a password only if the user has no other credential.
+
+    Kafka's tools replace the credential of one mechanism, and leave the other with the old password.
+    """
     held = {
         ("ann", SHA_256): credential(SHA_256, "old"),
         ("ann", SHA_512): credential(SHA_512, "new"),
@@ -237,20 +246,20 @@ def test_the_last_message_must_continue_the_first_one(last: bytes) -> None:
 def test_a_session_ends_with_its_credential_or_at_the_limit_of_the_node(
     expires_ms: int | None, lifetime_max_ms: int, lifetime_ms: int
 ) -> None:
-    """A lifetime of 0 has no end."""
+    """A SASL session ends at the earlier of the credential's expiry and the node's limit, where 0 means no limit."""
     session, alice = SaslSession(), Authenticated(Principal("alice"), expires_ms)
     assert session.complete(alice, now=5.0, wall_ms=1_000, lifetime_max_ms=lifetime_max_ms) == lifetime_ms
     assert session.ends_at == (5.0 + lifetime_ms / 1000 if lifetime_ms else float("inf"))
 
 
 def test_a_credential_that_expires_now_begins_no_session() -> None:
-    """Its lifetime of 0 would stand for a session without an end."""
+    """A credential that expires exactly now is refused, because a lifetime of 0 would mean an unlimited session."""
     with pytest.raises(AuthenticationFailed, match="has expired"):
         SaslSession().complete(Authenticated(Principal("alice"), 1_000), now=5.0, wall_ms=1_000, lifetime_max_ms=0)
 
 
 def test_a_node_without_a_secret_accepts_no_token() -> None:
-    """Anybody could compute the password of a token from its id."""
+    """With an empty secret, delegation tokens are refused, because their passwords would follow from their ids."""
     token_id = token_id_of(bytes(16))
     tokens = {token_id: DelegationToken("User:alice", "User:alice", (), issued_ms=0, expires_ms=7, max_ms=9)}
     assert account_of_token(tokens, "", 6, token_id, SHA_256) is None

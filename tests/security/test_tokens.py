@@ -1,4 +1,4 @@
-"""Delegation tokens: who gets which, how long it lives, and that nobody can forge one."""
+"""Tests of the creation, renewal, expiry and HMAC verification of delegation tokens."""
 
 from dataclasses import replace
 from functools import partial
@@ -30,7 +30,7 @@ def refused(code: ErrorCode) -> "pytest.RaisesExc[ClusterError]":
 
 
 def test_only_the_secret_makes_a_valid_hmac() -> None:
-    """The HMAC leads to its token; one byte more or less, or another secret, leads to nothing."""
+    """A delegation token is found by its exact HMAC, but not by an altered HMAC or one from another secret."""
     token_id = token_id_of(b"\xff" * 16)
     code = hmac_of(SECRET, token_id)
     assert find({token_id: TOKEN}, SECRET, code) == (token_id, TOKEN)
@@ -43,21 +43,21 @@ def test_only_the_secret_makes_a_valid_hmac() -> None:
     ("lifetime_ms", "ends"),
     [(-1, (100, 1_000)), (0, (100, 1_000)), (1, (1, 1)), (500, (100, 500)), (50, (50, 50)), (5_000, (100, 1_000))],
 )
-def test_lifetimes(lifetime_ms: int, ends: tuple[int, int]) -> None:
-    """A client can only shorten the life of a token."""
+def test_a_requested_lifetime_can_only_shorten_a_token(lifetime_ms: int, ends: tuple[int, int]) -> None:
+    """A requested lifetime can shorten a delegation token's life, but cannot exceed the node's limits."""
     token = new_token(owner="User:a", requester="User:a", renewers=(), lifetime_ms=lifetime_ms, limits=LIMITS, now_ms=0)
     assert (token.expires_ms, token.max_ms) == ends
 
 
 def test_only_users_have_tokens() -> None:
-    """As in Kafka, neither groups nor nobody."""
+    """A token renewer must be a named `User` principal, as in Kafka."""
     for renewer in ("Group:g", "User:"):
         with refused(ErrorCode.invalid_principal_type):
             new_token(owner="User:a", requester="User:a", renewers=(renewer,), lifetime_ms=0, limits=LIMITS, now_ms=0)
 
 
-def test_failed_syncs() -> None:
-    """Owner and renewers can postpone the end, not beyond the longest life, and not after the end."""
+def test_the_owner_or_a_renewer_can_renew_an_unexpired_token() -> None:
+    """The owner or a renewer can extend an unexpired token, up to its maximum lifetime."""
     assert renewed(TOKEN, by="User:bob", period_ms=50, limits=LIMITS, now_ms=90).expires_ms == 140
     late = replace(TOKEN, expires_ms=990)
     assert renewed(late, by="User:alice", period_ms=-1, limits=LIMITS, now_ms=980).expires_ms == 1_000
@@ -67,8 +67,8 @@ def test_failed_syncs() -> None:
         renewed(TOKEN, by="User:alice", period_ms=50, limits=LIMITS, now_ms=100)
 
 
-def test_an_early_end() -> None:
-    """At once or after a time, by a party to the token only."""
+def test_the_owner_can_expire_a_token_early() -> None:
+    """The owner can expire a token at once or after a period, but an unrelated user cannot."""
     assert expiring(TOKEN, by="User:alice", period_ms=-1, now_ms=500) is None
     assert expiring(TOKEN, by="User:alice", period_ms=5, now_ms=10) == replace(TOKEN, expires_ms=15)
     with refused(ErrorCode.delegation_token_owner_mismatch):
@@ -76,7 +76,7 @@ def test_an_early_end() -> None:
 
 
 def test_expired_tokens_are_found() -> None:
-    """In one order on each node."""
+    """`expired` returns the ids of the expired tokens in sorted order, so that all nodes agree."""
     assert expired({"b": TOKEN, "a": TOKEN, "c": replace(TOKEN, expires_ms=101)}, 100) == ["a", "b"]
 
 

@@ -1,4 +1,4 @@
-"""The simulator's command.
+"""The command line interface of the deterministic cluster simulator.
 
 python -m tests.sim --seed 7              one run, and what happened if it failed
 python -m tests.sim --seeds 1..5000       many, on all cores
@@ -79,17 +79,17 @@ def main(
     jobs: int | None,
     output: str,
 ) -> None:
-    """Whole clusters on virtual time, their faults drawn from seeds."""
+    """Simulate entire clusters in virtual time, with random faults that a seed determines."""
     if context.invoked_subcommand is not None:
         return
     if seed is not None:
         with planted(plant):
             result = run_seed(seed, workload)
-        tell_one(result, DRAWINGS[workload](seed), output)
+        report_run(result, DRAWINGS[workload](seed), output)
     elif plant is not None:
         raise click.UsageError("--plant needs --seed N; `python -m tests.sim.mutants --names NAME` tries many seeds")
     elif seeds is not None:
-        tell_many(parse_seeds(seeds), partial(run_seed, workload=workload), output, jobs=jobs)
+        run_and_summarize(parse_seeds(seeds), partial(run_seed, workload=workload), output, jobs=jobs)
     else:
         raise click.UsageError("give --seed N or --seeds A..B")
 
@@ -99,10 +99,10 @@ def main(
 @click.option("--jobs", type=click.IntRange(min=1), help="How many at a time; by default one a core.")
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
 def fresh(count: int, jobs: int | None, output: str) -> None:
-    """Run every workload with seeds that begin at a random number."""
+    """Run every workload with a range of seeds that starts at a random number."""
     first = random.randrange(1 << 20, 1 << 30)
     console.print(f"seeds {first}..{first + count - 1} of {', '.join(DRAWINGS)}", highlight=False)
-    tell_many(list(product(range(first, first + count), DRAWINGS)), run_workload, output, jobs=jobs)
+    run_and_summarize(list(product(range(first, first + count), DRAWINGS)), run_workload, output, jobs=jobs)
 
 
 @main.command()
@@ -110,15 +110,15 @@ def fresh(count: int, jobs: int | None, output: str) -> None:
 @workload_option
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
 def meta(seeds: str, workload: str, output: str) -> None:
-    """Run each seed twice: a simulator that is not repeatable proves nothing."""
-    tell_many(parse_seeds(seeds), partial(run_twice, workload=workload), output)
+    """Run each seed twice, and check that both runs produce the same trace."""
+    run_and_summarize(parse_seeds(seeds), partial(run_twice, workload=workload), output)
 
 
 @main.command()
 @click.option("--seconds", type=click.FloatRange(min=1.0), default=60.0, show_default=True, help="To simulate.")
 @click.option("--rounds", type=click.IntRange(min=1), default=3, show_default=True)
 def speed(seconds: float, rounds: int) -> None:
-    """Simulated seconds for each second of CPU time: three nodes, 50 operations a second, no faults."""
+    """Measure the simulated seconds per CPU second, with three nodes, 50 operations per second and no faults."""
     for number in range(rounds):
         result = run_plan(healthy_plan(number, seconds))
         if result.failure is not None:
@@ -132,7 +132,7 @@ def speed(seconds: float, rounds: int) -> None:
 @plant_option
 @workload_option
 def shrink_command(seed: int, plant: str | None, workload: str) -> None:
-    """Leave out faults and operations while the run still fails in the same way."""
+    """Minimize a failing seed by removing faults and operations while the run still fails in the same way."""
     with planted(plant), console.status("shrinking") as status:
         shrinker = Shrinker(DRAWINGS[workload](seed), progress=lambda text: status.update(f"shrinking: {text}"))
         shrinker.shrink()
@@ -140,7 +140,7 @@ def shrink_command(seed: int, plant: str | None, workload: str) -> None:
     others = (*(groups.ops if groups is not None else ()), *(transactions.ops if transactions is not None else ()))
     for operation in (*shrinker.plan.workload.ops, *others):
         click.echo(f"  {operation}")
-    tell_one(replace(shrinker.result, again=again(seed, workload)), shrinker.plan, "table")
+    report_run(replace(shrinker.result, again=again(seed, workload)), shrinker.plan, "table")
 
 
 @main.command("keep")
@@ -150,7 +150,7 @@ def shrink_command(seed: int, plant: str | None, workload: str) -> None:
 @click.option("--shrink", "is_shrunk", is_flag=True, help="First leave out what the failure does not need.")
 @workload_option
 def keep_command(name: str, seed: int, why: str, is_shrunk: bool, workload: str) -> None:
-    """Write what a seed draws to tests/sim/plans, where it stays the same when the drawing changes."""
+    """Save a seed's plan in tests/sim/plans, so that changes to the plan generator do not affect it."""
     plan = DRAWINGS[workload](seed)
     if is_shrunk:
         with console.status("shrinking") as status:
@@ -164,17 +164,17 @@ def keep_command(name: str, seed: int, why: str, is_shrunk: bool, workload: str)
 @click.argument("names", nargs=-1)
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
 def again_command(names: tuple[str, ...], output: str) -> None:
-    """Run kept plans: those that are named, or all. One alone is told in full."""
+    """Run the named saved plans, or all of them, and print the details if only one is named."""
     if unknown := set(names) - set(kept.names()):
         raise click.BadParameter(f"{', '.join(sorted(unknown))}; there are {', '.join(kept.names())}")
     if len(names) == 1:
-        tell_one(kept.run_kept(names[0]), kept.load(names[0]), output)
+        report_run(kept.run_kept(names[0]), kept.load(names[0]), output)
     else:
-        tell_many(names or kept.names(), kept.run_kept, output)
+        run_and_summarize(names or kept.names(), kept.run_kept, output)
 
 
-def tell_one(result: Result, plan: Plan, output: str) -> None:
-    """Print a run; exit status 1 if it failed."""
+def report_run(result: Result, plan: Plan, output: str) -> None:
+    """Print the plan and the result of one simulation, and exit with status 1 if it failed."""
     if output == "json":
         click.echo(json.dumps(asdict(result)))
     else:
@@ -200,8 +200,8 @@ def tell_one(result: Result, plan: Plan, output: str) -> None:
         sys.exit(1)
 
 
-def tell_many(items: Collection[Item], run: Callable[[Item], Result], output: str, *, jobs: int | None = None) -> None:
-    """Run and sum up; exit status 1 if any failed."""
+def run_and_summarize(items: Collection[Item], run: Callable[[Item], Result], output: str, *, jobs: int | None = None) -> None:
+    """Run one simulation per item, print a summary, and exit with status 1 if any failed."""
     results: list[Result] = []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn(), TimeRemainingColumn())
     with Progress(*columns, console=console) as progress:
@@ -243,10 +243,10 @@ def _print_table(results: list[Result], failed: list[Result]) -> None:
     table.add_column("how many", justify="right")
     for name, value in _sums(results).items():
         table.add_row(name.replace("_", " "), f"{value:,}")
-    struck: Counter[str] = Counter()
+    fault_counts: Counter[str] = Counter()
     for result in results:
-        struck.update(result.struck)
-    for kind, count in sorted(struck.items()):
+        fault_counts.update(result.struck)
+    for kind, count in sorted(fault_counts.items()):
         table.add_row(f"fault: {kind}", f"{count:,}")
     for kind, count in Counter(result.kind for result in failed).most_common():
         table.add_row(f"FAILED {kind}", f"{count:,}")

@@ -1,6 +1,7 @@
-"""Runs the product's blocking `Admin` on virtual time and simulated connections, so that commands are tested as they are.
+"""An adapter that runs the product's blocking `Admin` client unchanged in virtual time, on simulated connections.
 
-A call runs in a greenlet. If it sleeps or reads, its task awaits that. What it would do in threads, it does in sequence.
+Each call runs in a greenlet. When the call sleeps or reads, its asyncio task awaits that operation. Work that would use threads
+runs sequentially.
 """
 
 import asyncio
@@ -27,11 +28,11 @@ WITH_RANDOM_IDS = ("admin.flushing", "admin.mirrors.verifying", "admin.topics", 
 
 
 class _Call(greenlet):
-    """Only these get the virtual time."""
+    """A greenlet that runs one blocking call, and in which the patched `time` functions use virtual time."""
 
 
 async def blocking(function: Callable[..., T], *arguments: Any, **named: Any) -> T:
-    """Needs `simulated_commands`."""
+    """Run a blocking function in virtual time and return its result; call this inside `simulated_commands`."""
     call = _Call(function)
     call.gr_context = copy_context()
     awaited = call.switch(*arguments, **named)
@@ -46,7 +47,10 @@ async def blocking(function: Callable[..., T], *arguments: Any, **named: Any) ->
 
 
 async def interrupted(waits: int, function: Callable[..., Any], *arguments: Any) -> None:
-    """Like `blocking`, with Ctrl-C after so many sleeps and reads. Its clients cannot be used afterwards."""
+    """Run a blocking function in virtual time, and raise KeyboardInterrupt in it after `waits` sleeps or reads.
+
+    The function's clients cannot be used afterwards.
+    """
     call = _Call(function)
     call.gr_context = copy_context()
     awaited = call.switch(*arguments)
@@ -63,7 +67,10 @@ async def interrupted(waits: int, function: Callable[..., Any], *arguments: Any)
 
 @contextmanager
 def simulated_commands(loop: SimLoop, wires: Mapping[str, SimWire], rng: random.Random) -> Iterator[None]:
-    """The host NAME-N is node N on the wire with that name."""
+    """Patch time, threads, randomness and sockets so that blocking admin code runs inside the simulation.
+
+    The host name NAME-N connects to node N on `wires[NAME]`.
+    """
 
     def connect(host: str, _port: int, timeout_s: float) -> _Socket:
         name, _, node_id = host.rpartition("-")

@@ -9,7 +9,7 @@ COMMAND_TIMEOUT_S = 300
 
 
 def simulate(*arguments: str) -> dict[str, Any]:
-    """The command on all cores; its verdict, also if seeds failed."""
+    """Run `python -m tests.sim` with the arguments, and return its JSON report, even if seeds failed."""
     done = subprocess.run(
         [sys.executable, "-m", "tests.sim", *arguments, "--output", "json"],
         capture_output=True,

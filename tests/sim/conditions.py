@@ -1,4 +1,4 @@
-"""The states of a simulated cluster that a run waits for. Each method says what is still missing, or returns None."""
+"""The conditions of a simulated cluster that a run waits for."""
 
 from typing import TYPE_CHECKING
 
@@ -7,13 +7,15 @@ from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.sim.clients.operator import placements, still_uneven, still_used
 
 if TYPE_CHECKING:
-    from tests.sim.world import World
+    from tests.sim.world import SimulatedCluster
 
 BALANCE_RESTS_S = 12.0  # the balancer looks every 5 s
 
 
 class Conditions:
-    def __init__(self, world: "World") -> None:
+    """Checks of a simulated cluster's state, each of which describes what is still missing or returns None."""
+
+    def __init__(self, world: "SimulatedCluster") -> None:
         self._world = world
         self._rotten: dict[tuple[int, str], None] = {}  # (node, directory of a log)
         self._placed: tuple[dict[tuple[str, int], tuple[int, ...]], float] = {}, 0.0  # replicas, and since when
@@ -30,7 +32,10 @@ class Conditions:
         return None
 
     def all_found(self) -> str | None:
-        """Whether every node would reach each voter again. Connections may still exist that would not come back."""
+        """Describe a node that has a stale address for a voter, or return None if all addresses are current.
+
+        An existing connection can hide a stale address until it breaks.
+        """
         voters = self._world.present_voters()
         for machine in self._world.machines.values():
             if machine.node is None:
@@ -45,7 +50,7 @@ class Conditions:
         return "no node lives" if (image := self._world.image()) is None else still_used(image)
 
     def rests(self) -> str | None:
-        """Whether nothing has moved for a while."""
+        """Return None if no replica has moved recently and the balancer is done, or else describe what is pending."""
         if (image := self._world.image()) is None:
             return "no node lives"
         if (placed := placements(image)) != self._placed[0]:
@@ -63,7 +68,10 @@ class Conditions:
         return None
 
     def all_led(self) -> str | None:
-        """During a handover the metadata name a leader that does not know it yet, or that lacks the last high watermark."""
+        """Return the name of a partition that has no active leader with a fully committed log, or None.
+
+        During a handover, the metadata names a leader that has not taken over yet, or that lacks the last high watermark.
+        """
         model = self._world.watch.model
         for key in model.states:
             copies = [copy for copy in model.copies.get(key, {}).values() if not copy.is_frozen]
@@ -73,11 +81,18 @@ class Conditions:
 
     def no_needless_journal(self) -> str | None:
         level = self._world.watch.model.newest.level
-        holders = [one.node_id for one in self._world.machines.values() if level < JOURNAL and one.is_up and one.has_journal]
+        holders = [
+            machine.node_id
+            for machine in self._world.machines.values()
+            if level < JOURNAL and machine.is_up and machine.has_journal
+        ]
         return f"nodes {holders} have one at level {level}" if holders else None
 
     def all_scrubbed(self) -> str | None:
-        """Read from the disks of the logs that rotted: no client reads them on all nodes."""
+        """Describe a corrupt batch that remains in a closed segment of a corrupted log, or return None.
+
+        This reads the disks directly, because no client reads every replica.
+        """
         for node_id, directory in self._rotten:
             disk = self._world.machines[node_id].disk
             for name in disk.list(directory)[:-1]:

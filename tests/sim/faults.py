@@ -1,4 +1,4 @@
-"""The faults of the simulator: how each strikes, and how it ends."""
+"""The faults that the simulator injects. Each function starts a fault and returns a callback that ends it."""
 
 import errno
 import random
@@ -44,7 +44,7 @@ from tests.sim.plan import (
 from tests.sim.steps import STEPS, Trap
 
 if TYPE_CHECKING:
-    from tests.sim.world import World
+    from tests.sim.world import SimulatedCluster
 
 End = Callable[[], None]
 SLOW_LINK_S = 0.3
@@ -65,15 +65,15 @@ TORN_POLL_S = 0.001
 PASSED_MAX = 5  # of the same step, until a trap strikes
 
 
-def strike(world: "World", fault: Fault) -> tuple[str, End]:
-    """Make the fault; returns what was struck, and what ends it."""
+def inject_fault(world: "SimulatedCluster", fault: Fault) -> tuple[str, End]:
+    """Inject the fault. Return its description and a callback that ends it."""
     victim = find_victim(world, fault)
-    other = _another(world, victim, fault.chance)
+    other = _other_machine(world, victim, fault.chance)
     return f"{fault.kind} of node {victim.node_id}", STRIKES[fault.kind](world, victim, other, fault)
 
 
-def find_victim(world: "World", fault: Fault) -> Machine:
-    """Who plays the part that the fault names, now."""
+def find_victim(world: "SimulatedCluster", fault: Fault) -> Machine:
+    """Return the machine that now has the role that the fault targets, or else a random eligible machine."""
     node_id = None
     if fault.victim == "leader":
         node_id = world.leader_of_some_partition(fault.chance)
@@ -89,7 +89,7 @@ def find_victim(world: "World", fault: Fault) -> Machine:
     return world.machines[node_id] if node_id is not None else machines[int(fault.chance * len(machines))]
 
 
-def _another(world: "World", victim: Machine, chance: float) -> Machine:
+def _other_machine(world: "SimulatedCluster", victim: Machine, chance: float) -> Machine:
     others = [world.machines[number] for number in sorted(world.machines) if number != victim.node_id]
     return others[int(chance * 1000) % len(others)] if others else victim
 
@@ -97,25 +97,25 @@ def _another(world: "World", victim: Machine, chance: float) -> Machine:
 # --- processes and machines
 
 
-def _kill(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _kill(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     victim.kill()
     return lambda: world.ensure_up(victim)
 
 
-def _kill_at_start(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """Again while it starts."""
+def _kill_at_start(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Kill the node, restart it, and kill it again during startup."""
     victim.kill()
     victim.boot()
     world.loop.call_later(fault.chance * min(1.0, fault.lasts_s), victim.kill)
     return lambda: world.ensure_up(victim)
 
 
-def _power(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _cut_power(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     victim.kill(power=True)
     return lambda: world.ensure_up(victim)
 
 
-def _power_of_all(world: "World", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _cut_power_of_all(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
     for number in sorted(world.machines):
         world.machines[number].kill(power=True)
 
@@ -126,15 +126,15 @@ def _power_of_all(world: "World", _victim: Machine, _other: Machine, _fault: Fau
     return boot_all
 
 
-def _pause(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _pause(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     process = victim.process
     assert process is not None
     process.is_paused = True
     return lambda: process.resume(world.loop)
 
 
-def _busy(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """Its machine has too much to do: the node takes time for each step, and meanwhile more arrives."""
+def _busy(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Slow down each event loop step of the node, so that its input queues up as on a busy machine."""
     process = victim.process
     assert process is not None
     steps = 1 + int(fault.chance * BUSY_STEPS_MAX)
@@ -153,8 +153,8 @@ def _busy(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End
     return end
 
 
-def _stutter(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """It runs just long enough for its heartbeats."""
+def _stutter(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Pause the node repeatedly, letting it run just long enough to send its heartbeats."""
     process = victim.process
     assert process is not None
 
@@ -179,8 +179,11 @@ def _stutter(world: "World", victim: Machine, _other: Machine, fault: Fault) -> 
     return end
 
 
-def _overload(world: "World", _victim: Machine, _other: Machine, fault: Fault) -> End:
-    """All nodes wait for a CPU most of the time, and now and then one waits long. Unlike a pause, the machine counts it."""
+def _overload(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Make all nodes wait for a CPU most of the time, with occasional long waits.
+
+    Unlike a pause, these waits show in the machine's CPU statistics.
+    """
     rng, is_over = random.Random(fault.chance), False
 
     def wait(machine: Machine) -> None:
@@ -203,15 +206,15 @@ def _overload(world: "World", _victim: Machine, _other: Machine, fault: Fault) -
     return end
 
 
-def _restart(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _restart(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.stop_and_start(victim)
     return lambda: None
 
 
-def _trap(step: str, *, power: bool) -> Callable[["World", Machine, Machine, Fault], End]:
-    """Whoever comes to the step dies there, or the coordinator does: the first time, or one of the next."""
+def _trap(step: str, *, power: bool) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
+    """Return a fault that kills a node that reaches `step`, or the coordinator, after a random number of passes."""
 
-    def arm(world: "World", _victim: Machine, _other: Machine, fault: Fault) -> End:
+    def arm(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
         trap = Trap(step, to_pass=int(fault.chance * PASSED_MAX), victim=fault.victim, power=power)
         world.traps.append(trap)
         return lambda: world.traps.remove(trap)
@@ -222,16 +225,16 @@ def _trap(step: str, *, power: bool) -> Callable[["World", Machine, Machine, Fau
 # --- maintenance
 
 
-def _drain(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """For a while, or until the end of the run."""
+def _drain(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Drain the node, either until the fault ends or for the rest of the run."""
     world.operate(lambda operator: operator.take_out(DRAINED_NODES, victim.node_id))
     if int(fault.chance * 1e5) % 2:
         return lambda: None
     return lambda: world.operate(lambda operator: operator.take_back(victim.node_id))
 
 
-def _hand_over(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
-    """The leader leaves with records that a slow follower lacks, and leads again while its responses are delayed."""
+def _hand_over(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+    """Move leadership away from `victim` and back, while its responses are delayed and a slow follower lags."""
     end_slow_disk = _slow_disk(world, other, victim, fault)
     world.wire.cut(victim.node_id, Direction.FROM_NODE)
     world.operate(lambda operator: operator.hand_over(victim.node_id, through=other.node_id, step_s=fault.lasts_s / 5))
@@ -243,13 +246,13 @@ def _hand_over(world: "World", victim: Machine, other: Machine, fault: Fault) ->
     return end
 
 
-def _decommission(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _decommission(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.operate(lambda operator: operator.take_out(DECOMMISSIONED_NODES, victim.node_id))
     return lambda: None
 
 
-def _balance(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """Until the end of the run, or until the moves in progress are cancelled."""
+def _balance(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Start balancing the replicas. In half of the cases, the end of the fault cancels the moves in progress."""
     moves_max = 1 + int(fault.chance * 1e3) % 5
     world.operate(lambda operator: operator.balance(moves_max, victim.node_id))
     if int(fault.chance * 1e5) % 2:
@@ -257,8 +260,8 @@ def _balance(world: "World", victim: Machine, _other: Machine, fault: Fault) -> 
     return lambda: world.operate(lambda operator: operator.end_balance())
 
 
-def _change_voters(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """A voter becomes a learner, or a learner a voter. The newest log decides which it is."""
+def _change_voters(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Remove `victim` from the Raft voters if the newest metadata log lists it as a voter, or else add it."""
     if victim.node_id in world.present_voters():
         world.operate(lambda operator: operator.remove_voter(victim.node_id))
     else:
@@ -266,22 +269,25 @@ def _change_voters(world: "World", victim: Machine, _other: Machine, _fault: Fau
     return lambda: None
 
 
-def _new_version(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """A clean restart with the newest version."""
+def _new_version(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Restart the node cleanly with the newest software version."""
     victim.levels = SUPPORTED
     world.stop_and_start(victim)
     return lambda: None
 
 
-def _change_level(world: "World", _victim: Machine, _other: Machine, fault: Fault) -> End:
-    """To the newest; in one of four cases, to the oldest."""
+def _change_level(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Upgrade the cluster to the newest format level, or in one of four cases downgrade it to the oldest."""
     level, kind = (SUPPORTED.least, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (SUPPORTED.most, UPGRADE)
     world.operate(lambda operator: operator.change_level(level, kind))
     return lambda: None
 
 
-def _move_node(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """It stops, and starts at another address. No configuration of the others has it, so an operator moves one at a time."""
+def _move_node(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Kill the node, and restart it at a new address.
+
+    The configurations of the other nodes lack that address, so only one node moves at a time.
+    """
     if not world.is_settled() or not _would_find_a_voter(world, victim):
         return lambda: None
     victim.kill(power=fault.chance < 0.2)
@@ -289,8 +295,8 @@ def _move_node(world: "World", victim: Machine, _other: Machine, fault: Fault) -
     return lambda: world.ensure_up(victim)
 
 
-def _would_find_a_voter(world: "World", machine: Machine) -> bool:
-    """Whether this voter has the address of another one in its log or configuration, and not only in its memory.
+def _would_find_a_voter(world: "SimulatedCluster", machine: Machine) -> bool:
+    """Return whether the machine could find another voter after a move, from its log or configuration alone.
 
     Otherwise its move would be that of all voters at once, for which an operator must change `voters` (docs/operations/nodes.md).
     """
@@ -305,29 +311,29 @@ def _would_find_a_voter(world: "World", machine: Machine) -> bool:
 # --- links
 
 
-def _cut_one_way(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
+def _cut_one_way(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
     ends = (victim.node_id, other.node_id) if fault.chance < 0.5 else (other.node_id, victim.node_id)
     world.network.cut(*ends)
     return lambda: world.network.heal_link(*ends)
 
 
-def _cut_both(world: "World", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _cut_both(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
     return _cut_links(world, [(victim.node_id, other.node_id)])
 
 
-def _isolate(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """From all other nodes; clients still reach it."""
+def _isolate(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Cut the links between `victim` and all other nodes. Clients can still reach it."""
     return _cut_links(world, [(victim.node_id, number) for number in sorted(world.machines) if number != victim.node_id])
 
 
-def _bridge(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """Two halves, which only the victim can see both of."""
+def _bridge(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Split the network into two halves, such that only `victim` can reach both."""
     rest = [number for number in sorted(world.machines) if number != victim.node_id]
     left, right = rest[: len(rest) // 2], rest[len(rest) // 2 :]
-    return _cut_links(world, [(one, other) for one in left for other in right])
+    return _cut_links(world, [(left_id, right_id) for left_id in left for right_id in right])
 
 
-def _cut_links(world: "World", links: list[tuple[int, int]]) -> End:
+def _cut_links(world: "SimulatedCluster", links: list[tuple[int, int]]) -> End:
     for one, other in links:
         world.network.cut_both(one, other)
 
@@ -339,13 +345,13 @@ def _cut_links(world: "World", links: list[tuple[int, int]]) -> End:
     return heal
 
 
-def _half_open(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
-    """Who called gives its streams up and calls again, while the old ones live on at the other side."""
+def _half_open(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+    """Make the connections between two nodes half-open: one side reconnects while the other keeps the old streams."""
     world.network.break_streams(victim.node_id, other.node_id, late_s=fault.lasts_s)
     return lambda: None
 
 
-def _slow_link(world: "World", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _slow_link(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
     link = (victim.node_id, other.node_id)
     world.slow_links[link] = SLOW_LINK_S
 
@@ -355,8 +361,8 @@ def _slow_link(world: "World", victim: Machine, other: Machine, _fault: Fault) -
     return end
 
 
-def _sick_links(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """To and from all other nodes."""
+def _sick_links(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Add latency to all links to and from `victim`."""
     links = [link for other in sorted(world.machines) for link in ((victim.node_id, other), (other, victim.node_id))]
     world.slow_links.update(dict.fromkeys(links, SICK_LINK_S))
 
@@ -367,7 +373,7 @@ def _sick_links(world: "World", victim: Machine, _other: Machine, _fault: Fault)
     return end
 
 
-def _lossy_link(world: "World", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _lossy_link(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
     link = (victim.node_id, other.node_id)
     world.lossy_links[link] = LOSS
 
@@ -377,13 +383,13 @@ def _lossy_link(world: "World", victim: Machine, other: Machine, _fault: Fault) 
     return end
 
 
-def _isolate_from_clients(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _isolate_from_clients(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.wire.cut(victim.node_id)
     return lambda: world.wire.heal(victim.node_id)
 
 
-def _reset(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """Clients lose their connections, and with them the answers that were on their way."""
+def _reset(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Reset the client connections of the node, which drops the responses in flight."""
     world.wire.reset(victim.node_id)
     return lambda: None
 
@@ -391,23 +397,23 @@ def _reset(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> E
 # --- disks and clocks
 
 
-def _slow_disk(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _slow_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], SLOW_SYNC_S)
 
 
-def _sick_disk(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _sick_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], SICK_SYNC_S)
 
 
-def _hung_disk(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _hung_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], HUNG_SYNC_S)
 
 
-def _sick_disks(world: "World", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _sick_disks(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, list(world.machines.values()), SICK_SYNC_S)
 
 
-def _slow_syncs(world: "World", machines: list[Machine], sync_s: tuple[float, float]) -> End:
+def _slow_syncs(world: "SimulatedCluster", machines: list[Machine], sync_s: tuple[float, float]) -> End:
     def set_all(to: tuple[float, float]) -> None:
         for machine in machines:
             machine.sync_s = to
@@ -416,8 +422,8 @@ def _slow_syncs(world: "World", machines: list[Machine], sync_s: tuple[float, fl
     return lambda: set_all(world.plan.options.sync_s)
 
 
-def _failing_disk(operation: str, error: int) -> Callable[["World", Machine, Machine, Fault], End]:
-    def fail(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _failing_disk(operation: str, error: int) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
+    def fail(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
         victim.is_damaged = True
         victim.disk.fail_next(operation, error)
         return lambda: world.ensure_up(victim)
@@ -425,8 +431,8 @@ def _failing_disk(operation: str, error: int) -> Callable[["World", Machine, Mac
     return fail
 
 
-def _unreadable(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """A bad sector: the next read of one segment fails."""
+def _unreadable(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Make the next read of one segment fail, as a bad sector does."""
     paths = _segments(victim, newest=int(fault.chance * 1e5) % 2 == 0)
     if paths:
         path = paths[int(fault.chance * len(paths))]
@@ -435,35 +441,38 @@ def _unreadable(world: "World", victim: Machine, _other: Machine, fault: Fault) 
     return lambda: None
 
 
-def _failing_store(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _failing_store(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
     victim.is_damaged = True
     victim.store.fail_next("write" if fault.chance < 0.5 else "sync")
     return lambda: world.ensure_up(victim)
 
 
-def _rot(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """One to three bytes, of one log or several, are not what was written."""
+def _corrupt_segments(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Corrupt one to three bytes in the log segments of the node."""
     paths = _segments(victim, newest=int(fault.chance * 1e5) % 2 == 0)
     for place in range(1 + int(fault.chance * 1e4) % ROTTEN_PLACES_MAX if paths else 0):
         chance = (fault.chance + place * GOLDEN_RATIO) % 1.0
         path = paths[int(chance * len(paths))]
         world.on_rotten(victim, path)
-        victim.disk.corrupt(path, _covered(victim, path, int(chance * 1e6) % victim.disk.size(path)))
+        victim.disk.corrupt(path, _skip_epoch_field(victim, path, int(chance * 1e6) % victim.disk.size(path)))
     return lambda: None
 
 
-def _old_rot(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """One byte of a closed segment is not what was written."""
+def _corrupt_closed_segment(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Corrupt one byte of a closed log segment of the node."""
     newest = set(_segments(victim, newest=True))
     if paths := [path for path in _segments(victim, newest=False) if path not in newest]:
         path = paths[int(fault.chance * 1e4 % 1.0 * len(paths))]
         world.on_rotten(victim, path)
-        victim.disk.corrupt(path, _covered(victim, path, int(fault.chance * 1e6) % victim.disk.size(path)))
+        victim.disk.corrupt(path, _skip_epoch_field(victim, path, int(fault.chance * 1e6) % victim.disk.size(path)))
     return lambda: None
 
 
-def _covered(victim: Machine, path: str, offset: int) -> int:
-    """The byte at `offset`, or one behind it if that is of a leader epoch: see tests/partitions/log/test_rot.py for those."""
+def _skip_epoch_field(victim: Machine, path: str, offset: int) -> int:
+    """Return the file position `offset`, moved past a batch's leader epoch field if it falls inside one.
+
+    tests/partitions/log/test_rot.py covers corrupt epochs.
+    """
     data, start = victim.disk.read_file(path), 0
     while start + HEADER_SIZE <= len(data):
         if start + EPOCH_BYTES.start <= offset < start + EPOCH_BYTES.stop:
@@ -476,18 +485,18 @@ def _covered(victim: Machine, path: str, offset: int) -> int:
 
 
 def _segments(victim: Machine, *, newest: bool) -> list[str]:
-    """The files of segments that hold anything: all, or each log's newest, which a start after a crash reads."""
+    """Return the paths of the non-empty segments: all, or only each log's newest, which crash recovery reads."""
     paths = [path for path in victim.disk.files(LOGS_DIRECTORY) if path.endswith(".log") and victim.disk.size(path)]
     return list({path.rpartition("/")[0]: path for path in sorted(paths)}.values()) if newest else paths
 
 
-def _journal_rot(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
-    """The node crashes. Its next process finds no journal, or changed bytes in it, mostly in the blocks that it needs.
+def _journal_rot(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+    """Crash the node, and delete or corrupt its journal, mostly in the blocks that recovery needs.
 
     If all nodes lose power, its replicas stay eligible, and only their torn tails prevent their election.
     """
     rng, disk, entries = random.Random(fault.chance), victim.disk, victim.journal.entries
-    end = rng.choice((_kill, _power, _power_of_all, _power_of_all))(world, victim, other, fault)
+    end = rng.choice((_kill, _cut_power, _cut_power_of_all, _cut_power_of_all))(world, victim, other, fault)
     if disk.exists(JOURNAL) and world.may_lose_records(victim):
         for name in disk.list(LOGS_DIRECTORY):
             world.watch.on_rot(victim.node_id, f"{LOGS_DIRECTORY}/{name}")
@@ -500,8 +509,8 @@ def _journal_rot(world: "World", victim: Machine, other: Machine, fault: Fault) 
     return end
 
 
-def _torn_journal(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """The power fails between a write to the journal and its sync, on a disk that writes each sector by itself."""
+def _torn_journal(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Cut the power between a journal write and its fsync, on a disk where only single sectors are atomic."""
 
     def poll() -> None:
         nonlocal timer
@@ -519,8 +528,11 @@ def _torn_journal(world: "World", victim: Machine, _other: Machine, _fault: Faul
     return end
 
 
-def _no_space_for_journal(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """For a write in place, as on a file system that copies on write; or after a power cut, for the replay or the new file."""
+def _no_space_for_journal(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """Fail a journal operation with ENOSPC: a write, or the replay or file creation after a power cut.
+
+    A write in place can fail in this way on a copy-on-write file system.
+    """
     step = random.Random(fault.chance).choice(("write", "replay", "creation"))
     if step != "write":
         victim.kill(power=True)
@@ -529,16 +541,16 @@ def _no_space_for_journal(world: "World", victim: Machine, _other: Machine, faul
     return lambda: world.ensure_up(victim)
 
 
-def _wipe(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """The disk is replaced by an empty one."""
+def _wipe(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Kill the node, and replace its disk with an empty one."""
     victim.kill()
     world.on_wiped(victim)
     victim.format()
     return lambda: world.ensure_up(victim)
 
 
-def _replace_voter_disk(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """As it happens at any time; but not while the victim's disk alone has something that is committed."""
+def _replace_voter_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Replace a voter's disk with an empty one, unless it has the only copy of committed data."""
     if not world.may_lose_disk(victim):
         return lambda: None
     victim.kill()
@@ -547,8 +559,8 @@ def _replace_voter_disk(world: "World", victim: Machine, _other: Machine, _fault
     return lambda: world.ensure_up(victim)
 
 
-def _older_copy(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """Somebody copies the disk of a running node, and puts the copy in its place when the fault ends."""
+def _older_copy(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """Copy the disk of a running node, and roll the node back to that copy when the fault ends."""
     copy = victim.copied_disk()
 
     def put_in_place() -> None:
@@ -560,13 +572,13 @@ def _older_copy(world: "World", victim: Machine, _other: Machine, _fault: Fault)
     return put_in_place
 
 
-def _wall_clock(_world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _wall_clock(_world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
     victim.clock.wall_start_ms += int((fault.chance - 0.5) * 2 * WALL_JUMP_MS)
     return lambda: None
 
 
-def _object_fault(**faults: float) -> Callable[["World", Machine, Machine, Fault], End]:
-    def begin(world: "World", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _object_fault(**faults: float) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
+    def begin(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
         store = world.objects
         assert store is not None
         store.faults = replace(store.faults, **faults)
@@ -579,17 +591,17 @@ def _object_fault(**faults: float) -> Callable[["World", Machine, Machine, Fault
     return begin
 
 
-def _lost_manifest(world: "World", _victim: Machine, _other: Machine, fault: Fault) -> End:
+def _lost_manifest(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
     assert world.tiers is not None
     world.tiers.lose_manifest(int(fault.at_s * 10_000))
     return lambda: None
 
 
-STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
+STRIKES: dict[str, Callable[["SimulatedCluster", Machine, Machine, Fault], End]] = {
     "kill": _kill,
     "kill at start": _kill_at_start,
-    "power": _power,
-    "power of all": _power_of_all,
+    "power": _cut_power,
+    "power of all": _cut_power_of_all,
     "pause": _pause,
     BUSY: _busy,
     STUTTER: _stutter,
@@ -614,8 +626,8 @@ STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
     "no space": _failing_disk("append", errno.ENOSPC),
     "sync error": _failing_disk("sync", errno.EIO),
     "store error": _failing_store,
-    "rot": _rot,
-    OLD_ROT: _old_rot,
+    "rot": _corrupt_segments,
+    OLD_ROT: _corrupt_closed_segment,
     JOURNAL_ROT: _journal_rot,
     JOURNAL_TORN: _torn_journal,
     JOURNAL_FULL: _no_space_for_journal,

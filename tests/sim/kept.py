@@ -1,4 +1,6 @@
-"""Plans that failed once, kept as files in `tests/sim/plans`. A seed alone keeps nothing: what it draws changes with the drawing.
+"""Saves and loads failing simulation plans in `tests/sim/plans`, for use as regression tests.
+
+A seed alone is not enough, because its plan changes with the generator.
 
 A file is JSON with one fault or operation per line, and without what has its default value:
 
@@ -19,15 +21,15 @@ PLANS = Path(__file__).parent / "plans"
 
 
 def keep(plan: Plan, name: str, why: str) -> Path:
-    """Write the plan to a file of that name; returns its path."""
+    """Save the plan as a regression test called `name`, and return the path of its file."""
     PLANS.mkdir(exist_ok=True)
     path = PLANS / f"{name}.json"
-    path.write_text(_in_lines({"why": why, "plan": _slim(plan)}) + "\n", encoding="utf-8")
+    path.write_text(_in_lines({"why": why, "plan": _without_defaults(plan)}) + "\n", encoding="utf-8")
     return path
 
 
 def load(name: str) -> Plan:
-    """The kept plan of that name."""
+    """Load the saved simulation plan called `name`."""
     plan: Plan = _read(Plan, json.loads((PLANS / f"{name}.json").read_text(encoding="utf-8"))["plan"])
     return plan
 
@@ -37,12 +39,12 @@ def names() -> list[str]:
 
 
 def run_kept(name: str) -> Result:
-    """Run the kept plan of that name."""
+    """Run the saved simulation plan called `name`, and return its result."""
     return replace(run_plan(load(name)), again=f"python -m tests.sim again {name}")
 
 
 def _read(kind: Any, value: Any) -> Any:
-    """What `_slim` wrote, as the type that it had."""
+    """Convert a decoded JSON value to the type `kind`, rebuilding dataclasses and tuples."""
     if is_dataclass(kind):
         types = get_type_hints(kind)
         return kind(**{name: _read(types[name], item) for name, item in value.items()})  # type: ignore[operator]
@@ -53,21 +55,21 @@ def _read(kind: Any, value: Any) -> Any:
     return value
 
 
-def _slim(value: Any) -> Any:
-    """As `dataclasses.asdict`, without the fields that have their default value."""
+def _without_defaults(value: Any) -> Any:
+    """Convert dataclasses to JSON values recursively, omitting the fields that have their default value."""
     if is_dataclass(value):
         return {
-            field.name: _slim(getattr(value, field.name))
+            field.name: _without_defaults(getattr(value, field.name))
             for field in fields(value)
             if getattr(value, field.name) != (field.default if field.default_factory is MISSING else field.default_factory())
         }
     if isinstance(value, Mapping):
-        return {key: _slim(item) for key, item in value.items()}
-    return [_slim(item) for item in value] if isinstance(value, tuple) else value
+        return {key: _without_defaults(item) for key, item in value.items()}
+    return [_without_defaults(item) for item in value] if isinstance(value, tuple) else value
 
 
 def _in_lines(value: Any, indent: str = "") -> str:
-    """JSON in which each object that holds nothing but plain values has a line of its own."""
+    """Format `value` as JSON, with each innermost object on a line of its own."""
     if isinstance(value, dict) and any(isinstance(item, dict) or _has_objects(item) for item in value.values()):
         begin, end, lines = "{", "}", [f"{json.dumps(key)}: {_in_lines(item, indent + ' ')}" for key, item in value.items()]
     elif _has_objects(value):

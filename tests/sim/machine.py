@@ -23,16 +23,16 @@ from tests.sim.invariants.sight import Violation
 from tests.sim.runners import NodeClock, QuorumOnLoop, SlowWorker
 
 if TYPE_CHECKING:
-    from tests.sim.world import World
+    from tests.sim.world import SimulatedCluster
 
 WALL_START_MS = 1_700_000_000_000
 FIRST_PORT = 19192  # for other nodes
 
 
 class Machine:
-    """Boots, kills, pauses and stops one node. `node` is the living production node, or None."""
+    """A simulated machine that boots, kills and stops one real node. `node` is None while no process runs."""
 
-    def __init__(self, world: "World", node_id: int) -> None:
+    def __init__(self, world: "SimulatedCluster", node_id: int) -> None:
         options = world.plan.options
         self.node_id = node_id
         self.node: Node | None = None
@@ -58,7 +58,7 @@ class Machine:
 
     @property
     def journal(self) -> JournalWatch:
-        """The disk owns it, so that a copy of the disk has its own."""
+        """The checker of this machine's journal. It is attached to the disk, so a copy of the disk has its own."""
         return self.disk.on_write_at
 
     @property
@@ -70,7 +70,7 @@ class Machine:
         self.disk.on_write_at = JournalWatch(self.disk)
 
     def format(self) -> None:
-        """A new, empty disk, made this node's storage."""
+        """Install an empty disk, and format it for this node with a new storage id."""
         self.replace_disk(self._rng)
         self.storage_id = storage_id = str(UUID(int=self._rng.getrandbits(128), version=4))
         world = self._world
@@ -80,14 +80,14 @@ class Machine:
         return copy.deepcopy((self.disk, self.store))
 
     def set_back(self, older: tuple[SimDisk, SimStore]) -> None:
-        """The process has ended; the next one finds what was there when the copy was made."""
+        """Replace the disk and store of the stopped node with an older copy."""
         self.disk, self.store = older
         self.disk.crash(power=False)
         self.store.crash(power=False)
         self.was_set_back = True
 
     def move(self) -> None:
-        """The next process listens at another port. The present one has ended."""
+        """Give the stopped node a new peer port for its next start."""
         self.port += 1
         self._world.network.ports[self.node_id] = self.port
 
@@ -161,14 +161,14 @@ class Machine:
         return load_config(environment={}, overrides=overrides)
 
     def draw_sync_s(self) -> float:
-        """Seconds that making something durable takes."""
+        """Return a random duration for one fsync, in seconds."""
         low, high = self.sync_s
         return low + (high - low) * self._rng.random() ** 2
 
     # --- the end of a process
 
     def kill(self, *, power: bool = False) -> None:
-        """End the process at once; with `power`, what was not synced is left to chance."""
+        """Kill the node's process. With `power`, unsynced writes are lost at random."""
         if self.process is not None:
             self._world.keep_tasks()
             self.process.kill()
@@ -178,9 +178,9 @@ class Machine:
         self.store.crash(power=power)
 
     async def stop(self, timeout_s: float) -> None:
-        """A clean end, as by SIGTERM. Raises TimeoutError if it does not come.
+        """Stop the node cleanly, as SIGTERM does. Raise TimeoutError if that takes longer than `timeout_s`.
 
-        A disk that fails meanwhile ends the process as well, and its supervisor starts the next one.
+        A disk failure during the stop also ends the process, and its supervisor restarts it.
         """
         node, process = self.node, self.process
         if node is None or process is None or process.is_dead:
@@ -202,7 +202,7 @@ class Machine:
             raise error
 
     def _on_fatal(self, process: Process, error: BaseException) -> None:
-        """The node says that it must not go on."""
+        """Report a node's fatal error to the simulation, and whether an injected fault explains it."""
         if not process.is_dead:
             is_expected = (self.is_damaged and _is_about_storage(error)) or (
                 self.was_set_back and isinstance(error, DiskRolledBack)

@@ -1,4 +1,4 @@
-"""Many runs, on all cores. (Not in __main__: a spawned process could not import from there.)"""
+"""Runs many simulations in parallel. This is not in `__main__`, from which spawned processes cannot import."""
 
 import os
 from collections.abc import Callable, Iterable, Iterator
@@ -15,7 +15,7 @@ RUNS_PER_PROCESS = 100  # then a new one: what a run leaves to the garbage colle
 
 
 def run_twice(seed: int, workload: str = "records") -> Result:
-    """A failure if the two runs differ."""
+    """Run a seed twice, and return a failed result if the traces differ."""
     first, second = run_seed(seed, workload), run_seed(seed, workload)
     if first.trace != second.trace and first.failure is None:
         return replace(second, failure=f"runs differ: {first.trace} and {second.trace}")
@@ -23,7 +23,7 @@ def run_twice(seed: int, workload: str = "records") -> Result:
 
 
 def run_many(items: Iterable[Item], run: Callable[[Item], Result], *, jobs: int | None = None) -> Iterator[Result]:
-    """`run` each of the items (seeds, names of kept plans); results as they come."""
+    """Call `run` for each seed or plan name in a process pool, and yield the results as they complete."""
     count, waiting = jobs or os.cpu_count() or 1, iter(items)
     # No `max_tasks_per_child`: the pools of Python 3.11 and 3.12 can stop for ever when a process has done its share.
     while some := list(islice(waiting, RUNS_PER_PROCESS * count)):

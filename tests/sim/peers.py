@@ -1,4 +1,4 @@
-"""Nodes that speak over links in memory, which can be slow, lossy, silent in one direction, or gone.
+"""An in-memory network between nodes, whose links can be slow, lossy, or cut in either direction.
 
 Messages cross as bytes, so that no object is shared and every codec is exercised. A cut link is silent, as a pulled cable is:
 what was sent waits, and arrives in order once the link is healed, unless the stream was given up meanwhile (`break_streams`,
@@ -23,9 +23,9 @@ MESSAGES_UNDER_WAY_MAX = 4  # a sender waits while so many have not been receive
 
 
 class SimNetwork:
-    """All nodes and the links between them. A test makes one and ends it with `stop`.
+    """An in-memory network that connects nodes and injects link faults. End it with `stop`.
 
-    `draw_delay(source, destination)` is asked for the seconds that each message takes; by default it is `delay_s`.
+    `draw_delay(source, destination)` gives the latency of each message in seconds. The default is `delay_s`.
     """
 
     def __init__(self, *, delay_s: float = 0.0, draw_delay: Callable[[int, int], float] | None = None) -> None:
@@ -40,7 +40,7 @@ class SimNetwork:
         self._pipes: dict[_Pipe, None] = {}  # in order of their making, so that a seed decides every order
 
     def peers(self, node_id: int) -> "SimPeers":
-        """The `Peers` of a process that starts now; the node's earlier process, if any, dies."""
+        """Return the network endpoint for a new process of the node, and kill its previous one, if any."""
         self.kill(node_id)
         if node_id in self._without_power:
             self._without_power.discard(node_id)
@@ -50,24 +50,24 @@ class SimNetwork:
         return self._nodes[node_id]
 
     def find(self, node_id: int) -> "SimPeers | None":
-        """The process that runs as this node now."""
+        """Return the network endpoint of the node's running process, or None."""
         return self._nodes.get(node_id)
 
     def kill(self, node_id: int) -> None:
-        """End a node's process: its port refuses, its handlers stop, and whoever had a stream with it sees PeerGone."""
+        """Kill a node's process: refuse new connections, cancel its handlers, and end its streams with PeerGone."""
         if peers := self._nodes.pop(node_id, None):
             peers.die()
         for pipe in self._pipes_of(node_id):
             pipe.end(f"node {node_id} died", by=node_id)
 
     def cut_power(self, node_id: int) -> None:
-        """End a node's machine: nothing answers for it until a process starts there again."""
+        """Power a node off, so that connections to it hang without a response until it restarts."""
         if peers := self._nodes.pop(node_id, None):
             peers.die()
         self._without_power.add(node_id)
 
     def cut(self, source: int, destination: int) -> None:
-        """From now on nothing that `source` sends reaches `destination`."""
+        """Hold back all messages from `source` to `destination` until the link is healed."""
         self._cut.add((source, destination))
 
     def cut_both(self, one: int, other: int) -> None:
@@ -75,20 +75,20 @@ class SimNetwork:
         self.cut(other, one)
 
     def heal(self) -> None:
-        """All links work again; what still waits on them arrives."""
+        """Restore all links, and deliver the messages that were held back."""
         self._cut.clear()
         for pipe in list(self._pipes):
             pipe.on_healed()
 
     def heal_link(self, source: int, destination: int) -> None:
-        """One direction works again."""
+        """Restore the link from `source` to `destination`, and deliver the messages that were held back."""
         self._cut.discard((source, destination))
         for pipe in list(self._pipes):
             if pipe.node_ids == {source, destination}:
                 pipe.on_healed()
 
     def break_streams(self, one: int, other: int, *, late_s: float = 0.0) -> None:
-        """End all streams and attempts between two nodes; the side that was called hears of it `late_s` later."""
+        """Break all connections between two nodes. The accepting side notices `late_s` seconds later."""
         for pipe in [pipe for pipe in self._pipes if pipe.node_ids == {one, other}]:
             pipe.give_up(f"the link between node {one} and node {other} is silent", late_s)
 
@@ -101,17 +101,17 @@ class SimNetwork:
             await asyncio.wait(tasks)
 
     def is_silent(self, source: int, destination: int) -> bool:
-        """Does nothing arrive from there now?"""
+        """Return whether a cut link or a power cut blocks messages from `source` to `destination`."""
         return (source, destination) in self._cut or source in self._without_power or destination in self._without_power
 
-    def lay(self, client: "SimPeers", server: int, service: str) -> "_Pipe":
-        """A new connection between two nodes."""
+    def open_pipe(self, client: "SimPeers", server: int, service: str) -> "_Pipe":
+        """Create and register a connection from `client` to a service of the node `server`."""
         pipe = _Pipe(self, client, server, service)
         self._pipes[pipe] = None
         return pipe
 
     def on_over(self, pipe: "_Pipe") -> None:
-        """Both sides know of its end."""
+        """Forget a connection that both sides have seen closed."""
         self._pipes.pop(pipe, None)
 
     def _pipes_of(self, node_id: int) -> "list[_Pipe]":
@@ -122,7 +122,7 @@ class SimNetwork:
 
 
 class SimPeers:
-    """Implements `Peers` for one life of a node."""
+    """The simulated network endpoint of one node process. It implements `Peers`."""
 
     def __init__(self, network: SimNetwork, node_id: int) -> None:
         self.node_id = node_id
@@ -140,7 +140,7 @@ class SimPeers:
         self._services[_call_service(method)] = functools.partial(_answer_one, handler)
 
     def set_address(self, node_id: int, host: str, port: int) -> None:
-        """Nodes find each other by their ids here, unless one has moved to another port."""
+        """Remember the port of a node. It matters only after that node has moved; the host is ignored."""
         self._ports[node_id] = port
 
     def _knows(self, node_id: int) -> bool:
@@ -150,10 +150,10 @@ class SimPeers:
         if not self._knows(node_id):
             await asyncio.sleep(self._network.delay(self.node_id, node_id))
             raise PeerGone(f"nothing listens at port {self._ports.get(node_id)} of node {node_id}")
-        pipe = self._network.lay(self, node_id, service)
+        pipe = self._network.open_pipe(self, node_id, service)
         try:
             async with asyncio.timeout(timeout_s):
-                # A connection is made by one word each way.
+                # The handshake is one empty message in each direction.
                 pipe.server.arrive_later(b"")
                 await pipe.client.receive()
         except TimeoutError as error:
@@ -189,7 +189,7 @@ class SimPeers:
             task.cancel()
 
     def accept(self, stream: "_End", service: str) -> None:
-        """A connection arrives at this node. Raises PeerGone if nothing serves it."""
+        """Start the service's handler for an incoming connection. Raise PeerGone if there is no such service."""
         if service not in self._services:
             raise PeerGone(f"node {self.node_id} does not serve {service}")
         work = _run_handler(self._services[service], stream)
@@ -200,7 +200,7 @@ class SimPeers:
 
 
 class _Pipe:
-    """One connection. Each side sees its end once: at once where it was ended, as the last message of all on the other side."""
+    """A connection between two nodes. When one side closes it, the other notices after all earlier messages."""
 
     def __init__(self, network: SimNetwork, client: SimPeers, server: int, service: str) -> None:
         self.network = network
@@ -252,14 +252,14 @@ class _End:
     async def send(self, buffers: Sequence[Buffer]) -> None:
         message = b"".join(buffers)
         while len(self.other._under_way) + len(self.other._arrived) >= MESSAGES_UNDER_WAY_MAX:
-            self._check_going_on()
+            self._check_open()
             await self._wait()
-        self._check_going_on()
+        self._check_open()
         self.other.arrive_later(message)
 
     async def receive(self) -> bytes:
         while not self._arrived:
-            self._check_going_on()
+            self._check_open()
             await self._wait()
         self.other._changed.set()
         return self._arrived.popleft()
@@ -273,7 +273,7 @@ class _End:
         self._pipe.end(f"node {self.here} closed it", by=self.here)
 
     def arrive_later(self, message: bytes | None) -> None:
-        """Put a message on the link to this side, however many are there."""
+        """Schedule a message for delivery to this side, ignoring flow control. None ends the stream."""
         loop = asyncio.get_running_loop()
         self._under_way.append(message)
         if delay_s := self._pipe.network.delay(self.node_id, self.here):
@@ -293,7 +293,7 @@ class _End:
             self._pipe.on_seen()
 
     def _arrive(self) -> None:
-        """What is next in order is here, whichever message this delay was drawn for."""
+        """Deliver the oldest message in flight, or hold it back if the link is cut."""
         network = self._pipe.network
         if network.is_silent(self.node_id, self.here):
             self._held += 1
@@ -313,7 +313,7 @@ class _End:
             self._changed.set()
 
     def _accept(self, peers: SimPeers | None) -> None:
-        """The first word arrives at whoever listens here now."""
+        """Complete the handshake with the process that listens on this node, or refuse the connection."""
         try:
             if peers is None:
                 raise PeerGone(f"node {self.here} refuses")
@@ -325,12 +325,12 @@ class _End:
         self._owner, self.context = peers, peers.context.copy()
         self.other.arrive_later(b"")
 
-    def _check_going_on(self) -> None:
+    def _check_open(self) -> None:
         if self.end_reason is not None:
             raise PeerGone(f"the stream with node {self.node_id} ended: {self.end_reason}")
 
     async def _wait(self) -> None:
-        """Until something may have changed."""
+        """Wait until a message arrives, the other side receives one, or the stream ends."""
         self._changed.clear()
         await self._changed.wait()
 
@@ -348,7 +348,7 @@ async def _run_handler(handler: StreamHandler, stream: _End) -> None:
 
 async def _answer_one(handler: CallHandler, stream: PeerStream) -> None:
     await stream.send([await handler(stream.node_id, await stream.receive())])
-    # The asker closes: closing here could overtake the answer on a slow link.
+    # The caller closes: closing here could overtake the response on a slow link.
     await stream.receive()
 
 

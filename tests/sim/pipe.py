@@ -1,4 +1,4 @@
-"""One direction of a connection in memory: bytes cross it in order, each chunk after a drawn delay, within a window.
+"""One direction of a simulated TCP connection, with ordered delivery, random delays and flow control.
 
     write -> unsent, while the window is full -> on the way -> receiver.on_data -> consumed -> room for more
 
@@ -26,7 +26,7 @@ class Direction(Enum):
 
 
 class Sign(Enum):
-    """What crosses besides bytes."""
+    """A control signal of a simulated connection, like TCP's SYN, FIN or RST."""
 
     OPEN = "a connection is asked for"
     ACCEPTED = "it is made"
@@ -39,7 +39,7 @@ LAST_SIGNS = (Sign.REFUSED, Sign.END, Sign.RESET)
 
 
 class Delay(NamedTuple):
-    """Seconds that a chunk takes, between two bounds."""
+    """The minimum and maximum latency of a link, in seconds."""
 
     least_s: float
     most_s: float
@@ -48,7 +48,7 @@ class Delay(NamedTuple):
 class Receiver(Protocol):
     @property
     def takes_data(self) -> bool:
-        """While it does not, all but a reset waits."""
+        """Whether the receiver is reading. If it is not, everything except a reset is held back."""
         ...
 
     def on_data(self, data: bytes) -> None: ...
@@ -57,7 +57,7 @@ class Receiver(Protocol):
 
 
 class Link:
-    """What the pipes between one client and one node have in common. The wire keeps it up to date."""
+    """The latency and cut state that all connections between one client and one node share."""
 
     __slots__ = ("client_id", "cut", "delay", "node_id", "rng", "split_probability")
 
@@ -75,7 +75,7 @@ class Link:
 
 
 class Pipe:
-    """Owned by a connection. Nothing crosses any more after a last sign or `stop`: `on_over` is called once."""
+    """One direction of a simulated TCP connection. It calls `on_over` once, when it is closed, reset or stopped."""
 
     def __init__(
         self,
@@ -108,7 +108,7 @@ class Pipe:
 
     @property
     def is_empty(self) -> bool:
-        """Nothing is unsent or on the way."""
+        """Whether no data is buffered or in flight."""
         return not self._unsent and not self._on_the_way
 
     # --- the sender's side
@@ -125,7 +125,7 @@ class Pipe:
             self._send(data)
 
     def end(self, sign: Sign) -> None:
-        """Send a sign behind everything that was written; after a last one nothing more can be written."""
+        """Send a control signal after all written data. After a closing signal, further writes are ignored."""
         if self.is_over or self._last_sign is not None:
             return
         if sign in LAST_SIGNS:
@@ -134,7 +134,7 @@ class Pipe:
             self._push(sign)
 
     def reset(self, *, keep: bool = False) -> None:
-        """The sender is gone: the other side hears of it. What is on the way arrives before that only with `keep`."""
+        """Send a reset to the receiver, and drop the unsent data. Data in flight is delivered first only with `keep`."""
         if self.is_over:
             return
         self._unsent.clear()
@@ -147,7 +147,7 @@ class Pipe:
         self._push(Sign.RESET)
 
     def stop(self) -> None:
-        """At once: what has not arrived never will."""
+        """Close the pipe immediately, and drop everything that has not arrived."""
         if not self.is_over:
             self.is_over = True
             self._unsent.clear()
@@ -190,14 +190,14 @@ class Pipe:
     # --- the receiver's side
 
     def consumed(self, size: int) -> None:
-        """The receiver has taken so many bytes; the sender hears of it if it waits for room."""
+        """Free `size` bytes of the flow control window, and wake a blocked sender after the link's delay."""
         self._outstanding -= size
         if self._unsent and not self._room_is_due:
             self._room_is_due = True
             self._loop.call_later(self._link.draw_delay(), self._make_room, context=self.sender_context)
 
     def wake(self, *, healed: bool = False) -> None:
-        """Look again at what could not arrive: the receiver reads again, or the link is `healed`."""
+        """Resume a blocked delivery, because the receiver reads again or the link is `healed`."""
         if self._is_stuck and not self.is_over:
             self._is_stuck = False
             self._arm(self._link.draw_delay() if healed else 0.0)
@@ -226,7 +226,7 @@ class Pipe:
             self._arm(0.0)
 
     def _with_what_is_due(self, first: bytes) -> bytes:
-        """Chunks that have arrived by now come together."""
+        """Return `first` joined with the following chunks whose arrival time has passed."""
         pieces, now, waiting = [first], self._loop.now, self._on_the_way
         while waiting and waiting[0][0] <= now and not isinstance(waiting[0][1], Sign):
             pieces.append(cast(bytes, waiting.popleft()[1]))

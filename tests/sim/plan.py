@@ -1,5 +1,7 @@
-"""What a seed decides before a run: the cluster's options, the faults and when they strike. Plain data: a run can be drawn again,
-written down, and shrunk by leaving faults out."""
+"""Simulation plans: the cluster options and the fault schedule that a seed generates.
+
+Plans are plain data, so they can be regenerated, saved and shrunk.
+"""
 
 import json
 import random
@@ -22,10 +24,10 @@ ROLES = ("leader", "controller", "any")
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """Strikes at `at_s` for `lasts_s` (seconds of the simulation).
+    """A planned fault, which begins at `at_s` and lasts `lasts_s` simulated seconds.
 
-    `victim` is a role, looked up when the fault strikes ("leader": of a partition that `chance` picks), or "any": the node that
-    `chance` picks. `chance` in 0..1 decides what else there is to decide.
+    `victim` is a role, which is resolved when the fault begins, or "any". `chance`, between 0 and 1, makes all random choices,
+    such as the node or the partition whose leader is meant.
     """
 
     at_s: float
@@ -40,7 +42,7 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """How one cluster is built. Times in seconds."""
+    """The size, latencies, clocks and node settings of a simulated cluster."""
 
     nodes: int = 3
     voters: int = 3
@@ -59,7 +61,7 @@ class Options:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One run."""
+    """Everything that determines one simulation: the seed, cluster options, faults and workloads."""
 
     seed: int
     options: Options
@@ -69,7 +71,7 @@ class Plan:
     groups: GroupsPlan | None = None  # what consumer groups do beside it
     transactions: TransactionsPlan | None = None  # what transactional producers do beside it
     access: AccessPlan | None = None  # ACLs that change beside it; only then they are enforced
-    bounds_delays: bool = False  # its one fault is a sickness, which must not be felt
+    bounds_delays: bool = False  # its only fault is slowness, which must not delay commits
     schedules: SchedulesPlan | None = None  # delayed records beside it
     shares: SharesPlan | None = None  # share groups beside it
     mirror: "MirrorPlan | None" = None  # a second cluster, which this one copies
@@ -110,7 +112,7 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class MirrorPlan:
-    """The source of a mirror, and what the operator of the mirror does."""
+    """The plan of a mirror simulation: the source cluster, the mirror's settings, and the operator's actions."""
 
     source: Plan
     settings: dict[str, str]
@@ -122,7 +124,7 @@ class MirrorPlan:
 
 @dataclass(frozen=True, slots=True)
 class EverythingPlan:
-    """Topics with their features and groups, and the drill that moves them to another cluster."""
+    """The plan of an all-features simulation: its topics, its groups, and the disaster recovery drill."""
 
     topics: tuple[Topic, ...]
     readers: GroupsPlan
@@ -201,7 +203,7 @@ def draw_options(rng: random.Random) -> Options:
 
 
 def draw_settings(rng: random.Random) -> dict[str, int]:
-    """Small sizes, so that short runs cross every boundary; times as deployed, or shorter."""
+    """Return random node settings, with small sizes and short timeouts so that a short run reaches the limits."""
     session_ms = rng.choice((2_000, 600, 600))
     segment_bytes = rng.choice((1024, 2048, 8192, 65536))
     settings = {
@@ -222,17 +224,17 @@ def draw_settings(rng: random.Random) -> dict[str, int]:
 
 
 def draw_faults(rng: random.Random, options: Options, heal_at_s: float) -> tuple[Fault, ...]:
-    """A few kinds a run, so that each run looks into another corner; among them at most one damaged disk.
+    """Return a random fault schedule with a few kinds of faults, and at most one damaged disk.
 
-    Three runs in ten have hardly any fault; the others have some by themselves, and most have scenes, too.
+    Three runs in ten have hardly any faults. Most others also have scenarios of related faults.
     """
     kinds = rng.sample(FLEETING, rng.randint(1, 4)) + rng.sample(RARE, rng.randint(0, 2))
     is_calm = rng.random() < 0.3
     faults = [draw_fault(rng, rng.choice(kinds), heal_at_s) for _ in range(rng.randint(0, 2 if is_calm else 6))]
     for _ in range(0 if is_calm else rng.randint(0, 3)):
-        faults += _placed(rng, rng.choice(SCENES)(rng, options.nodes), heal_at_s)
+        faults += _at_random_time(rng, rng.choice(SCENES)(rng, options.nodes), heal_at_s)
     if rng.random() < 0.3:
-        faults += _placed(rng, _damage_and_fell(rng), heal_at_s)
+        faults += _at_random_time(rng, _damage_then_crash(rng), heal_at_s)
     elif options.nodes > options.voters and rng.random() < 0.5:
         faults.append(draw_fault(rng, WIPE, heal_at_s))
     return tuple(sorted(faults, key=lambda fault: fault.at_s))
@@ -245,15 +247,15 @@ def draw_fault(rng: random.Random, kind: str, heal_at_s: float) -> Fault:
 
 
 def _draw_time(rng: random.Random) -> float:
-    """A moment, some time, or longer than any timeout."""
+    """Return a random fault duration of up to five seconds: short, medium or long with equal probability."""
     return rng.choice((rng.uniform(0.0, 0.3), rng.uniform(0.3, 1.5), rng.uniform(1.0, 5.0)))
 
 
 def draw_lost_disks(rng: random.Random, faults: tuple[Fault, ...], heal_at_s: float) -> tuple[Fault, ...]:
-    """In some runs voters lose their disks, one or two after another. In runs without any other fault, somebody may start a
-    node on an older copy of its disk, which documentation forbids.
+    """Return faults that replace the disks of one or two voters, in some runs.
 
-    Where a disk is damaged, too, no complete replica of a partition might be left.
+    Runs that already damage a disk get none, because no complete replica might remain. A run without other faults may instead
+    start a node on an older copy of its disk, which the documentation forbids.
     """
     if not faults:
         return (draw_fault(rng, OLDER_COPY, heal_at_s),) if rng.random() < 0.5 else ()
@@ -263,14 +265,18 @@ def draw_lost_disks(rng: random.Random, faults: tuple[Fault, ...], heal_at_s: fl
 
 
 def draw_journal_faults(rng: random.Random, faults: tuple[Fault, ...], heal_at_s: float) -> tuple[Fault, ...]:
-    """In one of four runs that have faults, but no damaged or lost disk."""
-    if not faults or rng.random() >= 1 / 4 or any(one.kind in (*DAMAGE, WIPE, REPLACE_VOTER_DISK, OLDER_COPY) for one in faults):
+    """Return a random journal fault for one in four of the runs that have faults but no damaged or lost disk."""
+    if (
+        not faults
+        or rng.random() >= 1 / 4
+        or any(fault.kind in (*DAMAGE, WIPE, REPLACE_VOTER_DISK, OLDER_COPY) for fault in faults)
+    ):
         return ()
     return (draw_fault(rng, rng.choice((JOURNAL_ROT, JOURNAL_ROT, JOURNAL_TORN, JOURNAL_FULL)), heal_at_s),)
 
 
 def draw_old_rot(rng: random.Random, nodes: int, heal_at_s: float) -> tuple[Fault, ...]:
-    """Closed segments of one node rot, some of which no client reads again. The node may fall, too, or another one."""
+    """Return faults that corrupt closed segments of one node, and up to two kills, restarts or pauses."""
     victim = rng.randrange(nodes)
     faults = [
         Fault(round(rng.uniform(2.5, heal_at_s - 0.2), 4), OLD_ROT, "any", 0.0, round((victim + rng.random()) / nodes, 6))
@@ -281,55 +287,58 @@ def draw_old_rot(rng: random.Random, nodes: int, heal_at_s: float) -> tuple[Faul
 
 
 def draw_maintenance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """In one run of six, an operator takes nodes out of service, for a while or until the end."""
+    """Return faults that drain or decommission nodes, in one run of six."""
     if rng.random() >= 1 / 6:
         return ()
     return tuple(draw_fault(rng, rng.choice((DRAIN, DRAIN, DECOMMISSION)), heal_at_s) for _ in range(rng.randint(1, 3)))
 
 
 def draw_handovers(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """In one run of four, leaders leave and return before their clients receive a response."""
+    """Return faults that move leadership away and back before the clients get a response, in one run of four."""
     if rng.random() >= 1 / 4:
         return ()
-    drawn = [draw_fault(rng, HANDOVER, heal_at_s) for _ in range(rng.randint(2, 4))]
-    return tuple(replace(fault, victim="leader", lasts_s=round(min(1.2, heal_at_s - fault.at_s), 4)) for fault in drawn)
+    faults = [draw_fault(rng, HANDOVER, heal_at_s) for _ in range(rng.randint(2, 4))]
+    return tuple(replace(fault, victim="leader", lasts_s=round(min(1.2, heal_at_s - fault.at_s), 4)) for fault in faults)
 
 
 def draw_balance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """In one run of five, replicas move by themselves, for a while or until the end."""
+    """Return faults that start automatic replica balancing, in one run of five."""
     if rng.random() >= 1 / 5:
         return ()
     return tuple(draw_fault(rng, BALANCE, heal_at_s) for _ in range(rng.randint(1, 2)))
 
 
 def draw_busy_nodes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """In one run of three, machines have too much to do for a while. Each second of it takes much time to simulate."""
+    """Return faults that slow down a node's event loop, in one run of three.
+
+    They are kept short, because they are expensive to simulate.
+    """
     if rng.random() >= 1 / 3:
         return ()
-    drawn = [draw_fault(rng, BUSY, heal_at_s) for _ in range(rng.randint(1, 4))]
-    return tuple(replace(fault, lasts_s=min(fault.lasts_s, BUSY_MAX_S)) for fault in drawn)
+    faults = [draw_fault(rng, BUSY, heal_at_s) for _ in range(rng.randint(1, 4))]
+    return tuple(replace(fault, lasts_s=min(fault.lasts_s, BUSY_MAX_S)) for fault in faults)
 
 
 def draw_sick_nodes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """In one run of four, nodes are slow enough for a probation."""
+    """Return faults that make nodes slow enough to be put on probation, in one run of four."""
     if rng.random() >= 1 / 4:
         return ()
     return tuple(draw_fault(rng, rng.choice((*SICKNESSES, HUNG_DISK)), heal_at_s) for _ in range(rng.randint(1, 3)))
 
 
 def draw_object_faults(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """The object store misbehaves, in most runs."""
+    """Return up to five random faults of the object store."""
     return tuple(draw_fault(rng, rng.choice(OBJECT_FAULTS), heal_at_s) for _ in range(rng.choice((0, 1, 2, 3, 5))))
 
 
 def draw_voter_changes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """An operator adds and removes voters, often several in a row, and often the controller. Some nodes change their address."""
+    """Return faults that add or remove Raft voters, and that move nodes to new addresses."""
     changes = [draw_fault(rng, CHANGE_VOTERS, heal_at_s) for _ in range(rng.randint(2, 8))]
     return (*changes, *(draw_fault(rng, MOVE_NODE, heal_at_s) for _ in range(rng.choice((0, 1, 1, 2, 4)))))
 
 
-def draw_falls(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
-    """Somebody falls at a step of a transaction's end; in every other run nobody does."""
+def draw_transaction_crashes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
+    """Return faults that crash a node at a random step of ending a transaction, in half of the runs."""
     return tuple(
         Fault(
             round(rng.uniform(FAULTS_BEGIN_S, heal_at_s - 0.5), 4),
@@ -342,50 +351,50 @@ def draw_falls(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     )
 
 
-# --- scenes: faults that mean something together. Their times count from the scene's beginning.
+# --- scenarios of related faults. Their times are relative to the start of the scenario.
 
 
-def _hold_and_fell(rng: random.Random, _nodes: int) -> list[Fault]:
-    """A node goes on without others, or before its disk does, and falls with what only it has; once more, or its successor."""
-    scene, at_s = [], 0.0
+def _delay_then_crash(rng: random.Random, _nodes: int) -> list[Fault]:
+    """Return faults that isolate or slow down a node, and then fail it with unreplicated data, up to three times."""
+    faults, at_s = [], 0.0
     role, chance = rng.choice(("leader", "leader", "controller", "any")), rng.random()
     for _ in range(rng.randint(1, 3)):
         held_s = rng.uniform(0.05, 1.2)
-        scene.append(Fault(at_s, rng.choice(HOLDING), role, held_s + 0.1, chance))
-        scene.append(Fault(at_s + held_s, rng.choice(FELLING), role, _draw_time(rng) / 2, chance))
+        faults.append(Fault(at_s, rng.choice(HOLDING), role, held_s + 0.1, chance))
+        faults.append(Fault(at_s + held_s, rng.choice(FELLING), role, _draw_time(rng) / 2, chance))
         at_s += held_s + rng.uniform(0.2, 1.5)
         if rng.random() < 0.3:
             chance = rng.random()
-    return scene
+    return faults
 
 
-def _one_by_one(rng: random.Random, nodes: int) -> list[Fault]:
-    """Nodes go one after another, and come back in any order: who is left, and who was away when?"""
-    scene, at_s, kind = [], 0.0, rng.choice(("kill", "power", "power", "pause", "isolate"))
+def _cascading_failures(rng: random.Random, nodes: int) -> list[Fault]:
+    """Return faults that take several nodes down one after another, and bring them back in random order."""
+    faults, at_s, kind = [], 0.0, rng.choice(("kill", "power", "power", "pause", "isolate"))
     for node in rng.sample(range(nodes), rng.randint(2, nodes)):
-        scene.append(Fault(at_s, kind, "any", _draw_time(rng), (node + 0.5) / nodes))
+        faults.append(Fault(at_s, kind, "any", _draw_time(rng), (node + 0.5) / nodes))
         at_s += rng.uniform(0.05, 1.5)
-    return scene
+    return faults
 
 
-def _in_turn(rng: random.Random, nodes: int) -> list[Fault]:
-    """Each node once, the next when the one before is hardly back."""
-    scene, at_s, kind = [], 0.0, rng.choice(("restart", "restart", "kill", "power", "pause"))
+def _rolling_failures(rng: random.Random, nodes: int) -> list[Fault]:
+    """Return faults that take each node down once, just after the previous node has returned."""
+    faults, at_s, kind = [], 0.0, rng.choice(("restart", "restart", "kill", "power", "pause"))
     for node in rng.sample(range(nodes), nodes):
         lasts_s = rng.uniform(0.05, 0.8)
-        scene.append(Fault(at_s, kind, "any", lasts_s, (node + 0.5) / nodes))
+        faults.append(Fault(at_s, kind, "any", lasts_s, (node + 0.5) / nodes))
         at_s += lasts_s + rng.uniform(0.0, 0.5)
-    return scene
+    return faults
 
 
-def _again(rng: random.Random, _nodes: int) -> list[Fault]:
-    """The same to the same role, before it has got over it."""
-    scene, at_s = [], 0.0
+def _repeated_fault(rng: random.Random, _nodes: int) -> list[Fault]:
+    """Return two to five faults of the same kind that hit the same role in quick succession."""
+    faults, at_s = [], 0.0
     kind, role, chance = rng.choice((*FLEETING, "power", "kill at start")), rng.choice(ROLES), rng.random()
     for _ in range(rng.randint(2, 5)):
-        scene.append(Fault(at_s, kind, role, rng.uniform(0.02, 0.8), chance))
+        faults.append(Fault(at_s, kind, role, rng.uniform(0.02, 0.8), chance))
         at_s += rng.uniform(0.1, 1.0)
-    return scene
+    return faults
 
 
 def _all_at_once(rng: random.Random, _nodes: int) -> list[Fault]:
@@ -395,27 +404,27 @@ def _all_at_once(rng: random.Random, _nodes: int) -> list[Fault]:
     ]
 
 
-def _damage_and_fell(rng: random.Random) -> list[Fault]:
-    """A damaged disk; perhaps its node falls, and has to start from that."""
+def _damage_then_crash(rng: random.Random) -> list[Fault]:
+    """Return a disk fault, followed in half of the cases by a crash or restart of the same role."""
     kind, role, chance = rng.choice(DAMAGE), rng.choice(ROLES), rng.random()
-    scene = [Fault(0.0, kind, role, _draw_time(rng), chance)]
+    faults = [Fault(0.0, kind, role, _draw_time(rng), chance)]
     if rng.random() < 0.5:
-        scene.append(Fault(rng.uniform(0.0, 1.0), rng.choice(("kill", "power", "restart")), role, _draw_time(rng), chance))
-    return scene
+        faults.append(Fault(rng.uniform(0.0, 1.0), rng.choice(("kill", "power", "restart")), role, _draw_time(rng), chance))
+    return faults
 
 
 SCENES: tuple[Callable[[random.Random, int], list[Fault]], ...] = (
-    _hold_and_fell,
-    _hold_and_fell,
-    _one_by_one,
-    _in_turn,
-    _again,
+    _delay_then_crash,
+    _delay_then_crash,
+    _cascading_failures,
+    _rolling_failures,
+    _repeated_fault,
     _all_at_once,
 )
 
 
-def _placed(rng: random.Random, scene: list[Fault], heal_at_s: float) -> list[Fault]:
-    """The scene at some time; what would begin when all is healed is left out."""
+def _at_random_time(rng: random.Random, scene: list[Fault], heal_at_s: float) -> list[Fault]:
+    """Shift a list of faults to a random start time, and drop those that would begin too close to `heal_at_s` or later."""
     begin_s = rng.uniform(FAULTS_BEGIN_S, max(FAULTS_BEGIN_S, heal_at_s - 1.5))
     return [
         replace(

@@ -1,4 +1,4 @@
-"""One seed, one run, one result."""
+"""Generates the simulation plan of each workload from a seed, and runs it."""
 
 import random
 import time
@@ -44,7 +44,6 @@ from tests.sim.plan import (
     Plan,
     draw_balance,
     draw_busy_nodes,
-    draw_falls,
     draw_fault,
     draw_faults,
     draw_handovers,
@@ -55,9 +54,10 @@ from tests.sim.plan import (
     draw_old_rot,
     draw_options,
     draw_sick_nodes,
+    draw_transaction_crashes,
     draw_voter_changes,
 )
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 FAULTS_LAST_S = (4.0, 10.0)
 OPERATIONS_PER_S = 50
@@ -65,7 +65,7 @@ OPERATIONS_PER_S = 50
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What became of one run. `failure` is None, or the name of what was violated and a sentence."""
+    """The outcome and statistics of one simulation. `failure` is None, or the violation's name and message."""
 
     seed: int
     failure: str | None
@@ -85,7 +85,7 @@ class Result:
 
     @property
     def kind(self) -> str:
-        """Which invariant was violated, or what else went wrong."""
+        """The name of the violated invariant or of the exception, or an empty string if the run passed."""
         return "" if self.failure is None else self.failure.split(":", 1)[0]
 
 
@@ -100,7 +100,10 @@ def draw_plan(seed: int) -> Plan:
 
 
 def _draw_faults(rng: random.Random, seed: int, kind: str, options: Options, heal_at_s: float) -> tuple[Fault, ...]:
-    """Those that were added later come from streams of their own: other faults are what they would be without them."""
+    """Return all random faults for a run of the workload `kind`, sorted by time.
+
+    Each additional family of faults has its own random generator, so that it does not change the others.
+    """
     faults = draw_faults(rng, options, heal_at_s)
     lost = draw_lost_disks(random.Random(f"{seed} lost disks with {kind}"), faults, heal_at_s)
     maintenance = draw_maintenance(random.Random(f"{seed} nodes that leave with {kind}"), heal_at_s) if kind != "access" else ()
@@ -113,10 +116,10 @@ def _draw_faults(rng: random.Random, seed: int, kind: str, options: Options, hea
     return tuple(sorted((*faults, *lost, *maintenance, *balance, *busy, *handovers, *sick), key=lambda fault: fault.at_s))
 
 
-def _draw_apart(
+def _base_plan(
     seed: int, kind: str, draw_settings: Callable[[random.Random], dict[str, int]], lasts_s: tuple[float, float] = FAULTS_LAST_S
 ) -> tuple[random.Random, Plan]:
-    """A cluster with these settings and its faults, to which the workload of its kind is still to be drawn."""
+    """Return a random generator for the workload `kind`, and a plan with options and faults but no workload yet."""
     rng = random.Random(f"{seed} plan with {kind}")
     options = draw_options(rng)
     options = replace(options, settings=options.settings | draw_settings(rng))
@@ -125,41 +128,41 @@ def _draw_apart(
 
 
 def draw_groups_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with consumer groups; drawn apart, so that neither kind changes the other."""
-    rng, plan = _draw_apart(seed, "groups", draw_group_settings)
+    """Return the seed's random simulation plan with consumer groups."""
+    rng, plan = _base_plan(seed, "groups", draw_group_settings)
     workload = draw_produced(rng, plan.options.nodes, plan.heal_at_s)
     groups = draw_groups(rng, tuple(topic.name for topic in workload.topics), plan.heal_at_s)
     return replace(plan, workload=workload, groups=groups)
 
 
 def draw_growth_plan(seed: int) -> Plan:
-    """The same kinds of clusters, faults and groups, on a topic that grows in order."""
-    rng, plan = _draw_apart(seed, "growth", draw_group_settings)
+    """Return the seed's random simulation plan with groups that read a topic that gains partitions in key order."""
+    rng, plan = _base_plan(seed, "growth", draw_group_settings)
     workload = draw_growing(rng, plan.options.nodes, plan.heal_at_s)
     return replace(plan, workload=workload, groups=draw_groups(rng, ("t0",), plan.heal_at_s, may_be_simple=False))
 
 
 def draw_compaction_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with topics that are compacted, that of the groups' offsets included."""
-    rng, plan = _draw_apart(seed, "compaction", draw_compaction_settings)
+    """Return the seed's random simulation plan with compacted topics, including the offsets topic."""
+    rng, plan = _base_plan(seed, "compaction", draw_compaction_settings)
     workload = draw_compacted(rng, plan.options.nodes, plan.heal_at_s)
     return replace(plan, workload=workload, groups=draw_groups(rng, ("t0",), plan.heal_at_s))
 
 
 def draw_transactions_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with transactions; and falls at the steps in which they end."""
-    rng, plan = _draw_apart(seed, "transactions", draw_transaction_settings)
+    """Return the seed's random simulation plan with transactions, and with crashes while they commit or abort."""
+    rng, plan = _base_plan(seed, "transactions", draw_transaction_settings)
     transactions = draw_transactions(rng, plan.heal_at_s)
     workload = draw_input(rng, plan.options.nodes, transactions, plan.heal_at_s)
-    falls = draw_falls(rng, plan.heal_at_s)
-    others = tuple(fault for fault in plan.faults if not falls or fault.kind != OLDER_COPY)  # that comes alone
-    faults = tuple(sorted((*others, *falls), key=lambda fault: fault.at_s))
+    crashes = draw_transaction_crashes(rng, plan.heal_at_s)
+    others = tuple(fault for fault in plan.faults if not crashes or fault.kind != OLDER_COPY)  # that comes alone
+    faults = tuple(sorted((*others, *crashes), key=lambda fault: fault.at_s))
     return replace(plan, faults=faults, workload=workload, transactions=draw_more(rng, transactions))
 
 
 def draw_dedup_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with topics that drop events which come again."""
-    rng, plan = _draw_apart(seed, "dedup", lambda _: {})
+    """Return the seed's random simulation plan with topics that deduplicate events."""
+    rng, plan = _base_plan(seed, "dedup", lambda _: {})
     return replace(plan, workload=draw_events(rng, plan.options.nodes, plan.heal_at_s))
 
 
@@ -169,8 +172,8 @@ def draw_scoped_dedup_plan(seed: int) -> Plan:
 
 
 def draw_delays_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with delayed records. At most one wall clock is wrong, by some seconds."""
-    rng, plan = _draw_apart(seed, "delays", draw_schedule_settings)
+    """Return the seed's random simulation plan with delayed records. At most one wall clock is off, by seconds."""
+    rng, plan = _base_plan(seed, "delays", draw_schedule_settings)
     return replace(_with_one_wrong_clock(rng, plan), schedules=draw_schedules(rng, plan.options.nodes, plan.heal_at_s))
 
 
@@ -181,7 +184,7 @@ def _with_one_wrong_clock(rng: random.Random, plan: Plan) -> Plan:
         rng.randrange(nodes),
         0 if jumps else rng.choice((0, rng.randint(-2_000, 2_000), rng.randint(-8_000, 8_000))),
     )
-    options = replace(plan.options, clock_rates=(), wall_offsets_ms=tuple(offset_ms * (one == wrong) for one in range(nodes)))
+    options = replace(plan.options, clock_rates=(), wall_offsets_ms=tuple(offset_ms * (index == wrong) for index in range(nodes)))
     faults = tuple(
         sorted((*(fault for fault in plan.faults if fault.kind != "wall clock"), *jumps), key=lambda fault: fault.at_s)
     )
@@ -189,8 +192,8 @@ def _with_one_wrong_clock(rng: random.Random, plan: Plan) -> Plan:
 
 
 def draw_shares_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with share groups. In some runs they also read the output of transactions."""
-    rng, plan = _draw_apart(seed, "shares", lambda rng: draw_transaction_settings(rng) | draw_share_settings(rng))
+    """Return the seed's random simulation plan with share groups, which in some runs read transactional records."""
+    rng, plan = _base_plan(seed, "shares", lambda rng: draw_transaction_settings(rng) | draw_share_settings(rng))
     nodes, lasts_s = plan.options.nodes, plan.heal_at_s
     if rng.random() < 0.25:
         transactions = draw_transactions(rng, lasts_s)
@@ -203,30 +206,33 @@ def draw_shares_plan(seed: int) -> Plan:
 
 
 def draw_access_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with ACLs that are enforced and change."""
-    rng, plan = _draw_apart(seed, "access", lambda _: {})
+    """Return the seed's random simulation plan in which ACLs are enforced and changed."""
+    rng, plan = _base_plan(seed, "access", lambda _: {})
     nodes, lasts_s = plan.options.nodes, plan.heal_at_s
     workload = draw_workload(rng, nodes=nodes, lasts_s=lasts_s, operations_per_s=OPERATIONS_PER_S // 5)
     return replace(plan, workload=workload, access=draw_access(rng, nodes, lasts_s))
 
 
 def draw_tenants_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with two tenants that are at their limits."""
-    rng, plan = _draw_apart(seed, "tenants", lambda _: {})
+    """Return the seed's random simulation plan with two tenants that are at their limits."""
+    rng, plan = _base_plan(seed, "tenants", lambda _: {})
     return replace(plan, tenants=draw_tenants(rng, plan.heal_at_s))
 
 
 def draw_scrub_plan(seed: int) -> Plan:
-    """Old segments rot, and nodes check theirs: at the end none may be damaged."""
-    rng, plan = _draw_apart(seed, "scrub", lambda rng: {"scrub_interval_s": 1, "segment_bytes": rng.choice((1024, 4096))})
+    """Return the seed's random simulation plan in which scrubbing must find corrupted closed segments."""
+    rng, plan = _base_plan(seed, "scrub", lambda rng: {"scrub_interval_s": 1, "segment_bytes": rng.choice((1024, 4096))})
     faults = draw_old_rot(rng, plan.options.nodes, plan.heal_at_s)
     workload = draw_workload(rng, nodes=plan.options.nodes, lasts_s=plan.heal_at_s, operations_per_s=OPERATIONS_PER_S)
     return replace(plan, faults=faults, workload=workload)
 
 
 def draw_voters_plan(seed: int) -> Plan:
-    """The voters of the quorum change. Their disks stay: tests/raft/fuzz.py replaces disks among such changes."""
-    rng, plan = _draw_apart(seed, "voters", lambda _: {"quorum_learner": True})
+    """Return the seed's random simulation plan in which Raft voters are added and removed.
+
+    No disks are replaced: tests/raft/fuzz.py covers that combination.
+    """
+    rng, plan = _base_plan(seed, "voters", lambda _: {"quorum_learner": True})
     options, lasts_s = replace(plan.options, voters=rng.choice((1, 3, 3))), plan.heal_at_s
     kept = tuple(fault for fault in plan.faults if fault.kind not in (OLDER_COPY, REPLACE_VOTER_DISK, WIPE))
     faults = tuple(sorted((*kept, *draw_voter_changes(rng, lasts_s)), key=lambda fault: fault.at_s))
@@ -235,7 +241,10 @@ def draw_voters_plan(seed: int) -> Plan:
 
 
 def draw_sick_plan(seed: int) -> Plan:
-    """A cluster as deployed, in which one node is sick or stops, or all nodes are slow. Commits must not wait for one node."""
+    """Return a plan with default settings in which one node is slow or paused, or all nodes are slow.
+
+    Commits must not wait for a single node.
+    """
     rng = random.Random(f"{seed} plan with sick")
     nodes, kind = rng.choice((3, 3, 5)), rng.choice((*SICKNESSES, *SICKNESSES, "pause", SICK_DISKS))
     kind = OVERLOAD if seed % 4 == 0 else STARVATION if kind == STUTTER and seed % 4 == 3 else kind
@@ -247,7 +256,10 @@ def draw_sick_plan(seed: int) -> Plan:
 
 
 def draw_tiering_plan(seed: int) -> Plan:
-    """A plan of records, transactions or events with all its faults. Its topics are tiered, and the object store fails, too."""
+    """Return the seed's random simulation plan with tiered topics and object store faults.
+
+    It extends a plan of plain records, transactions or events.
+    """
     rng = random.Random(f"{seed} plan with tiering")
     plan = rng.choice((*[draw_plan] * 5, *[draw_transactions_plan] * 4, draw_dedup_plan))(seed)
     options = replace(plan.options, settings=plan.options.settings | draw_tiering_settings(rng))
@@ -258,8 +270,8 @@ def draw_tiering_plan(seed: int) -> Plan:
 
 
 def draw_everything_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with topics that each draw their features, and with a drill."""
-    rng, plan = _draw_apart(seed, "everything", draw_everything_settings, LASTS_S)
+    """Return the seed's random simulation plan with mixed topic features and a disaster recovery drill."""
+    rng, plan = _base_plan(seed, "everything", draw_everything_settings, LASTS_S)
     return with_everything(rng, _with_one_wrong_clock(rng, plan))
 
 
@@ -286,7 +298,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
 
 
 def healthy_plan(seed: int, seconds: float) -> Plan:
-    """Three nodes as deployed, and nothing goes wrong."""
+    """Return a simulation plan for three nodes with default settings and no faults."""
     workload = draw_workload(random.Random(f"{seed} plan"), nodes=3, lasts_s=seconds, operations_per_s=OPERATIONS_PER_S)
     return Plan(seed, Options(), (), seconds, workload)
 
@@ -300,16 +312,16 @@ def run_workload(seed_and_workload: tuple[int, str]) -> Result:
 
 
 def again(seed: int, workload: str) -> str:
-    """The command that runs this seed."""
+    """Return the shell command that reruns the seed with the workload."""
     return f"python -m tests.sim{'' if workload == 'records' else f' --workload {workload}'} --seed {seed}"
 
 
-def _world_of(plan: Plan) -> World:
+def _world_of(plan: Plan) -> SimulatedCluster:
     if plan.everything:
         return FailoverWorld(plan) if plan.everything.drill == DRILL else EverythingWorld(plan)
     if plan.mirror:
         return MirrorWorld(plan)
-    return OutageWorld(plan) if plan.has_double_faults else World(plan)
+    return OutageWorld(plan) if plan.has_double_faults else SimulatedCluster(plan)
 
 
 def run_plan(plan: Plan) -> Result:

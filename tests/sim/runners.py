@@ -1,4 +1,4 @@
-"""What a node's host brings beside disk and network: its clock, its raft quorum's rounds, and the thread for blocking work."""
+"""Simulated replacements for a node's clock, Raft thread and worker threads."""
 
 import asyncio
 import random
@@ -30,7 +30,7 @@ class NodeClock:
 
 
 class QuorumOnLoop(QuorumDriver):
-    """A quorum in a lane of its own beside the node's loop, as its thread would be."""
+    """A Raft driver that runs on the simulated event loop instead of in a thread of its own."""
 
     def __init__(self, quorum: Quorum, *, round_trip: Callable[[], float], **settings: Any) -> None:
         super().__init__(quorum, **settings)
@@ -70,7 +70,7 @@ class QuorumOnLoop(QuorumDriver):
 
 
 class SlowWorker:
-    """Implements `Worker`: the work is done at once, and it is drawn whether its time passes before or after."""
+    """A fake worker thread that runs each job inline, at random either before or after a simulated delay."""
 
     def __init__(self, rng: random.Random, delay: Callable[[], float]) -> None:
         self._rng = rng
@@ -86,4 +86,4 @@ class SlowWorker:
         return result
 
     def close(self) -> None:
-        """It holds nothing."""
+        """Do nothing, because this worker has no thread to stop."""

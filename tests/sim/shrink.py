@@ -1,4 +1,4 @@
-"""The smallest plan that still fails."""
+"""Shrinks a failing simulation plan to a minimal one that fails in the same way."""
 
 from collections.abc import Callable
 
@@ -7,7 +7,7 @@ from tests.sim.run import Result, run_plan
 
 
 class Shrinker:
-    """Leaves out faults, then parts of the workload, as long as the run fails in the same way (Zeller's ddmin, from the end)."""
+    """Removes faults and operations from a plan for as long as it fails in the same way (Zeller's ddmin)."""
 
     def __init__(self, plan: Plan, *, progress: Callable[[str], None] = lambda _text: None) -> None:
         self.plan = plan
@@ -38,7 +38,7 @@ class Shrinker:
         )
 
     def _leave_out(self, count: Callable[[Plan], int], without: Callable[[Plan, set[int]], Plan]) -> None:
-        """Halves, quarters, ... single ones."""
+        """Try removing chunks of the plan's items, starting at the end, and halve the chunk size down to one."""
         size = max(1, count(self.plan) // 2)
         while size:
             end = count(self.plan)

@@ -1,4 +1,4 @@
-"""The steps in which a transaction ends, in the nodes' own code, and traps that kill somebody at one of them.
+"""Hooks into the steps that end a transaction, so that the simulator can crash a node at any of them.
 
 end received -> prepare logged -> prepare committed -> marker sent -> marker appended -> markers written -> completion logged
 
@@ -38,7 +38,10 @@ UploadCoverage = Callable[[str], bool]
 
 @dataclass(slots=True, eq=False)
 class Trap:
-    """Waits for a step, lets some pass, and then strikes once: whoever is there, or who coordinates transactions."""
+    """A one-time crash that triggers at a transaction step, after the step has been reached `to_pass` times.
+
+    The victim is the node at that step, or the transaction coordinator.
+    """
 
     step: str
     to_pass: int
@@ -58,21 +61,21 @@ class Trap:
 def watched_steps(reach: UploadCoverage) -> Iterator[None]:
     with ExitStack() as patches:
         for owner, name, wrap in (
-            (TransactionCoordinator, "end", _before(END_RECEIVED)),
+            (TransactionCoordinator, "end", _report_before(END_RECEIVED)),
             (LedShard, "_apply", _when_decided),
-            (TransactionCoordinator, "_perform", _at(PREPARE_COMMITTED)),
+            (TransactionCoordinator, "_perform", _report_after_call(PREPARE_COMMITTED)),
             (MarkerSender, "_codes", _when_sent),
-            (MarkerWriter, "_append", _at(MARKER_APPENDED)),
-            (TransactionCoordinator, "_send", _behind(MARKERS_WRITTEN)),
-            (TransactionCoordinator, "_complete", _at(COMPLETION_LOGGED)),
+            (MarkerWriter, "_append", _report_after_call(MARKER_APPENDED)),
+            (TransactionCoordinator, "_send", _report_after_await(MARKERS_WRITTEN)),
+            (TransactionCoordinator, "_complete", _report_after_call(COMPLETION_LOGGED)),
         ):
             original = getattr(owner, name)
             patches.enter_context(patch.object(owner, name, functools.wraps(original)(wrap(original, reach))))
         yield
 
 
-def _before(step: str) -> Any:
-    """Of a coroutine: it does not begin, if its process was killed."""
+def _report_before(step: str) -> Any:
+    """Return a wrapper that reports `step` before a coroutine runs, and never runs it if the node is killed there."""
 
     def wrap(original: Any, reach: UploadCoverage) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
@@ -85,7 +88,7 @@ def _before(step: str) -> Any:
     return wrap
 
 
-def _behind(step: str) -> Any:
+def _report_after_await(step: str) -> Any:
     def wrap(original: Any, reach: UploadCoverage) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
             result = await original(*args, **named)
@@ -98,8 +101,8 @@ def _behind(step: str) -> Any:
     return wrap
 
 
-def _at(step: str) -> Any:
-    """Of a plain function, when it is over."""
+def _report_after_call(step: str) -> Any:
+    """Return a wrapper that reports `step` after a synchronous function returns."""
 
     def wrap(original: Any, reach: UploadCoverage) -> Any:
         def wrapped(*args: Any, **named: Any) -> Any:
@@ -122,7 +125,7 @@ def _when_decided(original: Any, reach: UploadCoverage) -> Any:
 
 
 def _when_sent(original: Any, reach: UploadCoverage) -> Any:
-    """As soon as the call is on its way."""
+    """Wrap a coroutine so that it reports MARKER_SENT as soon as its request is in flight."""
 
     async def wrapped(*args: Any, **named: Any) -> Any:
         asyncio.get_running_loop().call_soon(reach, MARKER_SENT)

@@ -1,4 +1,4 @@
-"""Leaders fall silent for nodes and clients, so the other nodes send refresh hints to producers that pipeline their batches.
+"""Tests of the refresh hints that pipelining producers get when a leader becomes unreachable.
 
 python -m tests.sim.test_dead_machines 1..500     more seeds than the test runs, and the number of hints
 """

@@ -1,4 +1,4 @@
-"""Nodes that leave for good while everything goes wrong: the plans of the simulator's seeds, with decommissions in each.
+"""Tests of decommissioning nodes under random faults.
 
 python -m tests.sim.test_decommission 1..500     more seeds than the test runs
 """
@@ -12,13 +12,13 @@ import pytest
 from quorumlog.metadata.configs.maintenance import decommissioned_nodes
 from tests.sim.drawn import finish, roomy_plan, run_seeds
 from tests.sim.plan import DECOMMISSION, FAULTS_BEGIN_S, Fault, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 SEEDS = [1, 2, 3, 4]
 
 
 def plan_of(seed: int) -> Plan:
-    """The first plan with five nodes from this seed on: there is room for what one or two of them have."""
+    """Return a random plan for five nodes, of which one or two are decommissioned."""
     plan = roomy_plan(seed)
     rng, until_s = random.Random(f"{seed} decommissions"), plan.heal_at_s - 0.5
     leaving = tuple(
@@ -32,8 +32,8 @@ def plan_of(seed: int) -> Plan:
 
 
 def run(seed: int) -> Counter[str]:
-    """What was done in the run; every invariant has held, and at the end nothing is left on the nodes that can go elsewhere."""
-    world = World(plan_of(seed))
+    """Simulate the seed, check the invariants and that the replicas have moved, and count the decommissioned nodes."""
+    world = SimulatedCluster(plan_of(seed))
     finish(world)
     image = world.watch.model.newest
     return Counter({"runs": 1, "nodes that left": len(decommissioned_nodes(image))})
@@ -42,7 +42,7 @@ def run(seed: int) -> Counter[str]:
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_nodes_leave_under_faults(seed: int) -> None:
-    """Their replicas are elsewhere, and nothing is lost."""
+    """The replicas of decommissioned nodes move to other nodes under faults, and no record is lost."""
     assert run(seed)["nodes that left"] > 0
 
 

@@ -1,4 +1,4 @@
-"""The controller dies, or hands over, between two parts of a failover."""
+"""Tests of a controller that crashes or transfers leadership in the middle of a multi-step failover."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from quorumlog.metadata.controller import Controller, ControllerResult
 from quorumlog.metadata.image import Image
 from tests.sim.clients.plan import ClientPlan, Op, TopicPlan, WorkloadPlan
 from tests.sim.plan import Fault, Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 PARTITIONS = 10
 
@@ -25,7 +25,7 @@ def test_the_next_controller_completes_the_fail_over(monkeypatch: pytest.MonkeyP
     )
     options = Options(nodes=5, voters=5, settings={"partitions_handled_at_once_max": 1})
     workload = WorkloadPlan((TopicPlan("t", PARTITIONS, 5),), clients, sends)
-    world = World(Plan(1, options, (Fault(2.0, "kill", "controller", 4.0, 0.1),), 6.0, workload))
+    world = SimulatedCluster(Plan(1, options, (Fault(2.0, "kill", "controller", 4.0, 0.1),), 6.0, workload))
     continue_sweep, left = Controller.continue_sweep, list[int]()
 
     def note_left() -> None:

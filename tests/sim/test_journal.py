@@ -1,4 +1,4 @@
-"""Every node has a journal, which is torn, damaged, full, or removed by a downgrade, among the other faults.
+"""Tests of torn, corrupt, full and removed journals, combined with other random faults.
 
 python -m tests.sim.test_journal 1..500     more seeds than the test runs, and how often each situation occurred
 """
@@ -13,14 +13,14 @@ from tests.sim.drawn import finish, run_seeds
 from tests.sim.machine import Machine
 from tests.sim.plan import Plan
 from tests.sim.scenarios.journal import plan_of
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 SEEDS_MAX = 20
 LOGGED = {"the journal is damaged": "damaged journals", "ENOSPC": "full disks"}
 SITUATIONS = {"replayed writes", "revocations", "new starts", "full rings", "torn blocks", "downgrades", *LOGGED.values()}
 
 
-class CountingWorld(World):
+class JournalCountingCluster(SimulatedCluster):
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
         self.seen = Counter(runs=1)
@@ -38,8 +38,8 @@ class CountingWorld(World):
 
 
 def run(seed: int) -> Counter[str]:
-    """What occurred in the run. Every invariant has held."""
-    world = CountingWorld(plan_of(seed))
+    """Simulate the seed, check the invariants, and count journal events such as replays and torn blocks."""
+    world = JournalCountingCluster(plan_of(seed))
     finish(world)
     world.seen["downgrades"] += world.watch.model.newest.level < JOURNAL
     return sum((machine.journal.seen for machine in world.machines.values()), world.seen)

@@ -1,4 +1,4 @@
-"""Plans that failed once: written, read again, and never failing again."""
+"""Tests of saving simulation plans, and regression runs of all saved plans."""
 
 from pathlib import Path
 
@@ -14,8 +14,8 @@ PARTS = 4  # on a slow and busy machine, all plans together exceed the timeout o
 
 @pytest.mark.parametrize("workload", sorted(DRAWINGS))
 @pytest.mark.slow
-def test_a_kept_plan_is_read_as_it_was(workload: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What has its default value is left out of the file, and comes back."""
+def test_a_saved_plan_loads_unchanged(workload: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A saved plan loads unchanged, although its file omits default values."""
     monkeypatch.setattr(kept, "PLANS", tmp_path)
     for seed in range(5):
         plan = DRAWINGS[workload](seed)
@@ -26,8 +26,8 @@ def test_a_kept_plan_is_read_as_it_was(workload: str, tmp_path: Path, monkeypatc
 @pytest.mark.slow
 @pytest.mark.timeout(320)
 @pytest.mark.parametrize("part", range(PARTS))
-def test_what_failed_once_does_not_fail_again(part: int) -> None:
-    """`python -m tests.sim again`: all plans of `tests/sim/plans`."""
+def test_saved_regression_plans_pass(part: int) -> None:
+    """All regression plans in `tests/sim/plans` pass when run with `python -m tests.sim again`."""
     names = kept.names()[part::PARTS]
     verdict = simulate("again", *names)
     assert failures(verdict) == []

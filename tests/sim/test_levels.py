@@ -1,4 +1,4 @@
-"""Nodes get a new version one by one, and the level of the cluster changes, while everything goes wrong.
+"""Tests of rolling upgrades and changes of the cluster's format level, under random faults.
 
 python -m tests.sim.test_levels 1..500     more seeds than the test runs
 """
@@ -15,7 +15,7 @@ SEEDS = [1, 2, 3]
 
 
 def run(seed: int) -> Counter[str]:
-    """What was done in the run. Every invariant has held; a node that cannot read the log would have stopped itself."""
+    """Simulate the upgrade, check the invariants, and count whether the cluster reached the newest level."""
     world = world_of(seed)
     finish(world)
     return Counter({"runs": 1, "at the new level": world.watch.model.newest.level == SUPPORTED.most})
@@ -24,7 +24,7 @@ def run(seed: int) -> Counter[str]:
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_the_level_rises_when_all_nodes_are_new(seed: int) -> None:
-    """And never before: an old node would stop itself."""
+    """The format level rises after all nodes are upgraded. If it rose earlier, an old node would stop and fail the run."""
     assert run(seed)["at the new level"] == 1
 
 

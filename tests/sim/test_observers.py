@@ -1,10 +1,10 @@
-"""A voter fails without closing its connections, and the metadata changes. Brokers that are not voters must stay in service."""
+"""Tests that non-voting brokers stay in service when a voter fails without closing its connections."""
 
 import pytest
 
 from tests.sim.clients.plan import ClientPlan, TopicPlan, WorkloadPlan
 from tests.sim.plan import Fault, Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 from tests.sorting import slow_except
 
 VOTERS, OBSERVER, KILLED = (1, 2, 3), 4, 5
@@ -16,7 +16,7 @@ VOTERS, OBSERVER, KILLED = (1, 2, 3), 4, 5
 def test_an_observer_outlives_each_voter(cut_from, voter, seed):
     fencings = []
 
-    class Cut(World):
+    class ClusterWithIsolatedVoter(SimulatedCluster):
         def _make_fault(self, _fault):
             for other in set(cut_from) - {voter}:
                 self.network.cut_both(voter, other)
@@ -30,5 +30,5 @@ def test_an_observer_outlives_each_voter(cut_from, voter, seed):
 
     workload = WorkloadPlan((TopicPlan("t", 1, 3),), (ClientPlan("reader", topics=("t",)), ClientPlan("admin")), ())
     fault = Fault(2.0 + seed * 0.37 % 1, "isolate", "any", 7.0, 0.0)  # at various points between two heartbeats
-    Cut(Plan(seed, Options(nodes=5, voters=3), (fault,), 10.0, workload)).run()
+    ClusterWithIsolatedVoter(Plan(seed, Options(nodes=5, voters=3), (fault,), 10.0, workload)).run()
     assert sorted(fencings) == [voter, KILLED]

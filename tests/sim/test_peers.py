@@ -1,3 +1,5 @@
+"""Tests of the simulated network between nodes."""
+
 import asyncio
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
@@ -26,7 +28,7 @@ async def upper(source: int, request: bytes) -> bytes:
 
 @asynccontextmanager
 async def two_nodes(delay_s: float = 0.0) -> AsyncIterator[tuple[SimNetwork, Peers]]:
-    """Node 2 echoes; node 1 is yours. At the end no task is left."""
+    """Yield a network and the endpoint of node 1, with node 2 serving `echo` and `upper`. Check that no task leaks."""
     network = SimNetwork(delay_s=delay_s)
     first, second = network.peers(1), network.peers(2)
     second.serve_stream("echo", echo)
@@ -37,7 +39,7 @@ async def two_nodes(delay_s: float = 0.0) -> AsyncIterator[tuple[SimNetwork, Pee
 
 
 def test_streams_and_calls_carry_bytes() -> None:
-    """Buffers arrive joined, and the handler knows who asks."""
+    """A stream delivers a joined copy of the sent buffers, and a call handler gets the caller's node id."""
 
     async def main() -> None:
         async with two_nodes() as (_network, first):
@@ -53,7 +55,7 @@ def test_streams_and_calls_carry_bytes() -> None:
 
 
 def test_closing_ends_both_sides_after_what_was_sent() -> None:
-    """The other side still receives the last messages, then PeerGone."""
+    """After one side closes a stream, the other side receives the remaining messages and then PeerGone."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -83,7 +85,7 @@ def test_closing_ends_both_sides_after_what_was_sent() -> None:
 
 
 def test_a_sender_waits_for_a_slow_receiver() -> None:
-    """No more than a few messages are under way."""
+    """A sender blocks when MESSAGES_UNDER_WAY_MAX messages have not been received."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -100,7 +102,7 @@ def test_a_sender_waits_for_a_slow_receiver() -> None:
 
 
 def test_a_cut_is_silent_and_healing_delivers_in_order() -> None:
-    """Nothing arrives in the cut direction, the other one works, and nothing is lost in the end."""
+    """A cut link holds messages back without an error, and delivers them in order when it is healed."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -121,7 +123,7 @@ def test_a_cut_is_silent_and_healing_delivers_in_order() -> None:
 
 
 def test_a_death_is_seen_at_once_unless_the_link_is_cut() -> None:
-    """The port of a dead node refuses; behind a cut nobody knows until it is healed or the stream is given up."""
+    """A node's crash goes unnoticed while the link is cut. After healing, streams end and connections are refused."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -146,7 +148,7 @@ def test_a_death_is_seen_at_once_unless_the_link_is_cut() -> None:
 
 
 def test_a_silent_link_can_be_given_up() -> None:
-    """Both sides see PeerGone, cut or not."""
+    """`break_streams` ends a stream with PeerGone even while the link is cut."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -160,7 +162,7 @@ def test_a_silent_link_can_be_given_up() -> None:
 
 
 def test_delays_hold_messages_back_and_keep_their_order() -> None:
-    """A round trip takes the delay of both directions."""
+    """A message without a delay does not overtake an earlier, delayed message."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
@@ -177,7 +179,7 @@ def test_delays_hold_messages_back_and_keep_their_order() -> None:
 
 
 def test_a_failing_handler_ends_its_stream_or_call(caplog: pytest.LogCaptureFixture) -> None:
-    """A bug on one node is PeerGone on the other."""
+    """The caller gets PeerGone if the remote handler raises an exception or does not exist."""
 
     async def main() -> None:
         async def broken(*_arguments: object) -> bytes:

@@ -1,4 +1,4 @@
-"""Partitions that move about while everything goes wrong: the plans of the simulator's seeds, and a mover beside their clients.
+"""Tests of partition reassignments under random faults.
 
 python -m tests.sim.test_reassignment 1..500     more seeds than the test runs
 """
@@ -18,16 +18,18 @@ from tests.sim.clients.workload import Workload
 from tests.sim.drawn import finish, run_seeds
 from tests.sim.plan import Plan
 from tests.sim.run import draw_plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 SEEDS = [1, 2, 3, 4]
 PAUSE_S = (0.05, 0.6)
 CANCEL_CHANCE = 0.2
 
 
-class MovingWorld(World):
-    """A world with a mover: it begins moves, replaces and cancels them until everything heals. What it is told does not matter to
-    it; the invariants and the clients judge, and at the end every partition must have all its replicas in sync."""
+class MovingWorld(SimulatedCluster):
+    """A simulation with an extra client that starts, replaces and cancels reassignments until the faults end.
+
+    That client ignores errors. The invariants must hold, and all replicas must be in sync at the end.
+    """
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
@@ -64,12 +66,12 @@ class MovingWorld(World):
         except ConnectionError as error:
             self.note(f"the mover heard nothing: {error}")
             return
-        for one in answer.responses[0].partitions if answer.responses else ():
-            self.note(f"the mover heard error {one.error_code}")
-            self.moves["begun" if one.error_code == 0 else "refused"] += 1
+        for partition in answer.responses[0].partitions if answer.responses else ():
+            self.note(f"the mover heard error {partition.error_code}")
+            self.moves["begun" if partition.error_code == 0 else "refused"] += 1
 
     def _draw_target(self, held: int) -> list[int]:
-        """As many as there are, or one more, but never fewer: the workload expects that redundancy."""
+        """Return `held` or `held + 1` random nodes. Fewer would give less redundancy than the workload expects."""
         nodes = sorted(self.machines)
         return self._mover_rng.sample(nodes, min(len(nodes), held + self._mover_rng.choice((0, 0, 1))))
 
@@ -87,7 +89,7 @@ def run(seed: int) -> MovingWorld:
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_partitions_that_move_under_faults_lose_nothing(seed: int) -> None:
-    """Every invariant holds, every client gets what it was promised, and the moves come to their ends."""
+    """Random reassignments under faults violate no invariant, and lose no acknowledged record."""
     world = run(seed)
     assert world.moves["begun"] > 0
     image = world.image()

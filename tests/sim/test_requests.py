@@ -1,4 +1,4 @@
-"""Administrators at all nodes change, delete and create the same things, while the faults of the simulator's seeds strike.
+"""Tests of conflicting admin requests from all nodes, under random faults.
 
 python -m tests.sim.test_requests 1..500     more seeds than the test runs
 """

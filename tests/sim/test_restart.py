@@ -1,4 +1,4 @@
-"""Clean restarts that do not go as planned."""
+"""Tests of node restarts with a failing disk or slow log recovery."""
 
 import asyncio
 
@@ -7,27 +7,27 @@ import pytest
 from quorumlog.node.replication.openings import Openings
 from tests.sim.clients.plan import ClientPlan, Op, TopicPlan, WorkloadPlan
 from tests.sim.plan import Fault, Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 
 def test_a_node_whose_disk_fails_while_it_stops_is_started_again() -> None:
-    """Its last syncs fail, its process ends with the error, and the next one recovers as after a crash."""
+    """If an fsync fails during a clean stop, the node exits with the error, and recovers as after a crash."""
     clients = (ClientPlan("idempotent"), ClientPlan("reader", topics=("t",)), ClientPlan("admin"))
     workload = WorkloadPlan(
         (TopicPlan("t", 1, 3),), clients, (Op(0.6, 0, "send", "t", 0, value="a"), Op(2.8, 0, "send", "t", 0, value="b"))
     )
     faults = (Fault(1.5, "sync error", "any", 1.0, 0.1), Fault(1.5, "restart", "any", 1.0, 0.1))
-    world = World(Plan(1, Options(), faults, 3.0, workload))
+    world = SimulatedCluster(Plan(1, Options(), faults, 3.0, workload))
     world.run()
     assert [event for event in world.events if "node 1 stops itself" in event]
 
 
 def test_a_broker_stays_fenced_while_its_logs_wait_to_be_opened(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise the controller could elect a replica whose damage nobody has seen yet."""
+    """A restarted broker stays fenced until its logs are open, so that no replica with unseen damage is elected."""
     clients = (ClientPlan("idempotent"), ClientPlan("reader", topics=("t",)), ClientPlan("admin"))
     workload = WorkloadPlan((TopicPlan("t", 2, 3),), clients, (Op(0.6, 0, "send", "t", 0, value="a"),))
     options = Options(settings={"partitions_opened_at_once_max": 1})
-    world = World(Plan(1, options, (Fault(1.0, "restart", "any", 1.0, 0.1),), 3.0, workload))
+    world = SimulatedCluster(Plan(1, options, (Fault(1.0, "restart", "any", 1.0, 0.1),), 3.0, workload))
     open_waiting = Openings._open_waiting
     was_fenced: list[bool] = []
 

@@ -1,4 +1,4 @@
-"""A producer that reuses a sequence after an abort, in the same epoch, loses no record of a transaction that commits.
+"""Tests that a producer that reuses a sequence after an abort, in the same epoch, loses no committed record.
 
 Few random plans have this order of transactions, so this one has nothing else.
 """
@@ -23,7 +23,7 @@ def plan() -> Plan:
     return Plan(0, options, (), LASTS_S, workload, transactions=transactions)
 
 
-def test_nothing_is_lost() -> None:
+def test_reusing_a_sequence_after_an_abort_loses_no_record() -> None:
     assert run_plan(plan()).failure is None
 
 

@@ -1,4 +1,4 @@
-"""A schema registry whose nodes fail: the plans of the simulator's seeds, and a client of the registry at each node.
+"""Tests of the schema registry under random faults, with a registry client at each node.
 
 Producers also send records with and without valid schemas to a topic that refuses the latter.
 
@@ -22,8 +22,8 @@ def run(seed: int) -> RegistryWorld:
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
-def test_ids_of_schemas_are_given_once_and_stay(seed: int) -> None:
-    """Whatever falls, and whoever decides."""
+def test_schema_ids_are_unique_and_survive_faults(seed: int) -> None:
+    """Under faults, no schema id is assigned twice, no schema is lost, and invalid records are refused."""
     answers = run(seed).answers
     assert answers["200"] > 20
     assert answers["stored"]

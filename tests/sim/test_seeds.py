@@ -1,4 +1,4 @@
-"""The simulator as a test: some seeds, each a cluster of its own with faults of its own; and runs that can be repeated."""
+"""Tests that run seeds of each simulator workload, and check that runs are deterministic."""
 
 import subprocess
 import sys
@@ -72,7 +72,7 @@ def split(workload: str, first: int, last: int, *, nightly_to: int) -> list[obje
     ],
 )
 def test_more_seeds(workload: str, seeds: str) -> None:
-    """`python -m tests.sim --workload WORKLOAD --seeds A..B`, on all cores."""
+    """Every seed in the range passes when the simulator's command runs it with the workload."""
     check(seeds, workload)
 
 
@@ -103,7 +103,7 @@ def test_a_seed_runs_the_same_way_twice(workload: str, seeds: str) -> None:
 
 @pytest.mark.slow
 def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
-    """A leader that commits on its own flush needs no fault and one record."""
+    """Shrinking a run with a planted early-commit bug leaves a plan with no faults and a single send."""
     command = [sys.executable, "-m", "tests.sim", "shrink", "--seed", "0", "--plant", "commits-on-its-own-flush"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S, check=False)
     assert done.returncode == 1, done.stderr

@@ -1,4 +1,4 @@
-"""One partition has all the traffic, so only its leader can notice that it lacks CPU time. `DelayWatch` judges the runs."""
+"""Tests of a leader that lacks CPU time. One partition has all the traffic, so only its leader can notice."""
 
 import random
 

@@ -1,11 +1,11 @@
-"""A static member that leads its group and restarts: the group keeps its generation, and its leader keeps its duties."""
+"""Tests of a static group leader that restarts without a rebalance."""
 
 import pytest
 
 from tests.sim.clients.group_plan import COOPERATIVE, EAGER, MIXED, GroupOp, GroupPlan, GroupsPlan
 from tests.sim.clients.plan import ClientPlan, Op, TopicPlan, WorkloadPlan
 from tests.sim.plan import Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 RESTARTS_S = (1.5, 2.0)  # falls silent, and is back
 LASTS_S = 2.8
@@ -13,7 +13,7 @@ SETTINGS = {"offsets_topic_num_partitions": 1, "group_initial_rebalance_delay_ms
 
 
 def plan_of(protocol: str, *, grows_at_s: float) -> Plan:
-    """The leader, a group's only member, is away for less than its session, and the topic grows."""
+    """Return a plan in which a group's only member restarts within its session, and its topic gains partitions."""
     stops_at, returns_at = RESTARTS_S
     group = GroupPlan("g", protocol, ("t",), 1, 1, 4.0, 3.0, 0.1, 0.1)
     lives = (GroupOp(0.5, 0, 0, "join"), GroupOp(stops_at, 0, 0, "crash"), GroupOp(returns_at, 0, 0, "join"))
@@ -29,11 +29,13 @@ def plan_of(protocol: str, *, grows_at_s: float) -> Plan:
 
 @pytest.mark.parametrize("protocol", [EAGER, COOPERATIVE])
 def test_a_returning_leader_assigns_partitions_that_came_while_it_was_away(protocol: str) -> None:
-    """It is told that it leads (KIP-814), and finds in its assignment how many partitions were assigned.
-    Before KIP-814 such partitions stayed without an owner."""
-    World(plan_of(protocol, grows_at_s=1.7)).run()
+    """A restarted static member learns that it still leads (KIP-814), and assigns the partitions added meanwhile.
+
+    Its old assignment shows how many partitions there were. Without KIP-814, the new ones would have no owner.
+    """
+    SimulatedCluster(plan_of(protocol, grows_at_s=1.7)).run()
 
 
 def test_a_group_that_went_back_to_the_classic_protocol_has_a_leader() -> None:
-    """Its last static member of KIP-848 returned as a classic one, without a rebalance. New partitions get an owner."""
-    World(plan_of(MIXED, grows_at_s=2.3)).run()
+    """New partitions get an owner after a group's last static KIP-848 member returns with the classic protocol."""
+    SimulatedCluster(plan_of(MIXED, grows_at_s=2.3)).run()

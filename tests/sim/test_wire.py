@@ -1,4 +1,4 @@
-"""Connections between clients and nodes in memory."""
+"""Tests of the simulated TCP connections between clients and nodes."""
 
 import asyncio
 import random
@@ -16,7 +16,7 @@ SLOWEST_S = 0.01
 
 
 class Recorder(asyncio.Protocol):
-    """A server that writes down what happens to it, and may echo what it receives."""
+    """A server protocol that records its callbacks and received data, and can echo the data."""
 
     def __init__(self) -> None:
         self.echoes = False
@@ -55,7 +55,7 @@ class Recorder(asyncio.Protocol):
 
 
 class WireHarness:
-    """A wire, a node's process that listens, and what it accepted."""
+    """A simulated network with one client process and one server process, which records its accepted connections."""
 
     def __init__(self, loop: SimLoop, seed: int, split_probability: float) -> None:
         self.loop = loop
@@ -83,10 +83,10 @@ class WireHarness:
 
 
 def run(main: Callable[[WireHarness], Awaitable[None]], *, seed: int = 1, split_probability: float = 0.2) -> float:
-    """The test's clients run in a process of their own. Returns the time of the simulation at the end."""
+    """Run `main` as a client on a simulated network, and return the simulated time at the end."""
     ends_at = 0.0
 
-    async def whole() -> None:
+    async def run_client() -> None:
         nonlocal ends_at
         loop = asyncio.get_running_loop()
         assert isinstance(loop, SimLoop)
@@ -97,13 +97,13 @@ def run(main: Callable[[WireHarness], Awaitable[None]], *, seed: int = 1, split_
         ends_at = loop.now
 
     with asyncio.Runner(loop_factory=lambda: SimLoop(random.Random(seed))) as runner:
-        runner.run(whole())
+        runner.run(run_client())
     return ends_at
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_bytes_arrive_in_order_however_they_are_cut_up(seed: int) -> None:
-    """Both ways, and everything happens on the lane of the one whom it happens to."""
+    """Randomly split data arrives in order in both directions, and callbacks run in the receiver's process."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -124,8 +124,8 @@ def test_bytes_arrive_in_order_however_they_are_cut_up(seed: int) -> None:
     run(main, seed=seed, split_probability=0.5)
 
 
-def test_a_seed_repeats_itself() -> None:
-    """The same seed takes the same time, another one another."""
+def test_the_seed_determines_the_timing() -> None:
+    """A transfer takes the same simulated time with the same seed, and a different time with another seed."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -140,8 +140,8 @@ def test_a_seed_repeats_itself() -> None:
     assert run(main, seed=1) != run(main, seed=2)
 
 
-def test_a_delay_is_as_it_was_set() -> None:
-    """For all, for a node, for one client's link."""
+def test_round_trips_take_the_configured_delay() -> None:
+    """Latency can be set for the entire network, for one node, or for one client's link."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -166,7 +166,7 @@ def test_a_delay_is_as_it_was_set() -> None:
 
 
 def test_a_connection_is_refused_where_nobody_listens() -> None:
-    """Before the node listens, and after it has stopped listening; connections that it has go on."""
+    """Connections are refused before a node listens and after it stops listening, but open ones keep working."""
 
     async def main(scene: WireHarness) -> None:
         with pytest.raises(ConnectionRefusedError):
@@ -192,7 +192,7 @@ def test_a_connection_is_refused_where_nobody_listens() -> None:
 
 
 def test_a_cut_node_is_silent_until_it_is_healed() -> None:
-    """What was on the way waits as well, and nobody is refused; then everything arrives, in order."""
+    """While a node is cut off, data and connection attempts wait without an error. After healing, they arrive in order."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -223,7 +223,7 @@ def test_a_cut_node_is_silent_until_it_is_healed() -> None:
 
 @pytest.mark.parametrize("direction", Direction)
 def test_one_direction_can_be_cut_alone(direction: Direction) -> None:
-    """The other still carries; healing another node changes nothing."""
+    """Cutting one direction leaves the other working, and healing a different node does not end the cut."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -246,8 +246,8 @@ def test_one_direction_can_be_cut_alone(direction: Direction) -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_killed_node_resets_its_connections_and_hears_nothing(seed: int) -> None:
-    """Its last words may arrive. A new process of the node can listen at once."""
+def test_killing_a_node_resets_its_connections(seed: int) -> None:
+    """Killing a node resets its clients without running its callbacks, and its next process can listen at once."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -273,8 +273,8 @@ def test_a_killed_node_resets_its_connections_and_hears_nothing(seed: int) -> No
     run(main, seed=seed)
 
 
-def test_last_words_of_a_killed_node_arrive_or_do_not() -> None:
-    """Both happen."""
+def test_data_in_flight_from_a_killed_node_may_or_may_not_arrive() -> None:
+    """Data that a node sent just before it was killed arrives with some seeds, and is lost with others."""
     heard: list[bool] = []
 
     async def main(scene: WireHarness) -> None:
@@ -293,8 +293,8 @@ def test_last_words_of_a_killed_node_arrive_or_do_not() -> None:
     assert 0 < sum(heard) < len(heard)
 
 
-def test_a_kill_behind_a_cut_is_heard_of_after_the_healing() -> None:
-    """As with a machine that lost its power: silence, until its successor resets what it does not know."""
+def test_a_kill_during_a_cut_is_noticed_after_healing() -> None:
+    """If a node is killed while it is cut off, its client gets the reset only after healing, as after a power cut."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -312,7 +312,7 @@ def test_a_kill_behind_a_cut_is_heard_of_after_the_healing() -> None:
 
 
 def test_a_reset_breaks_the_connections_of_a_node_that_lives() -> None:
-    """Both sides lose them, a cut or not."""
+    """Resetting a running node breaks its connections on both sides, even while the link is cut."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -331,8 +331,8 @@ def test_a_reset_breaks_the_connections_of_a_node_that_lives() -> None:
     run(main)
 
 
-def test_a_paused_node_is_connected_to_and_hears_of_it_later() -> None:
-    """Its kernel accepts. What was sent meanwhile is there when it goes on."""
+def test_a_paused_node_gets_its_connections_when_it_resumes() -> None:
+    """A client can connect and write to a paused node, which gets the connection and the data when it resumes."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -350,7 +350,7 @@ def test_a_paused_node_is_connected_to_and_hears_of_it_later() -> None:
 
 
 def test_a_client_that_does_not_read_pauses_the_writer_at_the_marks() -> None:
-    """Past the window bytes are unsent: over the high mark the protocol is paused, at the low one it goes on."""
+    """If the client does not read, the server's writing pauses above the high-water mark and resumes at the low one."""
     high, chunk = 100_000, b"z" * 10_000
 
     async def main(scene: WireHarness) -> None:
@@ -387,8 +387,8 @@ def test_a_client_that_does_not_read_pauses_the_writer_at_the_marks() -> None:
     run(main)
 
 
-def test_who_waits_for_more_than_a_window_gets_it() -> None:
-    """A reader who waits takes what comes, so that a large answer does not stick."""
+def test_a_read_larger_than_the_window_completes() -> None:
+    """A read that is larger than the flow control window completes without a deadlock."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -401,7 +401,7 @@ def test_who_waits_for_more_than_a_window_gets_it() -> None:
 
 
 def test_a_server_that_does_not_read_holds_the_client_up() -> None:
-    """Nothing is handed over while reading is paused, then everything."""
+    """A server receives no data while its reading is paused, and all of it after resuming."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -419,7 +419,7 @@ def test_a_server_that_does_not_read_holds_the_client_up() -> None:
 
 
 def test_aborting_loses_what_was_not_sent_and_resets_the_client() -> None:
-    """The protocol hears of it as of an end without an error; what the client sends afterwards goes nowhere."""
+    """Aborting a server transport resets the client, calls `connection_lost`, and drops later writes of both sides."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -438,7 +438,7 @@ def test_aborting_loses_what_was_not_sent_and_resets_the_client() -> None:
 
 
 def test_a_client_that_leaves_something_unread_resets_the_server() -> None:
-    """As Linux does. One that has read all just ends."""
+    """A client that closes with unread data resets the server's connection, as on Linux."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -456,7 +456,7 @@ def test_a_client_that_leaves_something_unread_resets_the_server() -> None:
 
 
 def test_what_a_client_wrote_before_it_left_still_arrives() -> None:
-    """Even after its user has given up: a request may be carried out that nobody waits for."""
+    """Data that a client wrote before closing still reaches the server, so an abandoned request may be executed."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()
@@ -474,7 +474,7 @@ def test_what_a_client_wrote_before_it_left_still_arrives() -> None:
 
 
 def test_a_protocol_that_fails_loses_its_connection() -> None:
-    """The error goes to the loop, the client is reset."""
+    """An exception in `data_received` goes to the loop's exception handler, and resets the client."""
 
     async def main(scene: WireHarness) -> None:
         await scene.listen()

@@ -1,4 +1,4 @@
-"""The network between Kafka clients and the nodes' Kafka listeners, in memory: what TCP does, on virtual time.
+"""Simulates the TCP connections between Kafka clients and nodes, in memory and on virtual time.
 
     node:    loop.create_server -> SimWire.listen -> SimServer; each connection is a SimTransport for the production protocol
     client:  await SimWire.connect -> ClientStream
@@ -35,12 +35,12 @@ Factory = Callable[[], Any]
 
 
 class SimWire:
-    """All connections of one simulation. Chance comes from `rng` alone."""
+    """The simulated TCP network between clients and nodes, with fault injection. All randomness comes from `rng`."""
 
     def __init__(
         self, rng: random.Random, *, delay_s: tuple[float, float] = DEFAULT_DELAY, split_probability: float = 0.05
     ) -> None:
-        """`delay_s`: the least and the most that a chunk of bytes takes."""
+        """Create a network on which each chunk of bytes has a latency within the range `delay_s`."""
         self.connections_made = 0
         self._rng = rng
         self._delay = Delay(*delay_s)
@@ -54,7 +54,7 @@ class SimWire:
     # --- for nodes and clients
 
     def listen(self, node_id: int, protocol_factory: Factory) -> "SimServer":
-        """Accept connections to a node, in the context of this call. Raises OSError if the node listens already."""
+        """Start accepting connections for a node, with callbacks in the caller's context. Raise OSError if it already listens."""
         if node_id in self._servers:
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE), f"node {node_id}")
         server = SimServer(self, node_id, protocol_factory, copy_context())
@@ -62,7 +62,7 @@ class SimWire:
         return server
 
     async def connect(self, client_id: str, node_id: int, timeout_s: float) -> "ClientStream":
-        """Raises ConnectionRefusedError if nobody listens, TimeoutError if nobody answers."""
+        """Connect a client to a node. Raise ConnectionRefusedError if it does not listen, or TimeoutError if it is cut off."""
         assert len(self._connections) < CONNECTIONS_MAX, f"{len(self._connections)} connections are open"
         self.connections_made += 1
         connection = _Connection(self, self.connections_made, self._link(client_id, node_id))
@@ -78,13 +78,13 @@ class SimWire:
 
     @property
     def open_connections(self) -> int:
-        """Those of which one side at least has not heard the end yet."""
+        """The number of connections that at least one side still considers open."""
         return len(self._connections)
 
     # --- faults
 
     def set_delay(self, delay: Delay, *, node_id: int | None = None) -> None:
-        """How long a chunk takes from now on, to and from one node, or all nodes that have no delay of their own."""
+        """Set the latency to and from one node, or the default latency if `node_id` is None."""
         if node_id is None:
             self._delay = delay
         else:
@@ -92,17 +92,17 @@ class SimWire:
         self._refresh_links()
 
     def set_link_delay(self, client_id: str, node_id: int, delay: Delay) -> None:
-        """The same for one link, until `set_delay` says otherwise."""
+        """Set the latency between one client and one node, until the next call of `set_delay`."""
         self._link(client_id, node_id).delay = delay
 
     def cut(self, node_id: int, direction: Direction | None = None) -> None:
-        """From now on nothing arrives, in one direction or (None) both."""
-        for one in Direction if direction is None else (direction,):
-            self._cut[node_id, one] = None
+        """Hold back all client traffic of a node in one direction, or in both if `direction` is None."""
+        for cut_direction in Direction if direction is None else (direction,):
+            self._cut[node_id, cut_direction] = None
         self._refresh_cuts()
 
     def heal(self, node_id: int | None = None) -> None:
-        """The links to one node, or (None) to all, work again; what waits arrives."""
+        """Restore the client links of one node, or of all if `node_id` is None, and deliver the held-back data."""
         self._cut = {key: None for key in self._cut if node_id is not None and key[0] != node_id}
         self._refresh_cuts()
         for connection in list(self._connections.values()):
@@ -110,18 +110,18 @@ class SimWire:
             connection.from_node.wake(healed=True)
 
     def kill(self, node_id: int) -> None:
-        """The node's process is dead: nobody listens, and its connections are reset."""
+        """Close the listener of a killed node, and reset its connections."""
         self._servers.pop(node_id, None)
         for connection in self._connections_to(node_id):
             connection.die(keep=self._rng.random() < KEPT_PROBABILITY)
 
     def reset(self, node_id: int) -> None:
-        """Break all connections to a node that lives: both sides lose them, a delay later, whether or not the link is cut."""
+        """Reset all connections of a running node. Both sides notice after a delay, even if the link is cut."""
         for connection in self._connections_to(node_id):
             connection.break_off()
 
     def close(self) -> None:
-        """The simulation is over: nothing arrives any more, and nobody is told."""
+        """Drop all listeners and connections at the end of a simulation, without notifying either side."""
         self._servers.clear()
         for connection in list(self._connections.values()):
             connection.stop()
@@ -139,9 +139,11 @@ class SimWire:
         self._connections.pop(number, None)
 
     def _connections_to(self, node_id: int) -> "list[_Connection]":
-        """Those that its kernel has accepted."""
+        """Return the established connections to the node."""
         connections = self._connections.values()
-        return [one for one in connections if one.link.node_id == node_id and one.transport is not None]
+        return [
+            connection for connection in connections if connection.link.node_id == node_id and connection.transport is not None
+        ]
 
     def _link(self, client_id: str, node_id: int) -> Link:
         link = self._links.get((client_id, node_id))
@@ -163,8 +165,7 @@ class SimWire:
 
 
 class SimServer:
-    """Stands for asyncio's Server. It lives until `close`, or until its process is killed; `wait_closed` waits for its
-    connections too, as since Python 3.12."""
+    """A simulated `asyncio.Server`. As in Python 3.12 and later, `wait_closed` also waits for its connections."""
 
     def __init__(self, wire: SimWire, node_id: int, factory: Factory, context: Context) -> None:
         self.node_id = node_id
@@ -205,7 +206,7 @@ class _Socket:
 
 
 class _Connection:
-    """From the request for it until both pipes are over. It receives for the node's kernel until a process has accepted."""
+    """A simulated TCP connection, made of two pipes. It performs the handshake, as the node's kernel would."""
 
     takes_data = True
 
@@ -249,7 +250,7 @@ class _Connection:
         self.from_node.end(Sign.ACCEPTED)
 
     def die(self, *, keep: bool) -> None:
-        """The server's process is dead."""
+        """Reset the connection because the server was killed. With `keep`, data in flight still reaches the client."""
         assert self.transport is not None
         self.transport.is_dead = True
         self.to_node.stop()
@@ -271,7 +272,7 @@ class _Connection:
 
 
 class ClientStream:
-    """A client's side of a connection; `close` it. One reader at a time."""
+    """The client's end of a simulated TCP connection. It allows one reader at a time, and must be closed."""
 
     takes_data = True  # the window bounds what it holds
 
@@ -288,17 +289,17 @@ class ClientStream:
 
     @property
     def is_over(self) -> bool:
-        """Closed here, or lost."""
+        """Whether the connection has been closed or lost."""
         return self._error is not None
 
     def write(self, data: bytes) -> None:
-        """Send it, in order. Raises ConnectionError if the connection is known to be over."""
+        """Send `data` to the node. Raise ConnectionError if the connection is known to be closed."""
         if self._error is not None:
             raise ConnectionError(f"cannot write: {self._error}")
         self._outgoing.write(data)
 
     async def read_exactly(self, size: int) -> bytes:
-        """Raises ConnectionError if the connection ends before so many bytes have come."""
+        """Read exactly `size` bytes. Raise ConnectionError if the connection ends first."""
         assert self._waiter is None, "one reader at a time"
         buffer = self._buffer
         while len(buffer) < size:
@@ -317,7 +318,10 @@ class ClientStream:
         return data
 
     def close(self) -> None:
-        """Say so to the other side, after everything that was written; who reads here gets ConnectionError. May be repeated."""
+        """Close the connection, and fail a pending read with ConnectionError. Calling this again is harmless.
+
+        Written data is sent first, unless unread data causes a reset.
+        """
         was_over = self.is_over
         self._fail(ConnectionAbortedError("the client has closed the connection"))
         if was_over and self.incoming.is_over:
@@ -369,7 +373,7 @@ class ClientStream:
             self._waiter.set_result(None)
 
     def _release(self, size: int) -> None:
-        """Give back the room of the first `size` bytes of the buffer, as far as it was not given back before."""
+        """Return up to `size` buffered bytes to the flow control window, unless they were returned already."""
         size = min(size, self._held)
         if size:
             self._held -= size
@@ -377,11 +381,11 @@ class ClientStream:
 
 
 class SimTransport(asyncio.Transport):
-    """A node's side of a connection, for a protocol as asyncio knows them."""
+    """The node's end of a simulated TCP connection, as an asyncio transport."""
 
     def __init__(self, server: SimServer, incoming: Pipe, outgoing: Pipe, peer: tuple[str, int]) -> None:
         super().__init__({"peername": peer, "sockname": _Socket(server.node_id).getsockname()})
-        self.is_dead = False  # its process is
+        self.is_dead = False  # its process was killed
         self._server = server
         self._incoming = incoming
         self._outgoing = outgoing
@@ -395,7 +399,7 @@ class SimTransport(asyncio.Transport):
         outgoing.on_room = self._on_room
 
     def open(self) -> None:
-        """The process accepts: a protocol is made."""
+        """Create the server's protocol for this connection, and call its `connection_made`."""
         if self.is_dead:
             return
         self._server.on_transport_made()
@@ -452,7 +456,7 @@ class SimTransport(asyncio.Transport):
         return False
 
     def close(self) -> None:
-        """After what was written has left; it may be on the way then."""
+        """Close the connection after all buffered data has been sent."""
         if not self._is_closing:
             self._is_closing, self.takes_data = True, False
             self._outgoing.end(Sign.END)
@@ -480,7 +484,7 @@ class SimTransport(asyncio.Transport):
             self.close()
 
     def lose(self, error: Exception) -> None:
-        """The connection is gone."""
+        """Drop the connection, and pass `error` to the protocol's `connection_lost`."""
         self._outgoing.stop()
         self._is_closing = True
         self._finish(error)

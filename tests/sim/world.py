@@ -1,4 +1,4 @@
-"""A whole cluster under a seed: machines with production nodes, links, clients, faults, and the invariants watched all along.
+"""Simulates a cluster of real nodes with clients and faults, and checks the invariants throughout.
 
     World(plan).run()        raises what went wrong; history, trace and counts are there afterwards
 
@@ -37,14 +37,14 @@ from tests.sim.clients.tenant_workload import TenantWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.conditions import Conditions
-from tests.sim.faults import End, find_victim, strike
+from tests.sim.faults import End, find_victim, inject_fault
 from tests.sim.invariants.access import AccessWatch
 from tests.sim.invariants.decisions import watched_decisions
 from tests.sim.invariants.delays import DelayWatch
 from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
-from tests.sim.invariants.shares import ShareBook, judge_shares
-from tests.sim.invariants.sight import Sight, Violation
+from tests.sim.invariants.shares import ShareBook, check_share_groups
+from tests.sim.invariants.sight import ClusterObservation, Violation
 from tests.sim.invariants.tenants import TenantWatch
 from tests.sim.invariants.tiers import TierWatch, outvoted_nodes
 from tests.sim.invariants.watch import Watch
@@ -70,15 +70,18 @@ RESTART_AFTER_S = 0.3  # what supervises a node starts it again
 EVENTS_KEPT = 60
 
 
-class World:
-    """One run, from nothing to the verdict. Not to be used twice."""
+class SimulatedCluster:
+    """A deterministic simulation of a cluster, which runs a plan's workload and faults and checks the invariants.
+
+    Each instance can run only once.
+    """
 
     cluster_id = "simulated"
     node_title = "node"  # in the names of processes
     kafka_host = "node"  # in the addresses for clients
 
     def __init__(self, plan: Plan, loop: SimLoop | None = None) -> None:
-        """A world that is given the `loop` of another one must be run and watched by that one."""
+        """Set up the cluster of `plan`. If it shares another simulation's `loop`, that simulation must run and check it."""
         self.plan = plan
         self.voters = list(range(1, plan.options.voters + 1))
         self.loop = loop or SimLoop(random.Random(f"{plan.seed} turns"))
@@ -131,18 +134,18 @@ class World:
 
     @property
     def trace(self) -> str:
-        """A digest of all that happened: two runs of one plan must agree."""
+        """A hash of all messages and events so far. Two runs of the same plan must have the same hash."""
         return self._digest.hexdigest()
 
     # --- running
 
     def run(self) -> None:
-        """To the end. Raises Violation, Hang, Stuck or TimeoutError."""
-        with _without_collector(), _heard_logs(self), watched_steps(self.reach), watched_decisions(self.fail):
+        """Run the simulation to its end. Raises Violation, Hang, Stuck or TimeoutError if it fails."""
+        with _without_collector(), _captured_logs(self), watched_steps(self.reach), watched_decisions(self.fail):
             try:
                 self.loop.run_until_complete(self._run())
             finally:
-                self._bury()
+                self._close_loop()
 
     async def _run(self) -> None:
         for machine in self.machines.values():
@@ -170,7 +173,7 @@ class World:
         await self._finish(workload, running if not tasks else self._all(running, *tasks), clients)
 
     def more_ports(self, _node_id: int) -> dict[str, Any]:
-        """Further arguments for the `Host` of a node."""
+        """Return extra keyword arguments for a node's `Host`. Subclasses override this."""
         return {}
 
     def _listen(self, node_id: int, factory: Factory) -> SimServer:
@@ -183,7 +186,7 @@ class World:
         return self.loop.create_task(all_of_them())
 
     def operate(self, what: Callable[[Operator], Coroutine[Any, Any, None]]) -> None:
-        """Let the operator do something, beside everything else."""
+        """Run the action `what` with the simulated operator, in a background task."""
         context = self._clients.main.context.copy()
         if self._operator is None:
             rng = random.Random(f"{self.plan.seed} operator")
@@ -251,7 +254,7 @@ class World:
         )
 
     async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
-        """All that is pending must come to its end."""
+        """Wait for the cluster to recover and all workloads to end, run the final checks, and stop the nodes."""
         healed_at = self.loop.now
         await self.until_whole()
         await self._until(self._conditions.all_found, START_WITHIN_S, "not all nodes know where the voters are")
@@ -282,7 +285,7 @@ class World:
             loss_ends.cancel()
             await self._until_in_sync()
             await self._until(self._conditions.all_led, IN_SYNC_WITHIN_S, "not all partitions are led")
-            self.note(judge_shares(self._shares.books, self._sight(), self.watch.model))
+            self.note(check_share_groups(self._shares.books, self._sight(), self.watch.model))
             self._check_shards()
         if self._access is not None:
             await self.loop.create_task(self._access.finish(), context=clients.main.context.copy())
@@ -327,14 +330,14 @@ class World:
 
         try:
             async with asyncio.timeout(FINISH_WITHIN_S):
-                await asyncio.gather(*(read(*one) for one in tiers.retained()))
+                await asyncio.gather(*(read(*partition) for partition in tiers.retained()))
         except TimeoutError:
             raise Hang(f"the retained records were not read within {FINISH_WITHIN_S} s") from None
         await client.close()
         await self._until_in_sync()
 
     def _committed_ends(self) -> dict[tuple[str, int], int]:
-        """How far each partition is committed."""
+        """Return the committed end offset of each partition."""
         model = self.watch.model
         return {
             (topic.name, number): model.ledgers[topic.topic_id, number].end
@@ -352,7 +355,7 @@ class World:
             raise Violation(f"history: {anomaly.kind}", f"{anomaly.key}: {anomaly.message} ({len(verdict.anomalies)} anomalies)")
 
     async def _until(self, condition: Callable[[], str | None], within_s: float, complaint: str) -> None:
-        """`condition` says what is missing, None if nothing is."""
+        """Poll `condition` until it returns None. After `within_s`, raise Hang with `complaint` and the last result."""
         deadline = self.loop.now + within_s
         while (missing := condition()) is not None:
             if self.loop.now > deadline:
@@ -360,7 +363,7 @@ class World:
             await asyncio.sleep(0.05)
 
     async def until_whole(self) -> None:
-        """Return when all nodes are in service, and all replicas in sync."""
+        """Wait until all nodes are in service, and all replicas are in sync."""
         await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
         await self._until_in_sync()
 
@@ -370,7 +373,7 @@ class World:
     # --- what the cluster is like
 
     def image(self) -> Image | None:
-        """The newest that any living node has."""
+        """Return the newest metadata image of any running node, or None if no node runs."""
         images = [machine.node.cluster.image for machine in self.machines.values() if machine.node is not None]
         return max(images, key=lambda image: image.index, default=None)
 
@@ -387,7 +390,7 @@ class World:
         return None
 
     def present_voters(self) -> tuple[int, ...]:
-        """By the newest log of any living node."""
+        """Return the ids of the Raft voters, according to the running node with the newest log."""
         statuses = [
             machine.node.quorum.status() for machine in self.machines.values() if machine.node and machine.node.has_quorum
         ]
@@ -395,14 +398,14 @@ class World:
         return () if newest is None else newest.voters
 
     def may_lose_disk(self, machine: Machine) -> bool:
-        """Whether all that is committed is on other disks, too: another replaced one may still be without it."""
+        """Return whether the machine's disk can be replaced without losing committed metadata or records."""
         voters = VoterConfiguration.of({voter: self.machines[voter].storage_id for voter in self.voters})
         if self.watch.committed_voters() != voters:
             return False
         return self.may_lose_records(machine)
 
     def may_lose_records(self, machine: Machine) -> bool:
-        """Whether each of its partitions has another complete replica."""
+        """Return whether each partition on the machine has a complete replica on another node."""
         model = self.watch.model
         return all(
             {*state.isr, *state.elr} - {machine.node_id, *model.wiped}
@@ -411,11 +414,11 @@ class World:
         )
 
     def is_settled(self) -> bool:
-        """Whether all nodes are in service and know where the voters are."""
+        """Return whether all nodes are in service and know the addresses of the voters."""
         return self._conditions.all_registered() is None and self._conditions.all_found() is None
 
     async def _end_balance(self) -> None:
-        """Where replicas move by themselves, they come to rest: the load does not change any more."""
+        """Wait until automatic balancing, if it is enabled, has stopped moving replicas."""
         if (image := self.image()) is not None and is_balanced_continuously(image):
             await self._until(self._conditions.rests, BALANCED_WITHIN_S, "the balance has not ended")
 
@@ -432,7 +435,7 @@ class World:
         self.loop.call_later(fault.lasts_s, self._end, fault)
 
     def _make_fault(self, fault: Fault) -> tuple[str, End]:
-        return strike(self, fault)
+        return inject_fault(self, fault)
 
     def _end(self, fault: Fault) -> None:
         if (end := self._ends.pop(fault, None)) is not None:
@@ -459,7 +462,7 @@ class World:
             machine.boot()
 
     def stop_and_start(self, machine: Machine) -> None:
-        """A clean restart, beside everything else."""
+        """Restart the node cleanly, in a background task."""
 
         async def restart() -> None:
             await machine.stop(STOP_WITHIN_S if self._is_healed else 1e9)
@@ -475,7 +478,7 @@ class World:
             self.fail(error)
 
     def reach(self, step: str) -> bool:
-        """The process that runs has come to a step of a transaction's end; whether a trap has killed it there."""
+        """Trigger any crash that is planned for this transaction step. Return whether the calling node was killed."""
         here = self.machines.get(self.loop.running_node_id)
         if here is None or not here.is_up:
             return False
@@ -489,13 +492,13 @@ class World:
         return False
 
     def _coordinator(self, otherwise: Machine) -> Machine:
-        """Who leads the first partition of the transactions' states."""
+        """Return the machine that leads partition 0 of the transaction state topic, or else `otherwise`."""
         image = self.image()
         state = None if image is None else image.partition(TRANSACTIONS_TOPIC, 0)
         return otherwise if state is None else self.machines.get(state.leader, otherwise)
 
     def _fell(self, machine: Machine, *, power: bool) -> None:
-        """In the middle of what some process does, perhaps its own: it is dead when that is over."""
+        """Kill the node as soon as the current callback returns. The node's own code may call this."""
         if machine.process is None or machine.process.is_dead:
             return
         machine.process.is_paused = True
@@ -512,7 +515,7 @@ class World:
         self.watch.on_rot(machine.node_id, path)
 
     def on_killed(self, node_id: int, *, power: bool) -> None:
-        """Called before the disk suffers."""
+        """Notify the networks and the invariants that a node was killed. Call this before crashing its disk."""
         if power:
             self.network.cut_power(node_id)
         else:
@@ -524,11 +527,11 @@ class World:
         self.watch.on_wipe(machine.node_id)
 
     def on_fatal(self, machine: Machine, error: BaseException, *, expected: bool) -> None:
-        """A node stopped itself."""
+        """Kill and restart a node that has reported a fatal error. Fail the run unless the error was `expected`."""
         self.note(f"node {machine.node_id} stops itself: {error!r}")
         assert machine.process is not None
         machine.process.is_paused = True  # until it is dead, at the end of this callback
-        machine.node = None  # what it was in the middle of is nothing to look at
+        machine.node = None  # its state may be inconsistent, so the invariants must not read it
         if not expected:
             violation = Violation("a node stopped itself", f"node {machine.node_id}: {error!r}")
             violation.__cause__ = error
@@ -536,7 +539,7 @@ class World:
         self.loop.call_soon(self._after_fatal, machine, context=self._outside)
 
     def _after_fatal(self, machine: Machine) -> None:
-        # Whoever runs the machine reboots it, or what supervises the node starts it again: then memory goes on holding what a
+        # An operator reboots the machine, or a supervisor restarts the node. In that case the page cache keeps what a
         # failed sync did not save.
         machine.kill(power=self._reboots.random() < 0.5)
         self.loop.call_later(RESTART_AFTER_S, self.ensure_up, machine)
@@ -574,18 +577,18 @@ class World:
     def _books_of_shares(self) -> list[ShareBook]:
         return [] if self._shares is None else self._shares.books
 
-    def _sight(self, moved: list[int] | None = None) -> Sight:
+    def _sight(self, moved: list[int] | None = None) -> ClusterObservation:
         nodes = {machine.node_id: machine.node for machine in self.machines.values() if machine.node is not None}
         disks = {machine.node_id: machine.disk for machine in self.machines.values()}
-        return Sight(self.loop.now, nodes, disks, sorted(nodes) if moved is None else moved)
+        return ClusterObservation(self.loop.now, nodes, disks, sorted(nodes) if moved is None else moved)
 
     def on_logged_error(self, text: str, error: BaseException) -> None:
-        """Somebody caught what nobody expects. A node with a failing disk may say so; else it is a bug."""
+        """Fail the run because a node has logged an exception, unless a disk fault has been injected."""
         if not any(machine.is_damaged for machine in self.machines.values()):
             self.fail(Violation("an unexpected error", f"{self.loop.running}: {text}: {error!r}"))
 
     def fail(self, failure: BaseException) -> None:
-        """End the run at once."""
+        """End the simulation immediately with `failure`, unless it has already failed."""
         if self.loop.failure is None:
             self.loop.failure = failure
 
@@ -604,7 +607,10 @@ class World:
         self._digest.update(repr(operation).encode())
 
     def _record_events(self, operation: Operation) -> None:
-        """No part of the history, in which each value is sent once."""
+        """Report the acknowledged events of a deduplicated send to the invariants.
+
+        They stay out of the history, whose checker assumes that each value is sent once.
+        """
         if operation.outcome is Outcome.OK:
             for step in operation.steps:
                 assert isinstance(step, Send), step
@@ -647,11 +653,11 @@ class World:
             self.fail(error if isinstance(error, Violation) else Violation("unhandled error", f"{context['message']}: {error!r}"))
 
     def keep_tasks(self) -> None:
-        """A process dies: nothing of it may run any more, not even what a task does when it is let go of."""
+        """Keep references to all current tasks, so that garbage collection runs no cleanup code of a killed process."""
         self._graveyard.update(dict.fromkeys(asyncio.all_tasks(self.loop)))
 
-    def _bury(self) -> None:
-        """Let go of all tasks that have not ended. What they still do and complain of is nobody's concern."""
+    def _close_loop(self) -> None:
+        """Close all unfinished tasks and the event loop, ignoring their errors, warnings and log output."""
         self.keep_tasks()
         self.loop.set_exception_handler(lambda _loop, _context: None)
         logging.disable()
@@ -668,9 +674,9 @@ class World:
 
 
 class _LogListener(logging.Handler):
-    """Keeps what nodes log among the last events; what the house calls a bug fails the run."""
+    """A log handler that adds the nodes' warnings to the run's events, and reports logged exceptions as possible bugs."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: SimulatedCluster) -> None:
         super().__init__(logging.WARNING)
         self._world = world
 
@@ -682,7 +688,7 @@ class _LogListener(logging.Handler):
 
 
 @contextmanager
-def _heard_logs(world: World) -> Iterator[None]:
+def _captured_logs(world: SimulatedCluster) -> Iterator[None]:
     logger, listener = logging.getLogger("quorumlog"), _LogListener(world)
     before = logger.propagate, logger.level
     logger.addHandler(listener)
@@ -698,7 +704,7 @@ def _heard_logs(world: World) -> Iterator[None]:
 
 @contextmanager
 def _without_collector() -> Iterator[None]:
-    """Where the garbage collector strikes depends on what ran before: it would make runs differ."""
+    """Disable the garbage collector in the `with` block, because its timing would make runs nondeterministic."""
     gc.collect()
     gc.freeze()  # what is there now stays: the next run need not look at it again
     gc.disable()

@@ -1,1 +1,1 @@
-"""Object stores: their contract, and the real servers of `make weekly JOB=stores`."""
+"""Tests of the object store backends, including the real servers of `make weekly JOB=stores`."""

@@ -8,6 +8,6 @@ from tests.stores.servers import SERVERS
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory):
-    """Starts a server when a test first asks for it by name."""
+    """A function that returns the object store server with a given name, and starts it on first use."""
     with ExitStack() as stack:
         yield functools.cache(lambda name: stack.enter_context(SERVERS[name](tmp_path_factory.mktemp(name))))

@@ -1,4 +1,7 @@
-"""Servers on the loopback address, each with the bucket `logs`. All have explicit keys, so no client asks a metadata service."""
+"""Starts local object store servers, each with the bucket `logs`.
+
+All have explicit credentials, so that no client contacts a cloud metadata service.
+"""
 
 import base64
 import hashlib
@@ -50,7 +53,7 @@ def seaweedfs(_directory: Path) -> Iterator[Server]:
 
 @contextmanager
 def minio(directory: Path) -> Iterator[Server]:
-    """With a private CA, a region, and Object Lock."""
+    """Run a MinIO server with a private CA, a region, and Object Lock."""
     port, tls = _free_port(), make_authority().credentials("localhost", "store")
     for name, content in {"ca.pem": tls.ca_pem, "public.crt": tls.certificate_pem, "private.key": tls.key_pem}.items():
         (directory / name).write_bytes(content)
@@ -86,7 +89,10 @@ def azurite(directory: Path) -> Iterator[Server]:
 
 @contextmanager
 def fake_gcs(directory: Path) -> Iterator[Server]:
-    """It accepts a put of Google's XML API only with a signed URL, and returns no ETag. A proxy adds both."""
+    """Run fake-gcs-server behind a proxy that adapts uploads through Google's XML API.
+
+    The server accepts a PUT only with a signed URL, and returns no ETag. The proxy adds both.
+    """
 
     def forward(request: Request) -> Response:
         if request.method != "PUT":

@@ -1,4 +1,4 @@
-"""One contract for all object stores."""
+"""Tests of the behaviour that all object store backends must share."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""A node process on each real server, and the errors that these servers really send."""
+"""Tests of tiered storage and its error messages against real object store servers."""
 
 from asyncio import run
 from contextlib import closing
@@ -11,7 +11,7 @@ from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.testing import LocalCluster
 from tests.stores.servers import SERVERS
-from tests.support.events import made_up, numbered, produce_all
+from tests.support.events import numbered, produce_all, synthetic_events
 from tests.support.waiting import wait_until
 from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded
 
@@ -36,7 +36,7 @@ def test_a_node_tiers_reads_back_and_is_restored(servers, name, monkeypatch):
         closing(server.open("old")) as bucket,
     ):
         cluster.create_topic("orders", configs=TIERED)
-        promises = produce_all(cluster.bootstrap_servers, "orders", numbered(made_up(5000, size=1000)))
+        promises = produce_all(cluster.bootstrap_servers, "orders", numbered(synthetic_events(5000, size=1000)))
         wait_uploaded(admin, "orders", is_deleted_locally=True)
         before = read(cluster, "orders")
         assert {int(one[4][:12]): one[:2] for one in before} == promises.acknowledged

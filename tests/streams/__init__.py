@@ -1,4 +1,4 @@
-"""Stream engines as judges of exactly-once: they count and join order lines while nodes and they themselves are killed.
+"""Checks exactly-once processing with real stream engines, while nodes and engine instances are killed.
 
     make streams                                     Kafka Streams and Quix Streams, side by side on one cluster of three nodes
     python -m tests.streams --minutes 10 --rows 200000 --seed 7

@@ -1,4 +1,4 @@
-"""`python -m tests.streams`: stream engines, and Kafka's copier, judge exactly-once.
+"""Check exactly-once processing with stream engines and Kafka's TransactionalMessageCopier.
 
 Exits with 1 when something was wrong, or not run and CI=true.
 """
@@ -69,23 +69,26 @@ def main() -> int:
     is_clean = True
     try:
         if engines := [name for name in names if name in ENGINES]:
-            result = played(chosen.peer, engines, chosen.rows, plan, directory)
+            result = run_engines(chosen.peer, engines, chosen.rows, plan, directory)
             show(result)
             is_clean = result.is_clean
         if COPIER in names:
-            is_clean &= copied(chosen, plan, directory)
+            is_clean &= run_copier(chosen, plan, directory)
         for name in (name for name in names if name in PIPELINES):
-            is_clean &= carried(name, chosen, plan, directory / name)
+            is_clean &= run_pipeline(name, chosen, plan, directory / name)
         if TENANTS in names:
-            is_clean &= reported(TENANTS, run_tenants(chosen.rows, directory / TENANTS))
+            is_clean &= print_report(TENANTS, run_tenants(chosen.rows, directory / TENANTS))
     except LackingError as error:
         print(f"NOT RUN: {error}", file=sys.stderr)
         return int(os.environ.get("CI") == "true")
     return int(not is_clean)
 
 
-def copied(chosen: argparse.Namespace, plan: Plan, directory: Path) -> bool:
-    """Undisturbed, and once more while nodes are killed; in a quick run only the latter. Tells of each round."""
+def run_copier(chosen: argparse.Namespace, plan: Plan, directory: Path) -> bool:
+    """Run Kafka's transactional copier without and then with node kills. Print the results, and return whether all passed.
+
+    A quick run has only the round with kills.
+    """
     kills = min(plan.kills, COPY_KILLS)
     rounds = [kills] if chosen.quick or not kills else [0, kills]
     is_clean = True
@@ -104,16 +107,16 @@ def copied(chosen: argparse.Namespace, plan: Plan, directory: Path) -> bool:
     return is_clean and not wrong
 
 
-def carried(name: str, chosen: argparse.Namespace, plan: Plan, directory: Path) -> bool:
-    """Runs a pipeline on a cluster of its own, and prints the result."""
+def run_pipeline(name: str, chosen: argparse.Namespace, plan: Plan, directory: Path) -> bool:
+    """Run the named pipeline on a new cluster, print its report, and return whether it passed."""
     with PEERS[chosen.peer]() as peer:
         report = trial(peer, PIPELINES[name], chosen.rows, plan, directory)
         if report.wrong:
             keep_logs(peer, directory)
-    return reported(name, report)
+    return print_report(name, report)
 
 
-def reported(name: str, report: Report) -> bool:
+def print_report(name: str, report: Report) -> bool:
     for sentence in report.facts:
         print(f"{name}: {sentence}", flush=True)
     for sentence in report.wrong:
@@ -121,7 +124,7 @@ def reported(name: str, report: Report) -> bool:
     return not report.wrong
 
 
-def played(peer_name: str, names: Sequence[str], rows: int, plan: Plan, directory: Path) -> Result:
+def run_engines(peer_name: str, names: Sequence[str], rows: int, plan: Plan, directory: Path) -> Result:
     orders = work(rows, random.Random(plan.seed))
     with PEERS[peer_name]() as peer:
         result = run(peer, [ENGINES[name] for name in names], orders, plan, directory)

@@ -1,4 +1,4 @@
-"""Kafka's own test of transactions: three of its TransactionalMessageCopier copy a topic, record by record, exactly once.
+"""Runs Kafka's own transaction test, in which three TransactionalMessageCopier processes copy a topic exactly once.
 
     copy-in-0 -> copier-0 -> copy-out-0          each transaction: 50 records, and how far its copier has read
     ...
@@ -22,7 +22,7 @@ from tests.clients.peers import Peer
 from tests.cluster.barriers import wait_for_markers
 from tests.streams.engines import JVM, LOGGING
 from tests.streams.faults import Killer
-from tests.support.events import Found, create_topic, made_up, numbered, produce_all, read_all
+from tests.support.events import StoredEvent, create_topic, numbered, produce_all, read_all, synthetic_events
 
 TOOL = "org.apache.kafka.tools.TransactionalMessageCopier"
 COPIERS, TRANSACTION_SIZE = 3, 50
@@ -33,8 +33,8 @@ LOOK_EVERY_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
-    """What became of one round. `wrong` is empty if each record is there once, in its place, and no copier has failed."""
+class CopierResult:
+    """The result of copying a topic once. `wrong` describes lost, duplicated or reordered records and failed copiers."""
 
     records: int
     took_s: float
@@ -50,9 +50,9 @@ class Copier:
 
     @property
     def copied(self) -> int:
-        """Records of committed transactions, by what it says."""
-        told = [line for line in self.log.read_text(errors="replace").splitlines() if line.startswith('{"')]
-        return max((_total(line) for line in told), default=0)
+        """The number of records that the copier has committed, according to its log."""
+        progress_lines = [line for line in self.log.read_text(errors="replace").splitlines() if line.startswith('{"')]
+        return max((_total(line) for line in progress_lines), default=0)
 
     def wrong(self) -> list[str]:
         status = self.process.poll()
@@ -70,14 +70,14 @@ def _total(line: str) -> int:
 
 def copy_rounds(
     peer: Peer, records: int, rounds: list[int], seed: int, directory: Path, tell: Callable[[str], None]
-) -> Iterator[Copy]:
-    """Copy the same records once for each number of `rounds`, with so many nodes killed meanwhile."""
+) -> Iterator[CopierResult]:
+    """Copy a topic once for each entry of `rounds`, killing that many nodes meanwhile, and yield each result."""
     directory.mkdir(parents=True, exist_ok=True)
     bootstrap = peer.bootstrap_servers
     create_topic(bootstrap, INPUT, partitions=COPIERS)
-    promises = produce_all(bootstrap, INPUT, numbered(made_up(records)))
+    promises = produce_all(bootstrap, INPUT, numbered(synthetic_events(records)))
     assert len(promises.acknowledged) == records, f"{records - len(promises.acknowledged)} records were not acknowledged"
-    given = in_order(read_all(bootstrap, INPUT))
+    originals = in_order(read_all(bootstrap, INPUT))
     for number, kills in enumerate(rounds):
         output = f"copy-out-{number}"
         create_topic(bootstrap, output, partitions=COPIERS)
@@ -92,8 +92,8 @@ def copy_rounds(
             wrong = [sentence for copier in copiers for sentence in copier.wrong()]
         if not wrong:
             wait_for_markers(bootstrap, output, COPIERS)
-        found = in_order(read_all(bootstrap, output, isolation_level="read_committed"))
-        yield Copy(records, took_s, killer.strikes, wrong + compare(given, found))
+        copies = in_order(read_all(bootstrap, output, isolation_level="read_committed"))
+        yield CopierResult(records, took_s, killer.strikes, wrong + compare(originals, copies))
 
 
 def start(bootstrap: str, output: str, index: int, directory: Path) -> Copier:
@@ -114,7 +114,7 @@ def start(bootstrap: str, output: str, index: int, directory: Path) -> Copier:
 
 
 def watch(copiers: list[Copier], records: int, killer: Killer) -> None:
-    """Until all have ended, or nothing moves any more; nodes are killed when even shares of the records have been copied."""
+    """Wait until all copiers have exited or stalled, and kill nodes at even intervals of their progress."""
     copied, moved = 0, time.monotonic()
     while any(copier.process.poll() is None for copier in copiers) and time.monotonic() - moved < STANDSTILL_S:
         now_copied = sum(copier.copied for copier in copiers)
@@ -126,15 +126,20 @@ def watch(copiers: list[Copier], records: int, killer: Killer) -> None:
         time.sleep(LOOK_EVERY_S)
 
 
-def in_order(found: list[Found]) -> list[Found]:
-    return sorted(found, key=lambda one: (one.partition, one.offset))
+def in_order(found: list[StoredEvent]) -> list[StoredEvent]:
+    return sorted(found, key=lambda record: (record.partition, record.offset))
 
 
-def compare(given: list[Found], found: list[Found]) -> list[str]:
-    """Both in order. The copy has other offsets, since markers take some, and is the same otherwise."""
-    if [(one.partition, one.key, one.number) for one in given] == [(one.partition, one.key, one.number) for one in found]:
+def compare(given: list[StoredEvent], found: list[StoredEvent]) -> list[str]:
+    """Return an error message in a list if the copied records `found` differ from the originals `given`.
+
+    Both must be sorted. Offsets are ignored, because transaction markers shift them.
+    """
+    if [(record.partition, record.key, record.number) for record in given] == [
+        (record.partition, record.key, record.number) for record in found
+    ]:
         return []
-    there = {one.number for one in found}
-    lost = sorted({one.number for one in given} - there)
-    twice = len(found) - len(there)
+    copied_numbers = {record.number for record in found}
+    lost = sorted({record.number for record in given} - copied_numbers)
+    twice = len(found) - len(copied_numbers)
     return [f"{len(given)} records were copied to {len(found)}, or not in order: {len(lost)} lost {lost[:5]}, {twice} twice"]

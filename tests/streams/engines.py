@@ -1,4 +1,4 @@
-"""The stream engines: how an instance of each is started, ended, and started again where it has ended by itself."""
+"""Starts, stops and restarts the processes of the stream engines under test."""
 
 import os
 import re
@@ -16,7 +16,7 @@ from quorumlog.local.processes import Process, spawn
 from tests.clients import cache
 from tests.cluster.group_settings import configure_group
 from tests.streams.group_tool import GroupTool
-from tests.streams.judging import Told, latest
+from tests.streams.judging import OutputRecord, latest
 
 HERE = Path(__file__).parent
 JVM = ("-Xmx160m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
@@ -25,7 +25,7 @@ LOGGING = ("-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogg
 STOP_TIMEOUT_S = 40.0
 LINES, CUSTOMERS = "lines", "customers"
 
-# What a test cannot wait for, and `every line has its record`: without a cache, each change of a table is told.
+# Short timeouts, and no state store cache, so that each input line produces an output record.
 STREAMS_SETTINGS = {
     "processing.guarantee": "exactly_once_v2",
     "num.stream.threads": "1",
@@ -41,7 +41,7 @@ STREAMS_SETTINGS = {
 
 @dataclass(frozen=True, slots=True)
 class Workspace:
-    """Where an engine works: the cluster, and a directory for its state and what it says."""
+    """The cluster address that a stream engine uses, and the directory for its state and logs."""
 
     bootstrap: str
     directory: Path
@@ -54,7 +54,7 @@ class Workspace:
 
 
 class Instance:
-    """A process of an engine. Who kills it holds it, so that nobody else starts it again meanwhile."""
+    """A restartable process of a stream engine. A lock prevents automatic restarts during a deliberate kill."""
 
     def __init__(self, name: str, command: Sequence[str], log: Path) -> None:
         self.name = name
@@ -76,18 +76,18 @@ class Instance:
         self._end(signal.SIGKILL, STOP_TIMEOUT_S)
 
     def stop(self) -> bool:
-        """SIGTERM; whether it ended in time by itself, without a complaint."""
+        """Send SIGTERM, and return whether the process exited in time. Otherwise kill it."""
         return self._end(signal.SIGTERM, STOP_TIMEOUT_S)
 
     def kill_for(self, seconds: float) -> None:
-        """kill -9, and start again after so long."""
+        """Kill the process with SIGKILL, and restart it after `seconds`."""
         with self.held:
             self.kill()
             time.sleep(seconds)
             self.start()
 
     def revive(self) -> None:
-        """Start it again if it has ended by itself, as whatever runs a service does."""
+        """Restart the process if it has exited unexpectedly, as a service manager would."""
         if not self.held.acquire(blocking=False):
             return
         try:
@@ -112,7 +112,10 @@ class Instance:
 
 
 class Engine(ABC):
-    """One application, of some instances. `outputs` maps what is judged to topics; `prefix` begins its transactional ids."""
+    """A stream processing application under test, made of one or more processes.
+
+    `outputs` maps each kind of result to its topic. Its transactional ids start with `prefix`.
+    """
 
     name: str
     version: str
@@ -123,23 +126,23 @@ class Engine(ABC):
     def __init__(self, place: Workspace) -> None:
         place.directory.mkdir(parents=True, exist_ok=True)
         self.place = place
-        self.seen: dict[str, list[Told]] = {}  # by topic, what was read of it while it was written
+        self.seen: dict[str, list[OutputRecord]] = {}  # by topic, what was read of it while it was written
         self.instances = self.made()
 
     @abstractmethod
     def made(self) -> list[Instance]:
-        """Its instances, not started yet. Raises LackingError."""
+        """Return the application's processes, not yet started. Raise LackingError if a required program is missing."""
 
-    def lines_in(self, told: Sequence[Told]) -> int:
-        """Of how many lines these records tell: one of each, unless only the latest totals are judged."""
+    def lines_in(self, told: Sequence[OutputRecord]) -> int:
+        """Return the number of input lines that the given output records account for."""
         return sum(total.lines for total in latest(told).values()) if "latest" in self.outputs else len(told)
 
     def check_running(self) -> list[str]:
-        """Return what is wrong with the application when it has processed everything, and all nodes are back."""
+        """Return the problems of the running application, after it has processed all input and all nodes are back."""
         return []
 
     def check_stopped(self) -> list[str]:
-        """Return what is wrong after its output has been judged. The check may destroy its state."""
+        """Return the problems of the stopped application. Check its output first, because this may destroy its state."""
         return []
 
     def start(self) -> None:
@@ -151,8 +154,12 @@ class Engine(ABC):
             instance.revive()
 
     def stop(self) -> list[str]:
-        """What was wrong with the end."""
-        return [f"{one.name} did not end within {STOP_TIMEOUT_S:.0f} s of SIGTERM" for one in self.instances if not one.stop()]
+        """Stop all instances, and return a message for each that did not exit in time."""
+        return [
+            f"{instance.name} did not end within {STOP_TIMEOUT_S:.0f} s of SIGTERM"
+            for instance in self.instances
+            if not instance.stop()
+        ]
 
     def close(self) -> None:
         for instance in self.instances:
@@ -164,7 +171,7 @@ class Engine(ABC):
 
     @property
     def complaints(self) -> list[str]:
-        """What ended a thread of it, which then began anew."""
+        """The names of the exceptions after which the application replaced a thread, taken from its logs."""
         logs = [instance.log.read_text(errors="replace") for instance in self.instances if instance.log.exists()]
         return [name.rpartition(".")[2] for log in logs for name in self.replaced.findall(log)]
 
@@ -197,7 +204,7 @@ class KafkaStreams(Engine):
 
 
 class StreamsProtocol(KafkaStreams):
-    """The same application in a streams group (KIP-1071), with standby tasks and two threads in each instance."""
+    """The Kafka Streams application in a streams group (KIP-1071), with standby tasks and two threads per instance."""
 
     name = "streams-protocol"
     prefix = "tasks-app"
@@ -222,8 +229,8 @@ class StreamsProtocol(KafkaStreams):
         return GroupTool(self.place.bootstrap, self.prefix).check_stopped(topic=LINES)
 
 
-class InPython(Engine):
-    """The program.py in the directory with the engine's name, in a virtual environment of its own."""
+class PythonEngine(Engine):
+    """A Python stream engine, which runs `<name>/program.py` in its own virtual environment."""
 
     package: str  # the requirement that has the engine's version
 
@@ -242,15 +249,15 @@ class InPython(Engine):
         return [Instance(name, [*command, *(f"{key}={value}" for key, value in own.items())], self.place.log(name))]
 
 
-class Quix(InPython):
+class Quix(PythonEngine):
     name = "quix"
     package = "quixstreams"
     prefix = "quix-app"
     outputs: ClassVar = {"totals": "quix-totals"}
 
 
-class Faust(InPython):
-    """It processes at least once, and the program ignores repeated lines. Only the last total of each product is judged."""
+class Faust(PythonEngine):
+    """The Faust application, which processes at least once and skips duplicates. Only its final totals are checked."""
 
     name = "faust"
     package = "faust-streaming"
@@ -258,8 +265,8 @@ class Faust(InPython):
     outputs: ClassVar = {"latest": "faust-totals"}
 
 
-class OneProcess(Engine):
-    """A Java program in `directory`, named as that is, with all jars that its engine declares."""
+class SingleJvmEngine(Engine):
+    """A Java stream engine that runs as a single process, built from the sources and pinned jars in `directory`."""
 
     directory: str
     core: str  # the artifact that has the engine's version
@@ -281,8 +288,8 @@ class OneProcess(Engine):
         return [Instance(name, [*command, *(f"{key}={value}" for key, value in own.items())], self.place.log(name))]
 
 
-class Flink(OneProcess):
-    """Restarted, it continues at its newest checkpoint. What it wrote since then was in transactions, which it aborts."""
+class Flink(SingleJvmEngine):
+    """The Flink application. After a restart, it resumes at its newest checkpoint and aborts later transactions."""
 
     name = directory = "flink"
     core = "flink-runtime"
@@ -292,8 +299,8 @@ class Flink(OneProcess):
     outputs: ClassVar = {"totals": topic}
 
 
-class Spark(OneProcess):
-    """It writes at least once, and a total for all new lines of a product. Only the last total of each product is judged."""
+class Spark(SingleJvmEngine):
+    """The Spark application, which writes batched totals at least once. Only its final totals are checked."""
 
     name = directory = "spark"
     core = "spark-sql_2.13"

@@ -1,4 +1,4 @@
-"""kill -9, drawn from a seed: nodes of the cluster, chosen by what they are at that moment, and instances of the engines."""
+"""Kills cluster nodes, selected by their current role, and engine instances, in a seeded random order."""
 
 import random
 import threading
@@ -17,8 +17,8 @@ PAUSE_S = (1.0, 4.0)
 IN_SYNC_TIMEOUT_S = 90.0
 
 
-def drawn(chance: random.Random, among: Sequence[str] = VICTIMS) -> Iterator[str]:
-    """Kinds of victims: each of them once before one comes again."""
+def shuffled_cycle(chance: random.Random, among: Sequence[str] = VICTIMS) -> Iterator[str]:
+    """Yield the items of `among` endlessly in random order, each once before any repeats."""
     while True:
         kinds = list(among)
         chance.shuffle(kinds)
@@ -27,7 +27,7 @@ def drawn(chance: random.Random, among: Sequence[str] = VICTIMS) -> Iterator[str
 
 @dataclass(slots=True)
 class Killer:
-    """Kills one after the other, each of which is back, and its partitions in sync, before the next one.
+    """Kills and restarts nodes and engine processes one at a time, waiting for recovery after each.
 
     `prefixes` begin the transactional ids whose coordinators are killed; `instances` are the processes beside the nodes.
     """
@@ -51,7 +51,7 @@ class Killer:
         self._thread.start()
 
     def join(self) -> None:
-        """Whatever it has killed is back then."""
+        """Wait until the killer thread has ended, and so has restarted its last victim."""
         if self._thread is not None:
             self._thread.join()
 
@@ -66,8 +66,8 @@ class Killer:
             self.error = error
 
     def strike_next(self) -> None:
-        """Kill who is drawn, and wait until all is as before."""
-        self._drawn = self._drawn or drawn(self.chance, self.kinds)
+        """Kill the next random victim, and wait until it has recovered."""
+        self._drawn = self._drawn or shuffled_cycle(self.chance, self.kinds)
         self.strike(next(self._drawn))
 
     def strike(self, kind: str) -> None:
@@ -79,19 +79,19 @@ class Killer:
             self._kill_node(*self._node(kind), self.chance.uniform(*DEAD_S))
 
     def strike_other(self, name: str, kill_for: Callable[[float], None]) -> None:
-        """Kill a process that is not a node of the cluster. `kill_for` starts it again after so many seconds."""
+        """Kill a process that is not a cluster node, by calling `kill_for` with a random downtime in seconds."""
         dead_s = self.chance.uniform(*DEAD_S)
-        self._tell(f"kill -9 {name}, for {dead_s:.1f} s")
+        self._record_kill(f"kill -9 {name}, for {dead_s:.1f} s")
         kill_for(dead_s)
 
     def _kill_node(self, node_id: int, why: str, dead_s: float) -> None:
-        self._tell(f"kill -9 node {node_id} ({why}), for {dead_s:.1f} s")
+        self._record_kill(f"kill -9 node {node_id} ({why}), for {dead_s:.1f} s")
         self.peer.kill(node_id)
         time.sleep(dead_s)
         self.peer.start(node_id)
         wait_until(self._in_sync, f"everything is in sync after node {node_id} came back", timeout_s=IN_SYNC_TIMEOUT_S)
 
-    def _tell(self, text: str) -> None:
+    def _record_kill(self, text: str) -> None:
         self.strikes.append(text)
         self.say(text)
 
@@ -101,9 +101,9 @@ class Killer:
         if kind == "group":
             with RawConnection(self.addresses[1]) as node:
                 return node.ask("find_coordinator", 0, key=self.group).node_id, f"coordinator of group {self.group}"
-        if kind == "coordinator" and (found := coordinators(self.addresses, self.prefixes)):
-            name = self.chance.choice(sorted(found))
-            return found[name], f"coordinator of transactions of {name}"
+        if kind == "coordinator" and (node_by_id := coordinators(self.addresses, self.prefixes)):
+            name = self.chance.choice(sorted(node_by_id))
+            return node_by_id[name], f"coordinator of transactions of {name}"
         return self.chance.choice(sorted(self.addresses)), "any"
 
     @property
@@ -116,18 +116,18 @@ class Killer:
 
 
 def coordinators(addresses: dict[int, str], prefixes: Sequence[str]) -> dict[str, int]:
-    """Transactional id -> the node that coordinates it, of those that begin so."""
-    found: dict[str, int] = {}
+    """Return the coordinator node of each transactional id that starts with one of `prefixes`."""
+    node_by_id: dict[str, int] = {}
     for node_id, address in sorted(addresses.items()):
         with RawConnection(address) as node:
             states = node.ask("list_transactions", 0, state_filters=[], producer_id_filters=[]).transaction_states
         names = [state.transactional_id for state in states]
-        found |= {name: node_id for name in names if name.startswith(tuple(prefixes))}
-    return found
+        node_by_id |= {name: node_id for name in names if name.startswith(tuple(prefixes))}
+    return node_by_id
 
 
 def controller(address: str) -> int:
-    asked = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
+    requested = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
     with RawConnection(address) as node:
-        (topic,) = node.ask("describe_quorum", 0, topics=asked).topics
+        (topic,) = node.ask("describe_quorum", 0, topics=requested).topics
         return int(topic.partitions[0].leader_id)

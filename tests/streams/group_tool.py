@@ -11,7 +11,7 @@ TIMEOUT_S = 120
 
 
 class GroupTool:
-    """Each check returns sentences that say what is wrong."""
+    """Runs `kafka-streams-groups` against one group. Each check returns a list of error messages."""
 
     def __init__(self, bootstrap: str, group: str) -> None:
         self._bootstrap = bootstrap

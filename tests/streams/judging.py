@@ -1,6 +1,6 @@
-"""What a batch computation over the lines says, and whether the records that an engine wrote agree with it.
+"""Compares the output of a stream engine with a batch computation over the same order lines.
 
-Engines tell of each line by its number, so that a line that is lost, or counted twice, has a name.
+Output records carry the line number, so that a lost or duplicated line can be identified.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,7 +13,7 @@ SHOWN = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class OutputRecord:
     """A record that an engine wrote."""
 
     partition: int
@@ -29,16 +29,16 @@ class Total:
 
 
 def totals_of(lines: Iterable[Line]) -> dict[str, Total]:
-    """The batch computation of the count: product -> its lines, and the sum of their quantities."""
-    found: dict[str, Total] = {}
+    """Return the expected line count and total quantity of each product."""
+    totals: dict[str, Total] = {}
     for line in lines:
-        before = found.get(line.product, Total(0, 0))
-        found[line.product] = Total(before.lines + 1, before.quantity + line.quantity)
-    return found
+        before = totals.get(line.product, Total(0, 0))
+        totals[line.product] = Total(before.lines + 1, before.quantity + line.quantity)
+    return totals
 
 
-def judge_totals(lines: Sequence[Line], told: Iterable[Told]) -> list[str]:
-    """The records of each product count 1, 2, 3 ... n, add one line of it each time, and end at what the batch says."""
+def check_totals(lines: Sequence[Line], told: Iterable[OutputRecord]) -> list[str]:
+    """Return the errors in an engine's running totals, which must add each order line exactly once."""
     ordered = _in_order(told)
     wrong = _each_once(lines, ordered) + _in_one_partition(ordered)
     totals: dict[str, Total] = {}
@@ -53,11 +53,11 @@ def judge_totals(lines: Sequence[Line], told: Iterable[Told]) -> list[str]:
         if total != due:
             wrong.append(f"{_place(record)} says {total} of product {record.key} after line {number}; due was {due}")
         totals[record.key] = total
-    return _few(wrong) + judge_last(lines, totals)
+    return _few(wrong) + check_final_totals(lines, totals)
 
 
-def judge_last(lines: Sequence[Line], last: Mapping[str, Total]) -> list[str]:
-    """Each product's last record, in the output or in a changelog, is what the batch says."""
+def check_final_totals(lines: Sequence[Line], last: Mapping[str, Total]) -> list[str]:
+    """Return error messages for the products whose final total in `last` differs from the total of `lines`."""
     expected = totals_of(lines)
     differing = sorted(product for product in expected.keys() | last.keys() if expected.get(product) != last.get(product))
     return _few(
@@ -65,13 +65,13 @@ def judge_last(lines: Sequence[Line], last: Mapping[str, Total]) -> list[str]:
     )
 
 
-def latest(told: Iterable[Told]) -> dict[str, Total]:
-    """The last total of each product."""
-    return {one.key: Total(one.value["lines"], one.value["quantity"]) for one in _in_order(told)}
+def latest(told: Iterable[OutputRecord]) -> dict[str, Total]:
+    """Return the last total of each product in an engine's output."""
+    return {record.key: Total(record.value["lines"], record.value["quantity"]) for record in _in_order(told)}
 
 
-def judge_joined(work: Work, told: Iterable[Told]) -> list[str]:
-    """Each line once, under its customer, with that customer's country, each customer's in the order of the lines."""
+def check_joined(work: Work, told: Iterable[OutputRecord]) -> list[str]:
+    """Return the errors in a join's output, which must have each line once, in order, with its customer's country."""
     lines, countries, ordered = work.lines, work.countries, _in_order(told)
     wrong = _each_once(lines, ordered) + _in_one_partition(ordered)
     last: dict[str, int] = {}
@@ -85,9 +85,9 @@ def judge_joined(work: Work, told: Iterable[Told]) -> list[str]:
     return _few(wrong)
 
 
-def _each_once(lines: Sequence[Line], told: Iterable[Told]) -> list[str]:
+def _each_once(lines: Sequence[Line], told: Iterable[OutputRecord]) -> list[str]:
     wrong: list[str] = []
-    places: dict[int, Told] = {}
+    places: dict[int, OutputRecord] = {}
     for record in told:
         number = record.value["number"]
         if number in places:
@@ -99,19 +99,21 @@ def _each_once(lines: Sequence[Line], told: Iterable[Told]) -> list[str]:
     return wrong + ([f"LOST: {len(lost)} of {len(lines)} lines, the first are {lost[:SHOWN]}"] if lost else [])
 
 
-def _in_one_partition(told: Iterable[Told]) -> list[str]:
-    """Two that count one product, not knowing of each other, would be seen here."""
+def _in_one_partition(told: Iterable[OutputRecord]) -> list[str]:
+    """Return an error for each key in several partitions, as when two tasks count the same product."""
     places: dict[str, set[int]] = {}
     for record in told:
         places.setdefault(record.key, set()).add(record.partition)
-    return [f"key {key} is in partitions {sorted(found)}" for key, found in sorted(places.items()) if len(found) > 1]
+    return [
+        f"key {key} is in partitions {sorted(partitions)}" for key, partitions in sorted(places.items()) if len(partitions) > 1
+    ]
 
 
-def _in_order(told: Iterable[Told]) -> list[Told]:
+def _in_order(told: Iterable[OutputRecord]) -> list[OutputRecord]:
     return sorted(told, key=lambda record: (record.partition, record.offset))
 
 
-def _place(record: Told) -> str:
+def _place(record: OutputRecord) -> str:
     return f"partition {record.partition} offset {record.offset}"
 
 

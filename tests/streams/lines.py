@@ -1,4 +1,4 @@
-"""What the engines work on: order lines keyed by customer, and a table of customers."""
+"""The input of the stream engines: order lines keyed by customer, and a table of customers."""
 
 import itertools
 import json
@@ -30,7 +30,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """The lines as they are produced and as they are judged, and each customer's country."""
+    """The input of a run: the order lines, both as raw events and parsed, and each customer's country."""
 
     source: str
     events: list[Event]
@@ -42,14 +42,14 @@ def work(rows: int, chance: random.Random) -> Work:
     path = real_lines()
     if path is None:
         print("MADE-UP LINES: QUORUMLOG_REAL_EVENTS names no file of real order lines", file=sys.stderr, flush=True)
-    found = list(order_lines(path, rows)) if path else made_up_lines(rows, chance)
-    lines = [Line.of(number, event) for number, event in enumerate(found)]
+    events = list(order_lines(path, rows)) if path else made_up_lines(rows, chance)
+    lines = [Line.of(number, event) for number, event in enumerate(events)]
     source = "real order lines" if path else "made-up lines"
-    return Work(source, list(numbered(found)), lines, {line.customer: line.country for line in lines})
+    return Work(source, list(numbered(events)), lines, {line.customer: line.country for line in lines})
 
 
 def made_up_lines(rows: int, chance: random.Random) -> list[Event]:
-    """As skewed as real ones: a few products and customers have most of them."""
+    """Return `rows` random order lines, skewed so that a few products and customers have most of them."""
     return list(itertools.starmap(_made_up, ((chance.random(), chance.random(), chance.randint(-2, 20)) for _ in range(rows))))
 
 

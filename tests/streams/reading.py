@@ -1,22 +1,22 @@
-"""What an engine wrote, as a consumer of committed records sees it."""
+"""Reads the output of a stream engine with `read_committed`."""
 
 import json
 import time
 
 import confluent_kafka
 
-from tests.streams.judging import Told
+from tests.streams.judging import OutputRecord
 
 END_TIMEOUT_S = 60.0
 BATCH = 10_000
 
 
 class Reader:
-    """Reads a topic from its start, all partitions by itself. `close` it."""
+    """A consumer that collects the committed records of all partitions of a topic, from the start. Close it after use."""
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self.topic = topic
-        self.told: list[Told] = []
+        self.told: list[OutputRecord] = []
         self._at_end: set[int] = set()  # partitions that have been read to an end
         self._consumer = confluent_kafka.Consumer(
             {
@@ -36,7 +36,7 @@ class Reader:
         self._consumer.close()
 
     def take(self, timeout_s: float = 0.1) -> int:
-        """Read on, for as long; how many records were there."""
+        """Collect new records for up to `timeout_s`, and return their number."""
         count = 0
         for message in self._consumer.consume(BATCH, timeout_s):
             error = message.error()
@@ -48,7 +48,7 @@ class Reader:
         return count
 
     def to_ends(self) -> None:
-        """Read on until each partition has been read to its end, which must not move any more. Raises TimeoutError."""
+        """Read each partition to its end, or raise TimeoutError. The topic must have no active writers."""
         deadline = time.monotonic() + END_TIMEOUT_S
         while len(self._at_end) < len(self._partitions):
             if time.monotonic() > deadline:
@@ -60,4 +60,4 @@ class Reader:
         assert partition is not None and offset is not None and value is not None, (
             f"{self.topic}-{partition} at {offset} has no value"
         )
-        self.told.append(Told(partition, offset, (message.key() or b"").decode(), json.loads(value)))
+        self.told.append(OutputRecord(partition, offset, (message.key() or b"").decode(), json.loads(value)))

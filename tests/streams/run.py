@@ -1,4 +1,4 @@
-"""One run: a cluster, the engines, lines that come in while nodes and engines are killed; then the verdict."""
+"""Feeds order lines to stream engines while nodes and engines are killed, and then checks their output."""
 
 import random
 import sys
@@ -14,14 +14,14 @@ import confluent_kafka
 from tests.clients.peers import Peer
 from tests.streams.engines import CUSTOMERS, LINES, Engine, KafkaStreams, StreamsProtocol, Workspace
 from tests.streams.faults import Killer
-from tests.streams.judging import Told, judge_joined, judge_last, judge_totals, latest
+from tests.streams.judging import OutputRecord, check_final_totals, check_joined, check_totals, latest
 from tests.streams.lines import Work
 from tests.streams.reading import Reader
 from tests.support.events import EventProducer, create_topic
 
 PARTITIONS = 4
-FIRST = 200  # lines, that engines show by that they are at work
-TABLE_AGE_MS = 3_600_000  # so much older than the lines is the table: who joins by time has it before the first of them
+FIRST = 200  # lines sent first, whose output shows that an engine has started
+TABLE_AGE_MS = 3_600_000  # the table is this much older than the lines, so that a join by time sees it first
 JOIN_TIMEOUT_S = 120.0
 START_S = 120.0  # until all engines are at work, on a machine that starts them together
 STANDSTILL_S = 25.0  # longer than any session, transaction or election takes here
@@ -30,8 +30,8 @@ KEPT = {"min.insync.replicas": "2", "retention.ms": "-1"}
 
 
 @dataclass(slots=True)
-class Course:
-    """How it went with one engine."""
+class EngineResult:
+    """One engine's result in a run: its completion time, stalls and errors."""
 
     engine: Engine
     ready_s: float | None = None  # when all was there that has to be
@@ -44,7 +44,7 @@ class Result:
     peer: str
     seed: int
     work: Work
-    courses: list[Course]
+    courses: list[EngineResult]
     strikes: list[str]
     fed_s: float
     took_s: float
@@ -67,14 +67,17 @@ def say(started: float) -> Callable[[str], None]:
 
 
 def run(peer: Peer, kinds: Sequence[type[Engine]], work: Work, plan: Plan, directory: Path) -> Result:
-    """Raises LackingError if an engine cannot run here."""
+    """Run the engines on `work` while killing processes, and check their output.
+
+    Raises LackingError if an engine cannot run on this machine.
+    """
     began = time.monotonic()
     tell = say(began)
     bootstrap = peer.bootstrap_servers
     engines = [kind(Workspace(bootstrap, directory)) for kind in kinds]
-    courses = [Course(engine) for engine in engines]
+    courses = [EngineResult(engine) for engine in engines]
     feed = Feed(bootstrap, work, plan.seconds)
-    prefixes, instances = [engine.prefix for engine in engines], [one for engine in engines for one in engine.instances]
+    prefixes, instances = [engine.prefix for engine in engines], [instance for engine in engines for instance in engine.instances]
     killer = Killer(peer, prefixes, instances, random.Random(plan.seed), plan.kills, tell)
     if StreamsProtocol in kinds:
         killer.group = StreamsProtocol.prefix
@@ -85,12 +88,12 @@ def run(peer: Peer, kinds: Sequence[type[Engine]], work: Work, plan: Plan, direc
         for engine in engines:
             stack.callback(engine.close)
             engine.start()
-        play(courses, bootstrap, feed, killer, tell)
+        feed_and_kill(courses, bootstrap, feed, killer, tell)
         for course in courses:
             course.wrong += course.engine.check_running() + course.engine.stop()
     tell("judging")
     for course in courses:
-        judge(course, bootstrap, work)
+        check_output(course, bootstrap, work)
         course.wrong += course.engine.check_stopped()
     wrong = feed.wrong() + killer.wrong() + [f"the cluster has logged: {line}" for line in peer.bugs()]
     return Result(peer.name, plan.seed, work, courses, killer.strikes, feed.took_s, time.monotonic() - began, wrong)
@@ -105,7 +108,7 @@ def make_topics(bootstrap: str, engines: Sequence[Engine]) -> None:
 
 
 def fill_table(bootstrap: str, work: Work) -> None:
-    """Each customer twice, of which the second time counts; all of it before the first line."""
+    """Write each customer to the table topic twice, first with a wrong country, timestamped before all order lines."""
     producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "partitioner": "murmur2"})
     at_ms = int(time.time() * 1000) - TABLE_AGE_MS
     for countries in (dict.fromkeys(work.countries, "nowhere"), work.countries):
@@ -116,7 +119,7 @@ def fill_table(bootstrap: str, work: Work) -> None:
 
 
 class Feed:
-    """Produces the lines: a few at once, the others spread evenly over some seconds, when all engines are at work."""
+    """Produces the order lines in a thread: a few at once, and the rest at an even rate when all engines are running."""
 
     def __init__(self, bootstrap: str, work: Work, seconds: float) -> None:
         self._producer = EventProducer(bootstrap, LINES, partitioner="murmur2")
@@ -129,7 +132,7 @@ class Feed:
         self._thread.start()
 
     def join(self) -> None:
-        """Only if it stands still for good is it not at its end soon."""
+        """Wait up to JOIN_TIMEOUT_S for the producer thread to finish."""
         self._thread.join(JOIN_TIMEOUT_S)
 
     def _run(self) -> None:
@@ -153,10 +156,12 @@ class Feed:
         return [f"{missing} lines were not acknowledged, for instance {self._producer.promises.failed}"] if missing else []
 
 
-def play(courses: Sequence[Course], bootstrap: str, feed: Feed, killer: Killer, tell: Callable[[str], None]) -> None:
-    """Until each engine has told of every line, or stands still for good."""
+def feed_and_kill(
+    courses: Sequence[EngineResult], bootstrap: str, feed: Feed, killer: Killer, tell: Callable[[str], None]
+) -> None:
+    """Feed the lines and kill processes until each engine has processed every line or has stalled too often."""
     feed.start()
-    watches = [Watch(course, bootstrap, feed, tell) for course in courses]
+    watches = [EngineMonitor(course, bootstrap, feed, tell) for course in courses]
     try:
         while not all(watch.is_over for watch in watches):
             for watch in watches:
@@ -176,10 +181,10 @@ def play(courses: Sequence[Course], bootstrap: str, feed: Feed, killer: Killer, 
     killer.join()
 
 
-class Watch:
-    """Reads what an engine writes while it writes it."""
+class EngineMonitor:
+    """Follows an engine's output during a run, and restarts the engine if it stalls."""
 
-    def __init__(self, course: Course, bootstrap: str, feed: Feed, tell: Callable[[str], None]) -> None:
+    def __init__(self, course: EngineResult, bootstrap: str, feed: Feed, tell: Callable[[str], None]) -> None:
         self._course, self._feed, self._tell = course, feed, tell
         self._readers = [Reader(bootstrap, topic) for topic in course.engine.outputs.values()]
         self._started = self._moved = time.monotonic()
@@ -204,43 +209,43 @@ class Watch:
             self._tell(f"{self._course.engine.name} has told of all {lines} lines")
         elif now - self._moved > (STANDSTILL_S if self.is_at_work else START_S):
             self._moved = now
-            self._unstick()
+            self._restart_stalled()
 
-    def _unstick(self) -> None:
-        """An application that does nothing any more is started again, as whatever runs a service does; it is told."""
+    def _restart_stalled(self) -> None:
+        """Restart all instances of a stalled engine, and count and log the stall."""
         self._course.standstills += 1
         self._tell(f"{self._course.engine.name} has stood still for {STANDSTILL_S:.0f} s: started again")
         for instance in self._course.engine.instances:
             instance.kill_for(0)
 
     def close(self) -> None:
-        """What was read once must be there for good: see `judge`."""
+        """Close the readers, and save their records so that the final check can verify that none has disappeared."""
         for reader in self._readers:
             self._course.engine.seen[reader.topic] = reader.told
             reader.close()
 
 
-JUDGES: dict[str, Callable[[Work, list[Told]], list[str]]] = {
-    "totals": lambda work, told: judge_totals(work.lines, told),
-    "latest": lambda work, told: judge_last(work.lines, latest(told)),
-    "joined": judge_joined,
+JUDGES: dict[str, Callable[[Work, list[OutputRecord]], list[str]]] = {
+    "totals": lambda work, told: check_totals(work.lines, told),
+    "latest": lambda work, told: check_final_totals(work.lines, latest(told)),
+    "joined": check_joined,
 }
 """By what an engine calls its output."""
 
 
-def judge(course: Course, bootstrap: str, work: Work) -> None:
-    """All is read anew, now that nobody writes any more."""
+def check_output(course: EngineResult, bootstrap: str, work: Work) -> None:
+    """Reread the output topics of a stopped engine, and add any errors to `course.wrong`."""
     engine = course.engine
     for what, topic in engine.outputs.items():
         reader = read_whole(bootstrap, topic)
-        held = {(told.partition, told.offset): told for told in reader.told}
-        changed = [told for told in engine.seen[topic] if held.get((told.partition, told.offset)) != told]
+        stored = {(record.partition, record.offset): record for record in reader.told}
+        changed = [record for record in engine.seen[topic] if stored.get((record.partition, record.offset)) != record]
         if changed:
             course.wrong.append(f"{topic}: {changed[0]} was read while it was written, and is not there any more")
-        course.wrong += [f"{topic}: {one}" for one in JUDGES[what](work, reader.told)]
+        course.wrong += [f"{topic}: {problem}" for problem in JUDGES[what](work, reader.told)]
     if isinstance(engine, KafkaStreams):
         changelog = read_whole(bootstrap, engine.changelog).told
-        course.wrong += [f"{engine.changelog}: {one}" for one in judge_last(work.lines, latest(changelog))]
+        course.wrong += [f"{engine.changelog}: {problem}" for problem in check_final_totals(work.lines, latest(changelog))]
 
 
 def read_whole(bootstrap: str, topic: str) -> Reader:

@@ -38,7 +38,7 @@ LIMITS = {
 
 
 class Team:
-    """A tenant with one user of the same name and no ACL. Its processes end with the stack."""
+    """A tenant that runs Kafka Connect and Kafka Streams as one user without ACLs. The exit stack kills its processes."""
 
     def __init__(self, name: str, cluster: ListenersCluster, directory: Path, stack: ExitStack) -> None:
         self.name, self._place, self._file = name, Workspace(cluster.bootstrap("SECURED"), directory), directory / f"{name}.txt"
@@ -54,7 +54,7 @@ class Team:
         reading = {"group.id": f"{name}.judge", "isolation.level": "read_committed", "log_level": 0}
         self._consumer = stack.enter_context(closing(Consumer({**login, **reading})))
         self._consumer.assign(
-            [TopicPartition(one, index, OFFSET_BEGINNING) for one in self._counts for index in range(PARTITIONS)]
+            [TopicPartition(output, index, OFFSET_BEGINNING) for output in self._counts for index in range(PARTITIONS)]
         )
         jaas = f'org.apache.kafka.common.security.scram.ScramLoginModule required username="{name}" password="{PASSWORD}";'
         self._login = {"bootstrap.servers": self._place.bootstrap, "sasl.jaas.config": jaas, **SASL}
@@ -85,14 +85,17 @@ class Team:
             lines.writelines(f"{text_of(number)}\n" for number in numbers)
 
     def lose_machines(self) -> None:
-        """Connect must fence its predecessor, and Streams must restore its stores from their changelogs."""
+        """Kill and restart Connect and Streams, deleting the local state of Streams.
+
+        Connect must fence its predecessor, and Streams must restore its stores from their changelogs.
+        """
         self._worker.kill_for(0)
         self._streams.kill()
         shutil.rmtree(self._place.state(self.name))
         self._streams.start()
 
     def poll(self) -> int:
-        """The rows that both outputs have counted."""
+        """Read new output, and return the number of rows that both output topics have counted so far."""
         self._worker.revive()
         for message in self._consumer.consume(BATCH, POLL_S):
             if message.error() is None:
@@ -105,13 +108,16 @@ class Team:
         for topic, by_key in self._counts.items():
             if any(counts != [*range(1, len(counts) + 1)] for counts in by_key.values()):
                 wrong.append(f"{topic}: a count is skipped or repeated")
-            if (found := Counter(key[0] for key, counts in by_key.items() for _ in counts)) != expected:
-                wrong.append(f"{topic}: expected were {expected}, counted are {found}")
+            if (counted := Counter(key[0] for key, counts in by_key.items() for _ in counts)) != expected:
+                wrong.append(f"{topic}: expected were {expected}, counted are {counted}")
         return wrong
 
 
 def run_tenants(rows: int, directory: Path) -> Report:
-    """Raises LackingError, and TimeoutError if a program makes no progress."""
+    """Run two tenants' pipelines through a rolling restart, and report their errors.
+
+    Raises LackingError if a program is missing, and TimeoutError if one makes no progress.
+    """
     directory.mkdir(parents=True, exist_ok=True)
     started, (first, *shares, last) = time.monotonic(), split(range(rows), 5)
     with cluster_with({"SECURED": "SASL_PLAINTEXT"}, super_users="User:ANONYMOUS") as cluster, ExitStack() as stack:

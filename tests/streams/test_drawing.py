@@ -1,4 +1,4 @@
-"""What is drawn from the seed: whom to kill, and lines where there are no real ones."""
+"""Tests of the seeded choice of kill victims, and of the generated order lines."""
 
 import itertools
 import random
@@ -6,16 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.streams.faults import VICTIMS, drawn
+from tests.streams.faults import VICTIMS, shuffled_cycle
 from tests.streams.judging import totals_of
 from tests.streams.lines import work
 
 
 def test_each_kind_of_victim_comes_once_before_one_comes_again() -> None:
-    kinds = list(itertools.islice(drawn(random.Random(7)), 40))
+    kinds = list(itertools.islice(shuffled_cycle(random.Random(7)), 40))
     assert all(sorted(kinds[at : at + len(VICTIMS)]) == sorted(VICTIMS) for at in range(0, 40, len(VICTIMS)))
-    assert kinds == list(itertools.islice(drawn(random.Random(7)), 40))
-    assert kinds != list(itertools.islice(drawn(random.Random(8)), 40))
+    assert kinds == list(itertools.islice(shuffled_cycle(random.Random(7)), 40))
+    assert kinds != list(itertools.islice(shuffled_cycle(random.Random(8)), 40))
 
 
 def test_made_up_lines_are_announced_numbered_and_the_same_for_a_seed(

@@ -1,11 +1,11 @@
-"""The judge finds each kind of mistake an engine, or the log below it, could make; and finds none where there is none."""
+"""Tests that the checker of stream engine output detects each kind of error, and accepts correct output."""
 
 import re
 from dataclasses import replace
 
 import pytest
 
-from tests.streams.judging import Told, Total, judge_joined, judge_last, judge_totals, totals_of
+from tests.streams.judging import OutputRecord, Total, check_final_totals, check_joined, check_totals, totals_of
 from tests.streams.lines import Line, Work
 
 LINES = [
@@ -17,12 +17,12 @@ LINES = [
 WORK = Work("of a test", [], LINES, {"anna": "France", "ben": "Spain"})
 
 
-def total(offset: int, product: str, lines: int, quantity: int, number: int, partition: int = 0) -> Told:
-    return Told(partition, offset, product, {"lines": lines, "quantity": quantity, "number": number})
+def total(offset: int, product: str, lines: int, quantity: int, number: int, partition: int = 0) -> OutputRecord:
+    return OutputRecord(partition, offset, product, {"lines": lines, "quantity": quantity, "number": number})
 
 
-def join(offset: int, customer: str, number: int, country: str) -> Told:
-    return Told(0, offset, customer, {"number": number, "country": country})
+def join(offset: int, customer: str, number: int, country: str) -> OutputRecord:
+    return OutputRecord(0, offset, customer, {"number": number, "country": country})
 
 
 TOTALS = [total(0, "cup", 1, -2, 1), total(1, "cup", 2, 4, 0), total(2, "pot", 1, 1, 2), total(4, "cup", 3, 7, 3)]
@@ -30,10 +30,10 @@ ABROAD = join(0, "anna", 0, "Spain")
 JOINED = [join(0, "anna", 0, "France"), join(1, "ben", 1, "Spain"), join(2, "anna", 2, "France"), join(4, "anna", 3, "France")]
 
 
-def test_what_is_right_is_found_right_in_whatever_order_partitions_come() -> None:
-    assert judge_totals(LINES, TOTALS) == []
-    assert judge_totals(LINES, reversed(TOTALS)) == []
-    assert judge_joined(WORK, reversed(JOINED)) == []
+def test_correct_output_is_accepted_in_any_read_order() -> None:
+    assert check_totals(LINES, TOTALS) == []
+    assert check_totals(LINES, reversed(TOTALS)) == []
+    assert check_joined(WORK, reversed(JOINED)) == []
     assert totals_of(LINES) == {"cup": Total(3, 7), "pot": Total(1, 1)}
 
 
@@ -50,8 +50,8 @@ def test_what_is_right_is_found_right_in_whatever_order_partitions_come() -> Non
         ([*TOTALS, total(5, "cup", 4, 9, 4)], "tells of line 4, and there are only 4"),
     ],
 )
-def test_a_wrong_count_is_found(told: list[Told], sentence: str) -> None:
-    assert any(re.search(sentence, one) for one in judge_totals(LINES, told)), judge_totals(LINES, told)
+def test_a_wrong_count_is_found(told: list[OutputRecord], sentence: str) -> None:
+    assert any(re.search(sentence, one) for one in check_totals(LINES, told)), check_totals(LINES, told)
 
 
 @pytest.mark.parametrize(
@@ -67,15 +67,17 @@ def test_a_wrong_count_is_found(told: list[Told], sentence: str) -> None:
         ([*JOINED[1:], replace(JOINED[0], offset=9)], "has line 0 of customer anna after its line 3"),
     ],
 )
-def test_a_wrong_join_is_found(told: list[Told], sentence: str) -> None:
-    assert any(re.search(sentence, one) for one in judge_joined(WORK, told))
+def test_a_wrong_join_is_found(told: list[OutputRecord], sentence: str) -> None:
+    assert any(re.search(sentence, one) for one in check_joined(WORK, told))
 
 
-def test_a_changelog_that_ends_elsewhere_is_found() -> None:
-    assert judge_last(LINES, totals_of(LINES)) == []
-    assert judge_last(LINES, {"cup": Total(3, 7)}) == ["product pot ends at None; the batch says Total(lines=1, quantity=1)"]
+def test_a_wrong_final_total_is_found() -> None:
+    assert check_final_totals(LINES, totals_of(LINES)) == []
+    assert check_final_totals(LINES, {"cup": Total(3, 7)}) == [
+        "product pot ends at None; the batch says Total(lines=1, quantity=1)"
+    ]
 
 
-def test_of_many_mistakes_a_few_are_told() -> None:
+def test_only_the_first_few_errors_are_listed() -> None:
     many = [Line(number, "anna", f"p{number}", 1, "France") for number in range(50)]
-    assert len(judge_last(many, {})) == 6
+    assert len(check_final_totals(many, {})) == 6

@@ -1,4 +1,4 @@
-"""Databases for a test: servers of our own, which only this machine can reach."""
+"""Temporary PostgreSQL, MariaDB, MySQL and MongoDB servers for tests, reachable only from this machine."""
 
 import os
 import pwd
@@ -49,13 +49,13 @@ class Server:
         return (self._directory / "log").read_text(errors="replace")
 
     def restart_with(self, *options: str) -> None:
-        """The options also apply to each later start."""
+        """Crash the server, and restart it with additional command-line options, which later starts keep."""
         self.crash()
         self.run = [*self.run, *options]
         self.start()
 
     def crash(self) -> None:
-        """Ends every process of the server at once."""
+        """Stop all processes of the database server immediately, without a clean shutdown."""
         self._process.send_signal(signal.SIGQUIT if isinstance(self, PostgresServer) else signal.SIGKILL)
         self._process.wait(TIMEOUT_S)
 
@@ -75,7 +75,10 @@ class PostgresServer(Server):
         super().__init__(directory, POSTGRES_USER if os.geteuid() == 0 else None)
 
     def listen(self, port: int) -> None:
-        """Also accepts TCP on the loopback address, which JDBC needs. The port is part of the socket's name, so `url` changes."""
+        """Restart PostgreSQL so that it also listens on this loopback TCP port, as JDBC needs.
+
+        `url` changes, because the port is part of the Unix socket's name.
+        """
         self.url += f"&port={port}"
         self._probe = [*self._probe, "-p", str(port)]
         self.restart_with("-h", "127.0.0.1", "-p", str(port))
@@ -113,7 +116,7 @@ class MariaServer(Server):
 
 
 class MongoServer(Server):
-    """A replica set with one member."""
+    """A MongoDB server that runs as a single-member replica set."""
 
     def __init__(self, directory: Path) -> None:
         with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -142,7 +145,7 @@ def own_directory() -> Iterator[Path]:
 
 @contextmanager
 def postgres_server() -> Iterator[PostgresServer]:
-    """Skips the test if the machine has none; under CI=true this is a failure."""
+    """Run a temporary PostgreSQL server. If PostgreSQL is not installed, skip the test, or fail it under CI=true."""
     require("postgres")
     with own_directory() as directory, closing(PostgresServer(programs_of_postgres(), directory)) as server:
         yield server
@@ -150,7 +153,7 @@ def postgres_server() -> Iterator[PostgresServer]:
 
 @contextmanager
 def maria_server() -> Iterator[MariaServer]:
-    """Skips the test if the machine has none; under CI=true this is a failure."""
+    """Run a temporary MariaDB server. If MariaDB is not installed, skip the test, or fail it under CI=true."""
     require("mariadb")
     with own_directory() as directory, closing(MariaServer(directory)) as server:
         yield server
@@ -158,13 +161,19 @@ def maria_server() -> Iterator[MariaServer]:
 
 @contextmanager
 def mysql_server() -> Iterator[MariaServer]:
-    """Needs Oracle's `mysqld` in the PATH. Debian has none; conda-forge has mysql-server."""
+    """Run a temporary MySQL server, using Oracle's `mysqld` from the PATH.
+
+    Debian has no such package; conda-forge has mysql-server.
+    """
     with own_directory() as directory, closing(MariaServer(directory, is_mysql=True)) as server:
         yield server
 
 
 @contextmanager
 def mongo_server() -> Iterator[MongoServer]:
-    """Needs `mongod` in the PATH. Debian has none; conda-forge has mongodb."""
+    """Run a temporary MongoDB server, using `mongod` from the PATH.
+
+    Debian has no such package; conda-forge has mongodb.
+    """
     with own_directory() as directory, closing(MongoServer(directory)) as server:
         yield server

@@ -1,7 +1,7 @@
-"""Events through a real client and back: what was promised, what is there, and whether the two agree.
+"""Helpers that produce numbered events with a real client, read them back, and check them against acknowledgements.
 
-Shared by the cluster tests, the chaos rounds and the benchmarks. Each event is a key and a value; its number, counted from
-zero in the order of production, stands in the value's first 12 digits, so that nothing needs to be remembered to judge it.
+The cluster tests, the chaos rounds and the benchmarks share them. An event is a key and a value. The value's first 12 digits are
+the event's sequence number, counted from zero, so a check needs no copy of the events.
 """
 
 import csv
@@ -26,7 +26,7 @@ def numbered(events: Iterable[Event]) -> Iterator[Event]:
 
 
 def order_lines(path: str, limit: int | None = None) -> Iterator[Event]:
-    """The real order lines, keyed by customer, as JSON."""
+    """Yield the rows of the gzipped CSV of real orders as JSON events, keyed by customer id."""
     with gzip.open(path, "rt", encoding="utf-8", newline="") as file:
         for number, line in enumerate(csv.DictReader(file)):
             if number == limit:
@@ -34,7 +34,7 @@ def order_lines(path: str, limit: int | None = None) -> Iterator[Event]:
             yield line["CustomerID"].encode(), json.dumps(line).encode()
 
 
-def made_up(count: int, *, keys: int = 500, size: int = 100) -> Iterator[Event]:
+def synthetic_events(count: int, *, keys: int = 500, size: int = 100) -> Iterator[Event]:
     for number in range(count):
         yield b"key-%d" % (number * 7919 % keys), b"x" * size
 
@@ -47,7 +47,7 @@ def create_topic(bootstrap: str, name: str, *, partitions: int, config: dict[str
 
 @dataclass(slots=True)
 class Promises:
-    """What the cluster acknowledged: event number -> (partition, offset)."""
+    """A producer's delivery results by event number: the partition and offset if acknowledged, or else the error."""
 
     acknowledged: dict[int, tuple[int, int]] = field(default_factory=dict)
     failed: dict[int, str] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class Promises:
 
 
 class EventProducer:
-    """confluent-kafka with acks=all and idempotence, remembering each acknowledgment."""
+    """An idempotent confluent-kafka producer with acks=all that records each acknowledgement."""
 
     def __init__(self, bootstrap: str, topic: str, **config: object) -> None:
         settings: dict[str, object] = {
@@ -77,7 +77,7 @@ class EventProducer:
         self._producer = confluent_kafka.Producer(settings | {name.replace("_", "."): value for name, value in config.items()})
 
     def send(self, key: bytes, value: bytes) -> None:
-        """`value` begins with its number (see `numbered`)."""
+        """Queue an event for sending, and wait if the buffer is full. `value` must start with its number (see `numbered`)."""
         while True:
             try:
                 self._producer.produce(self._topic, value, key, on_delivery=self._on_delivery)
@@ -89,7 +89,7 @@ class EventProducer:
         self._producer.poll(timeout_s)
 
     def flush(self, timeout_s: float = 120.0) -> int:
-        """Wait until everything is answered; how many were not."""
+        """Wait for all delivery reports, and return the number of events still outstanding at the timeout."""
         return int(self._producer.flush(timeout_s))
 
     def _on_delivery(self, error: confluent_kafka.KafkaError | None, message: confluent_kafka.Message) -> None:
@@ -109,7 +109,10 @@ def produce_all(
     on_progress: Callable[[int], None] | None = None,
     **config: object,
 ) -> Promises:
-    """Send all, wait for all; `on_progress(count)` is called after every 1,000 sent."""
+    """Produce all events, wait for their delivery reports, and return the results.
+
+    `on_progress(count)` is called after every 1,000 events sent.
+    """
     producer = EventProducer(bootstrap, topic, **config)
     for number, (key, value) in enumerate(events):
         producer.send(key, value)
@@ -123,7 +126,7 @@ def produce_all(
 
 
 def place_of(message: confluent_kafka.Message) -> tuple[int, int]:
-    """Partition and offset of a message that is in the log."""
+    """Return the partition and offset of a delivered or consumed message."""
     partition, offset = message.partition(), message.offset()
     assert partition is not None
     assert offset is not None
@@ -136,15 +139,17 @@ def number_of(value: bytes | None) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class StoredEvent:
+    """A numbered event that was read from a topic, with its partition, offset and key."""
+
     partition: int
     offset: int
     key: bytes
     number: int
 
 
-def read_all(bootstrap: str, topic: str, *, timeout_s: float = 120.0, **config: object) -> list[Found]:
-    """Every record of the topic, each partition from its start to its present end."""
+def read_all(bootstrap: str, topic: str, *, timeout_s: float = 120.0, **config: object) -> list[StoredEvent]:
+    """Read every partition of the topic from its start to its current end, and return the events."""
     settings: dict[str, object] = {
         "bootstrap.servers": bootstrap,
         "group.id": "events",
@@ -162,24 +167,25 @@ def read_all(bootstrap: str, topic: str, *, timeout_s: float = 120.0, **config: 
         consumer.close()
 
 
-def _read_to_ends(consumer: confluent_kafka.Consumer, open_partitions: set[int], deadline: float) -> list[Found]:
-    found: list[Found] = []
+def _read_to_ends(consumer: confluent_kafka.Consumer, open_partitions: set[int], deadline: float) -> list[StoredEvent]:
+    events: list[StoredEvent] = []
     while open_partitions:
         assert time.monotonic() < deadline, f"partitions {sorted(open_partitions)} were not read to their ends"
         for message in consumer.consume(10_000, 0.1):
             error = message.error()
             if error is None:
-                found.append(Found(*place_of(message), message.key() or b"", number_of(message.value())))
+                events.append(StoredEvent(*place_of(message), message.key() or b"", number_of(message.value())))
             elif error.code() == confluent_kafka.KafkaError._PARTITION_EOF:
                 open_partitions.discard(message.partition())
-    return found
+    return events
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """How many acknowledged events are missing, are there more than once, or stand behind a later one of their key.
+    """The counts of events that were acknowledged, lost, duplicated, reordered within a key, or at a wrong offset.
 
-    Order is judged within a partition, which is where Kafka promises it: an empty key does not pick one for most clients.
+    Order is checked within each partition, as Kafka guarantees it. With most clients, an empty key does not select a fixed
+    partition.
     """
 
     acknowledged: int
@@ -193,8 +199,11 @@ class Verdict:
         return not (self.lost or self.twice or self.out_of_order or self.misplaced)
 
 
-def judge(promises: Promises, found: Iterable[Found], *, strict_offsets: bool = True) -> Verdict:
-    """Compare. An event that was not acknowledged may be there or not, but never twice."""
+def compare_with_acks(promises: Promises, found: Iterable[StoredEvent], *, strict_offsets: bool = True) -> Verdict:
+    """Compare the events read with the acknowledgements, and count the lost, duplicate, reordered and misplaced ones.
+
+    An unacknowledged event may be present or absent, but must not appear twice.
+    """
     places: dict[int, tuple[int, int]] = {}
     last_of_key: dict[tuple[int, bytes], int] = {}
     twice = out_of_order = 0

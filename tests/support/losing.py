@@ -1,4 +1,4 @@
-"""Ways in which a topic loses or changes its history, for the tests of programs that store positions."""
+"""Helpers that make a topic lose or replace records, for tests of programs that store their own offsets."""
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.testing import Cluster, MemoryObjects
@@ -8,7 +8,7 @@ from tests.tiering.shop import QUICK, is_backed_up, wait_uploaded
 
 
 def send(cluster, topic, *values):
-    """Each value is also its key."""
+    """Produce the values to partition 0, with each value also used as the record's key."""
     producer = producer_of(cluster, **{"enable.idempotence": True})
     for value in values:
         producer.produce(topic, value, value, 0)
@@ -16,7 +16,7 @@ def send(cluster, topic, *values):
 
 
 def transact(cluster, topic, *values, commit=True):
-    """Returns when the marker is in the log."""
+    """Produce the values in one transaction, commit or abort it, and wait until its marker is in the log."""
     end = end_of(cluster, topic) + len(values) + 1
     producer = producer_of(cluster, **{"transactional.id": topic})
     producer.init_transactions(TIMEOUT_S)
@@ -34,11 +34,14 @@ def end_of(cluster, topic):
 
 
 def mirror(new, old, *topics):
-    """Returns when the mirror, which has the name of the first topic, has all records."""
+    """Mirror the topics from `old` to `new`, and wait until all records are copied.
+
+    The mirror is named after the first topic.
+    """
     create(new, topics[0], old, *(word for topic in topics for word in ("--topic", topic)))
     with Admin(new.bootstrap_servers) as admin:
         wait_until(
-            lambda: all(admin.topics.find(one) and end_of(new, one) == end_of(old, one) for one in topics),
+            lambda: all(admin.topics.find(name) and end_of(new, name) == end_of(old, name) for name in topics),
             "the copy",
             timeout_s=TIMEOUT_S,
         )
@@ -50,13 +53,13 @@ def promote(new, old, *topics):
 
 
 def fail_over(new, old, topic):
-    """What the old cluster gets afterwards is lost."""
+    """Mirror the topic from `old` to `new`, and fail over. Records written to `old` afterwards are not copied."""
     mirror(new, old, topic)
     run(new, "mirror", "failover", topic)
 
 
 def restored(cluster, store, *topics):
-    """A cluster, not yet started, that has these tiered topics as they are now."""
+    """Wait until the tiered topics are backed up, and return an unstarted cluster that restores from that backup."""
     with Admin(cluster.bootstrap_servers) as admin:
         for topic in topics:
             wait_uploaded(admin, topic)
@@ -72,7 +75,7 @@ def restored(cluster, store, *topics):
     return Cluster(1, settings=QUICK, object_store=MemoryObjects(), restore_from=bucket)
 
 
-class Fragile:
+class LossyTopic:
     """A topic with two replicas in a cluster of three nodes. `lose` removes what was written since `stop_follower`."""
 
     def __init__(self, cluster, name):

@@ -1,4 +1,4 @@
-"""What some tests need of the machine: other programs, the real order lines, or the right to make mounts and networks.
+"""Checks for the prerequisites of tests: external programs, the real data set, and mount or network privileges.
 
 A test names its needs with `@pytest.mark.needs("postgres")`. tools/jobs/needs.py installs them for CI.
 """
@@ -23,13 +23,13 @@ Probe = Callable[[], str]  # returns why the machine lacks a need, or an empty s
 
 
 def require(need: str) -> None:
-    """Skip the current test if the machine lacks this. Under CI=true a test that cannot run is a failure."""
+    """Skip the current test if the machine lacks the named prerequisite. With CI=true, fail the test instead."""
     if reason := lacking(need):
-        leave_out(reason)
+        skip_or_fail(reason)
 
 
-def leave_out(reason: str) -> NoReturn:
-    """End the current test because the machine lacks something; under CI=true as a failure."""
+def skip_or_fail(reason: str) -> NoReturn:
+    """Skip the current test for the given reason, or fail it if CI=true."""
     if os.environ.get("CI") == "true":
         pytest.fail(reason)
     pytest.skip(f"NOT JUDGED: {reason}")
@@ -37,13 +37,13 @@ def leave_out(reason: str) -> NoReturn:
 
 @functools.cache
 def lacking(need: str) -> str:
-    """Why the machine cannot do this, or an empty string."""
+    """Return why the machine lacks the named prerequisite, or an empty string if it is available."""
     return PROBES[need]()
 
 
 def programs_of_postgres() -> Path | None:
-    if found := shutil.which("initdb"):
-        return Path(found).resolve().parent
+    if initdb := shutil.which("initdb"):
+        return Path(initdb).resolve().parent
     return max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
 
 
@@ -58,7 +58,7 @@ def _programs(*names: str, source: str) -> Probe:
 def _postgres() -> str:
     import pwd  # Windows, on which the tests of the kit also run, lacks it
 
-    is_there = programs_of_postgres() and POSTGRES_USER in {one.pw_name for one in pwd.getpwall()}
+    is_there = programs_of_postgres() and POSTGRES_USER in {user.pw_name for user in pwd.getpwall()}
     return "" if is_there else "this machine lacks PostgreSQL (Debian package postgresql)"
 
 
@@ -92,9 +92,9 @@ def cut_the_power_of_an_image() -> None:
 
 
 def make_a_network() -> None:
-    from tests.chaos.network import Network
+    from tests.chaos.network import NamespaceNetwork
 
-    Network([1]).close()
+    NamespaceNetwork([1]).close()
 
 
 PROBES: Mapping[str, Probe] = {

@@ -22,12 +22,12 @@ READ_ONLY_KEYS = {"access_key_id": "reader-key-id", "secret_access_key": "reader
 
 
 def environment(keys: dict[str, str] = KEYS) -> dict[str, str]:
-    """The variables that give a process these keys."""
+    """Return the AWS environment variables that pass the given S3 keys to a process."""
     return {f"AWS_{name.upper()}": value for name, value in keys.items()}
 
 
 class Seaweed:
-    """`kill` and `start` keep its ports and its objects."""
+    """A SeaweedFS process that serves S3 locally, and keeps its ports and objects across `kill` and `start`."""
 
     def __init__(self, program: str, directory: Path) -> None:
         self._directory = directory
@@ -72,7 +72,10 @@ class Seaweed:
     close = kill
 
     def _is_ready(self) -> bool:
-        """The first put creates the bucket. Small objects stay in the filer; this one needs the volume server, too."""
+        """Return whether the S3 server accepts an upload, which also creates the bucket.
+
+        The probe is large enough to need the volume server, because small objects stay in the filer.
+        """
         try:
             asyncio.run(self.open("ready", timeout_s=10).put("probe", bytes(64 << 10)))
         except ObjectStoreError:
@@ -87,7 +90,10 @@ def _user(name: str, keys: dict[str, str], *actions: str) -> dict[str, object]:
 
 @contextmanager
 def seaweed_server() -> Iterator[Seaweed]:
-    """Leaves the test out if the machine has no `weed`; under CI=true this is a failure."""
+    """Run a temporary SeaweedFS S3 server, and yield it.
+
+    If `weed` is not installed, skip the test, or fail it under CI=true.
+    """
     require("seaweedfs")
     with tempfile.TemporaryDirectory(prefix="quorumlog-s3-") as name, closing(Seaweed("weed", Path(name))) as server:
         yield server

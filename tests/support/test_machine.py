@@ -1,4 +1,4 @@
-"""A test that the machine cannot run is skipped with its reason, and is a failure under CI."""
+"""Tests that a test with missing prerequisites is skipped with a reason locally, and fails in CI."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a `Cluster` costs, and whether anything of it remains: python -m tests.testing.costs [--starts 500]
+"""Measure the start and stop times of `Cluster`, and check for leaks: python -m tests.testing.costs [--starts 500]
 
 Each cluster gets a topic and a record, loses a node, and is closed while a client is connected. The exit status is 1 if threads,
 descriptors, files, objects or memory remain.
@@ -45,7 +45,7 @@ def use_a_cluster(times: Times) -> None:
             cluster.close()
 
 
-def held(directory: str) -> dict[str, int]:
+def resource_counts(directory: str) -> dict[str, int]:
     from quorumlog.node.node import Node
 
     gc.collect()
@@ -70,13 +70,13 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as directory, chdir(directory):
         tempfile.tempdir = directory
         with Cluster():
-            print(f"the whole process, with three nodes: {held(directory)['MB']} MB")
+            print(f"the whole process, with three nodes: {resource_counts(directory)['MB']} MB")
         for _ in range(min(WARM_UP, 2 * starts)):
             use_a_cluster(times)
-        before = held(directory)
+        before = resource_counts(directory)
         for _ in range(starts):
             use_a_cluster(times)
-        after = held(directory)
+        after = resource_counts(directory)
     for name, pairs in times.items():
         wall, processor = zip(*pairs, strict=True)
         print(f"{name:12} median {median(wall):.3f} s, at most {max(wall):.3f} s, CPU time {median(processor):.3f} s")

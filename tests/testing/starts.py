@@ -1,4 +1,4 @@
-"""What the start of a cluster for tests costs: python -m tests.testing.starts [--rounds 9]
+"""Measure the startup time and memory of test clusters: python -m tests.testing.starts [--rounds 9]
 
 It measures the import of `Cluster` in a new interpreter, a `LocalCluster` until it is ready, and the first scrape of a node.
 """

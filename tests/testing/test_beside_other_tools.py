@@ -1,4 +1,4 @@
-"""The test kit beside mocks, frozen clocks, forks and green threads."""
+"""Tests of the test kit in combination with mocks, frozen clocks, forks and green threads."""
 
 import multiprocessing
 import os
@@ -39,7 +39,10 @@ def test_no_node_calls_the_sleep_that_tests_replace():
 
 @pytest.mark.slow
 def test_an_idle_cluster_calls_no_mock():
-    """The mocks count the calls of all threads, so the process must have none from earlier tests."""
+    """An idle cluster calls none of the time and sleep functions that a user's test has mocked.
+
+    This runs in a new process, because the mocks would also count threads left by earlier tests.
+    """
     done = python(f"import sys; sys.path.insert(0, {str(ROOT)!r}); import {__name__} as test; test.idle_beside_mocks()")
     assert done.returncode == 0, done.stderr
 
@@ -61,7 +64,7 @@ def idle_beside_mocks():
         produce(cluster, topic)
 
 
-def test_nodes_keep_the_real_time_while_the_test_travels():
+def test_nodes_keep_the_real_time_while_time_machine_is_active():
     before_ms = int(time.time() * 1000)
     with time_machine.travel(0, tick=False), Cluster(nodes=1) as cluster:
         topic = cluster.create_topic(configs={"message.timestamp.type": "LogAppendTime"})

@@ -1,4 +1,4 @@
-"""Histories find what real clients do wrong under faults, and nothing if they do it right."""
+"""Tests that `History` detects the lost, reordered and aborted records of real clients, and passes correct runs."""
 
 import asyncio
 import json

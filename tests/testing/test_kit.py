@@ -1,4 +1,4 @@
-"""The test kit: LocalCluster's life and faults, and the pytest plugin, with a fake node in the nodes' place."""
+"""Tests of `LocalCluster` and the pytest plugin, with fake node processes."""
 
 import subprocess
 import sys
@@ -25,8 +25,8 @@ def cluster() -> Iterator[LocalCluster]:
         yield running
 
 
-def test_faults_show_and_heal(cluster: LocalCluster) -> None:
-    """kill, pause, resume, start, restart, stop: each does to the process what its name says."""
+def test_nodes_can_be_killed_paused_and_restarted(cluster: LocalCluster) -> None:
+    """A LocalCluster can kill, pause, resume, start, restart and stop its nodes, and reports their state."""
     assert [status.state for status in cluster.status()] == ["ready", "ready"]
     cluster.kill(1)
     cluster.pause(2)
@@ -44,13 +44,13 @@ def test_faults_show_and_heal(cluster: LocalCluster) -> None:
 
 
 def test_bootstrap_names_every_node(cluster: LocalCluster) -> None:
-    """A client gets all addresses, so that it starts although one node is down."""
+    """`bootstrap_servers` lists all nodes, so that a client can start while one is down."""
     assert cluster.bootstrap_servers == ",".join(node.kafka for node in cluster.nodes)
     assert [node.node_id for node in cluster.nodes] == [1, 2]
 
 
 def test_the_block_leaves_no_process_and_no_file() -> None:
-    """A temporary cluster vanishes, also when the test failed, with the nodes' last words in the failure."""
+    """After an exception, a temporary cluster removes its processes and files, and attaches the node logs to the error."""
     with pytest.raises(ValueError, match="boom") as failure, fake_cluster() as cluster:
         pid, directory = cluster.pid(1), cluster.directory
         raise ValueError("boom")
@@ -60,7 +60,7 @@ def test_the_block_leaves_no_process_and_no_file() -> None:
 
 
 def test_a_given_directory_keeps_its_data(tmp_path: Path) -> None:
-    """The second cluster goes on with the first one's identity and finds its nodes stopped cleanly."""
+    """A cluster in a given directory stops cleanly, and a second cluster there reuses its nodes and identity."""
     with fake_cluster(nodes=2, directory=tmp_path) as cluster:
         first = (tmp_path / "node-1" / "meta.json").read_text()
     assert "stops cleanly" in (tmp_path / "node-1.log").read_text()
@@ -70,13 +70,13 @@ def test_a_given_directory_keeps_its_data(tmp_path: Path) -> None:
 
 
 def test_settings_reach_the_nodes_as_a_config_file_would_spell_them() -> None:
-    """Python's True is not a word that a config file knows."""
+    """Settings are passed to the nodes in config file syntax, so Python's False becomes `false`."""
     with fake_cluster(auto_create_topics=False, num_partitions=6) as cluster:
         assert psutil.Process(cluster.pid(1)).cmdline()[-4:] == ["--set", "auto_create_topics=false", "--set", "num_partitions=6"]
 
 
-def test_a_first_group_does_not_wait_for_what_a_deployed_cluster_waits_for() -> None:
-    """No delay for more members, and one partition to create for all groups, unless the test says otherwise."""
+def test_clusters_have_fast_group_defaults_that_can_be_overridden() -> None:
+    """Test clusters have no initial rebalance delay, and a test can override their single offsets partition."""
     with fake_cluster(offsets_topic_num_partitions=3) as cluster:
         words = psutil.Process(cluster.pid(1)).cmdline()
     assert "group_initial_rebalance_delay_ms=0" in words
@@ -84,7 +84,7 @@ def test_a_first_group_does_not_wait_for_what_a_deployed_cluster_waits_for() -> 
 
 
 def test_a_cluster_that_cannot_start_leaves_nothing() -> None:
-    """The failure of the start itself cleans up too."""
+    """If a node exits during startup, the cluster raises an error and removes its directory."""
     cluster = fake_cluster(fake_exit=3)
     with pytest.raises(Exception, match="exited with status 3"), cluster:
         pass
@@ -94,7 +94,7 @@ def test_a_cluster_that_cannot_start_leaves_nothing() -> None:
 
 
 def test_the_plugin_gives_a_cluster_and_shows_logs_of_failures(tmp_path: Path) -> None:
-    """A user's test run: the fixture follows its marker, and a failed test shows what the nodes said."""
+    """The cluster fixture uses the arguments of its marker, and a failed test shows the logs of the nodes."""
     (tmp_path / "test_user.py").write_text(f"""
 import pytest
 

@@ -1,4 +1,4 @@
-"""The kit as a user meets it, in a process of its own: the pages, the example, failing tests, and what remains."""
+"""Tests of the pytest plugin as a user runs it, including the documented examples, failure reports and leaks."""
 
 import re
 import shutil
@@ -66,8 +66,11 @@ def python(*words: str, directory: Path = ROOT) -> subprocess.CompletedProcess[s
 
 
 @pytest.mark.timeout(300)
-def test_a_project_with_the_pages_the_example_and_one_anomaly(tmp_path: Path) -> None:
-    """One run for all of them, because it takes seconds to start."""
+def test_documented_examples_pass_and_a_duplicate_is_reported(tmp_path: Path) -> None:
+    """The documented examples pass in a user's project, and a test with a duplicate record fails with a report.
+
+    They share one pytest run, because it takes seconds to start.
+    """
     shutil.copytree(ROOT / "examples" / "tests", tmp_path / "example", copy_function=shutil.copyfile)  # Wine has no CopyFile2
     (tmp_path / "pyproject.toml").write_text(*blocks("docs/reference/testing.md", "toml"))
     (tmp_path / "test_page.py").write_text("\n".join(blocks("docs/reference/testing.md", "python")))
@@ -86,7 +89,10 @@ def test_a_project_with_the_pages_the_example_and_one_anomaly(tmp_path: Path) ->
 
 
 def test_tests_with_long_names_have_reports_of_their_own(tmp_path: Path) -> None:
-    """A name has at most 255 bytes, and on Windows a whole path has at most 260 characters."""
+    """Two tests with very long names get separate reports with short paths.
+
+    A name has at most 255 bytes, and on Windows a whole path has at most 260 characters.
+    """
     (tmp_path / "test_long.py").write_text(LONG_NAMES, encoding="utf-8")
     output = python("-X", "utf8", "-m", "pytest", "-o", "quorumlog_nodes=1", directory=tmp_path).stdout
     reports = list(tmp_path.glob("quorumlog-reports/*/report.html"))
@@ -111,7 +117,10 @@ def test_the_number_of_nodes_in_native_toml(value: str, tmp_path: Path) -> None:
 
 
 def test_pytest_does_not_rewrite_the_modules_of_quorumlog(tmp_path: Path) -> None:
-    """pytest marks the package only if it is installed from a wheel, so the test marks it itself."""
+    """pytest's assertion rewriting skips quorumlog's modules, even if the package is registered for it.
+
+    pytest registers the package only if it is installed from a wheel, so the test does that itself.
+    """
     (tmp_path / "conftest.py").write_text("import pytest; pytest.register_assert_rewrite('quorumlog')")
     test = "def test_one(): import quorumlog.wire.ids as ids; assert type(ids.__loader__).__name__ == 'SourceFileLoader'"
     (tmp_path / "test_one.py").write_text(test)
@@ -125,7 +134,10 @@ def test_the_plugin_imports_nothing_else() -> None:
 
 
 def test_nothing_remains_of_a_cluster() -> None:
-    """Objects and memory can be judged only after many starts."""
+    """A closed cluster leaks no threads, descriptors, files or nodes.
+
+    Objects and memory are not checked, because that needs many starts.
+    """
     run = python("-m", "tests.testing.costs", "--starts=2")
     unchanged = {name for name, _ in re.findall(r"^(\w+) +(\d+) before, \2 after", run.stdout, re.MULTILINE)}
     assert unchanged >= {"threads", "descriptors", "files", "nodes"}, run.stdout + run.stderr

@@ -1,4 +1,4 @@
-"""What the test kit runs beside a cluster: the gateway, the outbox's relay, and the registry's address."""
+"""Tests of the test kit's HTTP gateway, outbox relay and schema registry address."""
 
 import sqlite3
 from contextlib import closing

@@ -1,10 +1,10 @@
-"""The table of `make reactions` is complete, and its judge notices another error."""
+"""Tests that `make reactions` covers every API, and accepts only the injected error."""
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
 from quorumlog.node.api_table import API_TABLE
-from tests.testing.reactions.__main__ import names
+from tests.testing.reactions.__main__ import is_exception_for
 from tests.testing.reactions.table import NOT_COVERED, ROWS
 
 
@@ -17,5 +17,5 @@ def test_each_api_has_a_row_or_a_reason() -> None:
     "raised", [KafkaException(KafkaError(29)), Exception("TopicAuthorizationException"), Exception("{'error_code': 29}")]
 )
 def test_only_the_injected_error_counts(raised: Exception) -> None:
-    assert names(raised, "TOPIC_AUTHORIZATION_FAILED")
-    assert not names(raised, "GROUP_AUTHORIZATION_FAILED") and not names(raised, "CORRUPT_MESSAGE")
+    assert is_exception_for(raised, "TOPIC_AUTHORIZATION_FAILED")
+    assert not is_exception_for(raised, "GROUP_AUTHORIZATION_FAILED") and not is_exception_for(raised, "CORRUPT_MESSAGE")

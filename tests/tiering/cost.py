@@ -27,7 +27,7 @@ class CountedObjects(MemoryObjects):
 
 @contextmanager
 def row(title, units, *folders):
-    """Prints the requests of the block below these folders, for each unit."""
+    """Print a table row with the object store requests that the `with` block makes under `folders`, divided by `units`."""
     before = REQUESTS.copy()
     yield
     counts = Counter()

@@ -1,4 +1,4 @@
-"""Kafka's own tools on a tiered topic must print the same on quorumlog as on Apache Kafka. `make weekly` runs this.
+"""Checks that Kafka's tools print the same for a tiered topic on quorumlog and on Apache Kafka (`make weekly`).
 
 python -m tests.tiering.on_kafka
 """
@@ -41,7 +41,7 @@ TIMES = ("earliest", "latest", "earliest-local", "latest-tiered", *(str(BEGAN_MS
 
 
 def fill(servers: str) -> None:
-    """Plain records, then transactions, of which each third is aborted. Returns when no record is left on the disk."""
+    """Fill a tiered topic with plain, committed and aborted records, and wait until none is left on the local disk."""
     create_topic(servers, TOPIC, partitions=1, replicas=1, config=CONFIG)
     plain = Producer({"bootstrap.servers": servers, "batch.num.messages": 7})
     for index in range(PLAIN):

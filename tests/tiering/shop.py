@@ -1,4 +1,4 @@
-"""What the tests of a restore write to a cluster, and read from it."""
+"""Helpers for the tiered storage tests: write and read records, and wait for uploads and backups."""
 
 import asyncio
 import time
@@ -29,40 +29,42 @@ def write(cluster, topic, pairs, **options):
 
 
 def read(cluster, topic, *, isolation="read_committed", **config):
-    """(partition, offset, timestamp, key, value) of all records, in order."""
+    """Return all records of the topic as sorted (partition, offset, timestamp, key, value) tuples."""
     settings = {"group.id": "reader", "enable.partition.eof": True, "enable.auto.commit": False, "fetch.wait.max.ms": 50}
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, "isolation.level": isolation, **settings, **config})
     try:
-        waiting, found = set(consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions), []
+        waiting, records = set(consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions), []
         consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for number in waiting])
         deadline = time.monotonic() + TIMEOUT_S
         while waiting:
             assert time.monotonic() < deadline, f"partitions {waiting} of {topic} were not read to their ends"
-            for one in consumer.consume(10_000, 0.02):
-                if one.error() is None:
-                    found.append((one.partition(), one.offset(), one.timestamp()[1], one.key(), one.value()))
+            for message in consumer.consume(10_000, 0.02):
+                if message.error() is None:
+                    records.append(
+                        (message.partition(), message.offset(), message.timestamp()[1], message.key(), message.value())
+                    )
                 else:
-                    assert one.error().code() == KafkaError._PARTITION_EOF, one.error()
-                    waiting.discard(one.partition())
-        return sorted(found)
+                    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+                    waiting.discard(message.partition())
+        return sorted(records)
     finally:
         consumer.close()
 
 
 def wait_uploaded(admin: Admin, topic, *, is_deleted_locally=False):
-    """Until the bucket has everything below the last stable offset."""
+    """Wait until the topic is uploaded up to its last stable offsets, and optionally deleted from the local disks."""
     ends = admin.topics.watermarks(admin.topics.describe(topic).places(), committed=True)
 
     def is_done():
         tiers = read_tiers(admin, topic)
-        reached = {n: one.local_start_offset if is_deleted_locally else one.remote_end_offset for n, one in tiers.items()}
+        reached = {n: tier.local_start_offset if is_deleted_locally else tier.remote_end_offset for n, tier in tiers.items()}
         return all(start == end or reached.get(place.partition, -1) >= end for place, (start, end) in ends.items())
 
     wait_until(is_done, f"the upload of {topic}", timeout_s=TIMEOUT_S)
 
 
 def is_backed_up(admin: Admin, store, topic):
-    """Whether the newest backup of each partition reaches its end."""
+    """Return whether the newest backup of each partition in `store` reaches the partition's end offset."""
     if isinstance(store, MemoryObjects):  # it belongs to the thread of the nodes
         objects, store = dict(store.objects), MemoryObjects()
         store.objects = objects
@@ -74,13 +76,13 @@ def is_backed_up(admin: Admin, store, topic):
         except NoSuchObject:
             return None
 
-    found = admin.topics.describe(topic)
-    ends = admin.topics.watermarks(found.places())
-    return all(asyncio.run(end_of(f"backups/{found.id.hex}/{place.partition}")) == end for place, (_, end) in ends.items())
+    description = admin.topics.describe(topic)
+    ends = admin.topics.watermarks(description.places())
+    return all(asyncio.run(end_of(f"backups/{description.id.hex}/{place.partition}")) == end for place, (_, end) in ends.items())
 
 
 def copy_of(store, marker):
-    """When the metadata has this text."""
+    """Wait until a metadata snapshot in `store` contains the bytes `marker`, and return a copy of the store."""
     wait_until(
         lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key),
         "the metadata",

@@ -1,4 +1,4 @@
-"""What a cluster writes to its bucket for compacted topics, and what the commands and the console show of the tiers."""
+"""Tests of the object store backups of compacted topics, and of the tier status in commands and the console."""
 
 import json
 
@@ -81,7 +81,7 @@ def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, a
 
 
 @pytest.mark.slow
-def test_back_ups_survive_lost_and_late_requests_and_new_leaders(cluster, admin, store):
+def test_backups_survive_lost_and_late_requests_and_new_leaders(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     store.faults = ObjectFaults(failing=0.1, lost_responses=0.2, late_writes=0.2, late_s=0.3, stale_listings_s=0.2)
     for number in range(6):
@@ -112,7 +112,7 @@ def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, st
 
 
 @pytest.mark.slow
-def test_a_new_leader_keeps_the_old_back_up_until_it_knows_what_is_committed(cluster, admin, store):
+def test_a_new_leader_keeps_the_old_backup_until_it_knows_what_is_committed(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
     wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)
@@ -149,7 +149,7 @@ def test_a_piece_that_was_lost_is_written_again(cluster, admin, store):
     assert restored_prices(admin, store) == {b"large": bytes(300_000), b"small": b"1"}
 
 
-def test_a_topic_that_is_no_longer_compacted_has_no_back_up(cluster, admin, store):
+def test_a_topic_that_is_no_longer_compacted_has_no_backup(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
     wait_until(lambda: is_backed_up(admin, store, "prices"), "the backup", timeout_s=TIMEOUT_S)

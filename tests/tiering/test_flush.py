@@ -1,4 +1,4 @@
-"""`quorumlog cluster flush` succeeds only if the bucket has everything."""
+"""Tests that `quorumlog cluster flush` succeeds only when all data has been uploaded."""
 
 import pytest
 
@@ -39,7 +39,7 @@ def test_a_flushed_bucket_has_records_offsets_and_settings(run, by):
         assert admin.groups.offsets("billing") == {ORDERS: 1}
 
 
-def test_it_fails_and_names_what_the_bucket_lacks(run):
+def test_a_failed_flush_names_what_the_bucket_lacks(run):
     def failure(wait="1s"):
         result = run("cluster", "flush", "--wait", wait, "-b", cluster.bootstrap_servers)
         assert result.exit_code == 1

@@ -1,4 +1,4 @@
-"""Real order lines on real nodes and a real S3 server: all disks are lost, and the cluster comes back from its bucket."""
+"""Tests of restoring node processes from a bucket, including a real S3 server, after all disks are lost."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from confluent_kafka import Consumer
 from quorumlog.admin import Admin
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.testing import LocalCluster, LocalClusterError
-from tests.support.events import made_up, numbered, order_lines, produce_all
+from tests.support.events import numbered, order_lines, produce_all, synthetic_events
 from tests.support.seaweed import environment, seaweed_server
 from tests.support.waiting import wait_until
 from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, wait_uploaded
@@ -31,25 +31,27 @@ main()
 
 
 def consume(cluster, count):
-    """As the group billing, which commits exactly what it has returned."""
+    """Consume and commit `count` records of `orders` as the group `billing`, and return their partitions and offsets."""
     settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
-    consumer, found = Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings}), []
+    consumer, positions = Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings}), []
     try:
         consumer.subscribe(["orders"])
 
         def is_complete():
-            found.extend((one.partition(), one.offset()) for one in consumer.consume(min(50_000, count - len(found)), 0.5))
-            return len(found) == count
+            positions.extend(
+                (one.partition(), one.offset()) for one in consumer.consume(min(50_000, count - len(positions)), 0.5)
+            )
+            return len(positions) == count
 
         wait_until(is_complete, f"{count} records for the group", timeout_s=TIMEOUT_S)
         consumer.commit(asynchronous=False)
-        return found
+        return positions
     finally:
         consumer.close()
 
 
 @pytest.mark.needs("seaweedfs")
-def test_all_disks_are_lost(tmp_path, monkeypatch, real_events):
+def test_records_and_offsets_are_restored_from_s3_after_all_disks_are_lost(tmp_path, monkeypatch, real_events):
     for name, value in environment().items():
         monkeypatch.setenv(name, value)
     with seaweed_server() as server:
@@ -87,7 +89,7 @@ def test_a_user_logs_in_after_a_restore_that_was_killed(tmp_path):
     with LocalCluster(1, settings=settings) as cluster, Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:
         admin.users.create("ann", "secret")
         cluster.create_topic("orders", configs=TIERED)
-        produce_all(cluster.bootstrap_servers, "orders", numbered(made_up(200, size=300)), batch_num_messages=1)
+        produce_all(cluster.bootstrap_servers, "orders", numbered(synthetic_events(200, size=300)), batch_num_messages=1)
         wait_uploaded(admin, "orders")
         before = read(cluster, "orders")
         cluster.coordinator("reader")  # the consumer has created the topic of the groups, and a restore needs its first backup

@@ -1,4 +1,4 @@
-"""Mistakes in the set-up, stores that work only in part, and what must survive them."""
+"""Tests of tiered storage and backups with misconfigured nodes and partly failing object stores."""
 
 import asyncio
 import time
@@ -50,7 +50,7 @@ def test_health_names_a_node_without_the_store(monkeypatch):
         wait_until(lambda: any(one.startswith(reason) for one in check_health(admin).reasons), "the reason", timeout_s=TIMEOUT_S)
 
 
-def test_a_back_up_that_does_not_end_delays_neither_groups_nor_schemas():
+def test_a_hanging_backup_does_not_delay_the_backups_of_groups_and_schemas():
     store = MemoryObjects()
     put = store.put
 
@@ -121,18 +121,18 @@ def test_a_topic_whose_uploads_were_stopped_is_named_as_not_restored():
 
 
 def work(cluster, count):
-    """Rejects the bad jobs among the next ones, and accepts the others."""
+    """Consume `count` jobs in a share group, rejecting those that contain "bad", and return their values."""
     settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 20}
-    found, deadline = [], time.monotonic() + TIMEOUT_S
+    values, deadline = [], time.monotonic() + TIMEOUT_S
     with closing(ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
         consumer.subscribe(["jobs"])
-        while len(found) < count:
-            assert time.monotonic() < deadline, found
+        while len(values) < count:
+            assert time.monotonic() < deadline, values
             for job in consumer.poll(0.1):
-                found.append(job.value())
+                values.append(job.value())
                 consumer.acknowledge(job, AcknowledgeType.REJECT if b"bad" in job.value() else AcknowledgeType.ACCEPT)
         assert not any(consumer.commit_sync(TIMEOUT_S).values())
-    return found
+    return values
 
 
 @pytest.mark.slow

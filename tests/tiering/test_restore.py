@@ -1,4 +1,4 @@
-"""A cluster in memory writes its bucket and is lost. Others are restored from the bucket alone."""
+"""Tests of restoring a cluster from nothing but its bucket."""
 
 import asyncio
 import json
@@ -35,8 +35,8 @@ HOUR_MS = 3_600_000
 
 
 @dataclass
-class Lost:
-    """A cluster's bucket, and what its clients saw."""
+class LostCluster:
+    """The bucket of a destroyed cluster, with the records and topic ids that a restore should reproduce."""
 
     objects: dict[str, bytes] = field(default_factory=dict)
     records: dict[str, list] = field(default_factory=dict)
@@ -52,14 +52,17 @@ class Lost:
 
 
 def contents(cluster, topic):
-    """Of the compacted topic only the last record of each key: a restored cluster compacts it again."""
+    """Return the records of a topic. For the compacted topic `prices`, return only the last one of each key.
+
+    A restored cluster compacts that topic again.
+    """
     records = read(cluster, topic)
     return sorted({one[3]: one for one in records}.values()) if topic == "prices" else records
 
 
 @pytest.fixture(scope="module")
 def lost():
-    store, found = MemoryObjects(), Lost()
+    store, remains = MemoryObjects(), LostCluster()
     with Cluster(settings=SETTINGS, object_store=store) as cluster, Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
         cluster.create_topic("orders", partitions=2, configs=TIERED)
         cluster.create_topic("aged", configs={**TIERED, "retention.ms": HOUR_MS, "local.retention.ms": -2})
@@ -76,7 +79,7 @@ def lost():
                 transaction(cluster, "aborted", "orders", "prices").abort_transaction(TIMEOUT_S)
                 transaction(cluster, "committed", "orders", "prices").commit_transaction(TIMEOUT_S)
         admin.topics.delete_records({TopicPartition("orders", 1): 3})
-        found.records = {topic: contents(cluster, topic) for topic in ("orders", "prices", "aged")}
+        remains.records = {topic: contents(cluster, topic) for topic in ("orders", "prices", "aged")}
         # The second transaction holds back the upload of the first one's marker.
         first = transaction(cluster, "cut", "orders")
         second = transaction(cluster, "open", "orders", "prices")
@@ -104,10 +107,10 @@ def lost():
             "metadata",
             timeout_s=TIMEOUT_S,
         )
-        found.objects = dict(store.objects)
-        found.ids = {name: topic.id.hex for name, topic in admin.topics.all().items()}
+        remains.objects = dict(store.objects)
+        remains.ids = {name: topic.id.hex for name, topic in admin.topics.all().items()}
         second.abort_transaction(TIMEOUT_S)
-    return found
+    return remains
 
 
 @pytest.mark.parametrize("nodes", slow_except([3], [3, 1, 4]))
@@ -303,7 +306,7 @@ def test_a_target_that_is_not_new_is_refused(restore, tmp_path, lost):
 
 
 @pytest.mark.slow
-def test_a_restore_continues_after_each_of_its_writes(restore, tmp_path, monkeypatch):
+def test_a_restore_can_resume_after_an_interruption_at_any_write(restore, tmp_path, monkeypatch):
     put, left = DirectoryObjects.put, -1
 
     async def counted(store, key, data, **options):

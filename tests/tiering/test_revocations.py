@@ -1,4 +1,4 @@
-"""What was revoked or dropped before the disaster stays so after a restore from the bucket."""
+"""Tests that deleted users, ACLs, quotas and topics stay deleted after a restore from the bucket."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""`partitions verify`, `cluster health` and the upload lag tell the truth about the bucket."""
+"""Tests that `partitions verify`, `cluster health` and the upload lag report the state of the bucket correctly."""
 
 import json
 

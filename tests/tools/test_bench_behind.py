@@ -1,4 +1,7 @@
-"""A peer that does not keep up gives a row, and no traceback. The peer is librdkafka's mock cluster with slow responses."""
+"""Tests that the benchmark reports a system that is too slow in its table, instead of crashing.
+
+That system is librdkafka's mock cluster with slow responses.
+"""
 
 import time
 from contextlib import nullcontext
@@ -18,7 +21,7 @@ from tools.bench.workloads import many
 
 
 def impatient_producers(*arguments):
-    """Runs in a process of the crew."""
+    """Run the benchmark's small-batch producers with a flush timeout of zero. Called in a client process."""
     clients.FLUSH_TIMEOUT_S = 0
     return clients.produce_small_batches(*arguments)
 
@@ -45,7 +48,7 @@ def test_many_ends_with_a_row_for_a_peer_that_does_not_keep_up(monkeypatch, tmp_
 
 
 def test_the_producers_of_a_process_share_one_timeout(monkeypatch) -> None:
-    """With one for each, the crew would time out first, which is a failure."""
+    """The producers of a process share one flush timeout, so that they give up before the benchmark itself times out."""
     waited = []
 
     def flush(timeout_s):

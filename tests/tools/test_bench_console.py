@@ -1,4 +1,4 @@
-"""The benchmark of the console still finds what it measures."""
+"""A smoke test of the web console's benchmark."""
 
 import pytest
 from click.testing import CliRunner

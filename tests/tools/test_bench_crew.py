@@ -1,4 +1,4 @@
-"""Clients in processes of their own: they begin together, and tell when they fail."""
+"""Tests of the benchmark's client processes: synchronized start, CPU pinning, errors and shutdown."""
 
 import os
 import time
@@ -31,19 +31,19 @@ def wait(gate: WorkersGate) -> str:
     return "ended"
 
 
-def test_nobody_begins_before_all_are_prepared_and_all_are_on_the_clients_cores() -> None:
+def test_clients_start_together_on_their_assigned_cores() -> None:
     found = run_clients(CORES, [(begin, (0.0,)), (begin, (0.3,))], timeout_s=60)
     last_prepared = max(prepared for prepared, _, _ in found)
     assert all(begun >= last_prepared for _, begun, _ in found)
     assert all(cores == set(CORES.clients) for _, _, cores in found)
 
 
-def test_a_client_that_fails_tells_why() -> None:
+def test_the_exception_of_a_failed_client_is_reported() -> None:
     with pytest.raises(CrewError, match="ValueError: as told"):
         run_clients(CORES, [(fail, ())], timeout_s=60)
 
 
-def test_a_client_goes_on_until_it_is_told() -> None:
+def test_a_client_runs_until_it_is_stopped() -> None:
     with Crew(CORES, [(wait, ())]) as crew:
         crew.go()
         crew.tell_to_end()

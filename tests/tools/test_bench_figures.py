@@ -1,4 +1,4 @@
-"""The arithmetic behind the tables: medians, ratios, targets, cores; and a smoke run of the whole."""
+"""Tests of the benchmark's medians, ratios, targets and core assignment, with one smoke run."""
 
 import json
 from pathlib import Path
@@ -23,7 +23,7 @@ def run_of(ours: list[float], theirs: list[float]) -> Figures:
     return figures
 
 
-def test_a_ratio_is_one_of_medians() -> None:
+def test_a_ratio_compares_medians() -> None:
     figures = run_of([100.0, 300.0, 200.0], [100.0, 100.0, 400.0])
     assert figures.median(KEY, OURS) == 200.0
     assert figures.ratio(KEY, "kafka") == 2.0
@@ -31,8 +31,8 @@ def test_a_ratio_is_one_of_medians() -> None:
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [(-1.0, 2.0), (2.0, -1.0), (0.0, 2.0), (2.0, 0.0)])
-def test_what_is_nothing_or_less_has_no_ratio(ours: float, theirs: float) -> None:
-    """Memory that a thousand connections took more can be less, where a garbage collector ran meanwhile."""
+def test_zero_or_negative_values_have_no_ratio(ours: float, theirs: float) -> None:
+    """No ratio is computed if either value is zero or negative, as memory growth can be after a garbage collection."""
     assert run_of([ours], [theirs]).ratio(KEY, "kafka") is None
 
 
@@ -97,8 +97,8 @@ def test_a_percentile_is_one_of_the_values() -> None:
     assert percentile([7.0], 99.9) == 7.0
 
 
-def test_a_silence_lasts_to_the_end_of_the_watch() -> None:
-    """Nothing acknowledged after the last one is a silence too."""
+def test_the_longest_gap_includes_the_end_of_the_measurement() -> None:
+    """The longest gap between acknowledgments includes the time from the last one to the end of the measurement."""
     assert _longest_gap([0.5, 1.5, 2.0, 9.0], since=1.0, until=5.0) == 3.0
     assert _longest_gap([], since=1.0, until=5.0) == 4.0
 
@@ -112,7 +112,7 @@ def test_small_machines_share_their_cores() -> None:
 @pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.timeout(300)
-def test_a_quick_run_measures_prints_and_keeps(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_quick_run_prints_and_saves_its_results(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("PEER", raising=False)
     monkeypatch.setattr("tools.bench.report.KEPT", tmp_path)
     done = CliRunner().invoke(main, ["--only", "throughput", "--quick", "--size", "seconds=0.2", "--size", "warm_up_s=0.2"])

@@ -1,4 +1,4 @@
-"""Old segments lose their bytes and keep their length; the newest, and other files, are left alone."""
+"""Tests of the benchmark's hole punching, which frees the disk blocks of old segments and keeps their length."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Meters read processes as the kernel shows them, children included; the page cache is emptied of what was written."""
+"""Tests of the benchmark's CPU and memory meters, and of dropping the page cache."""
 
 import os
 import subprocess
@@ -27,7 +27,7 @@ input()
 
 @pytest.fixture
 def parent() -> Iterator[subprocess.Popen[str]]:
-    """A process whose child does the work."""
+    """A process with a child that allocates and frees 64 MiB, and then uses CPU time when it gets a line of input."""
     with subprocess.Popen([sys.executable, "-c", PARENT, CHILD], stdin=-1, stdout=-1, text=True) as process:
         yield process
         assert process.stdin is not None
@@ -35,7 +35,7 @@ def parent() -> Iterator[subprocess.Popen[str]]:
         process.wait(30)
 
 
-def test_work_and_memory_of_children_count_and_only_those_of_the_block(parent: subprocess.Popen[str]) -> None:
+def test_a_meter_counts_child_processes_but_no_earlier_memory_peak(parent: subprocess.Popen[str]) -> None:
     assert parent.stdin is not None and parent.stdout is not None
     assert parent.stdout.readline() == "took and gave back\n"
     with Meter([parent.pid]) as meter:

@@ -1,4 +1,4 @@
-"""The run beside NATS, as far as it can be tested without Go."""
+"""Tests of the benchmark against NATS that do not need a Go toolchain."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The workloads at a fixed rate: the search for the highest rate, the warm-up, and what a measurement counts."""
+"""Tests of the fixed-rate benchmarks: the search for the highest rate, the warm-up, and the counted writes."""
 
 import time
 from contextlib import nullcontext

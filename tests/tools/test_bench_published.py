@@ -1,4 +1,4 @@
-"""The published figures: the pages agree with the data, comparisons are fair, and a run survives faults and a slow machine."""
+"""Tests of the published benchmark results: their pages, the comparisons with Kafka, and the run that makes them."""
 
 from contextlib import contextmanager
 from dataclasses import replace
@@ -237,7 +237,10 @@ def test_the_page_shows_whether_kafka_was_warm() -> None:
 
 @pytest.mark.slow
 def test_a_smoke_run_saves_and_renders_outside_the_pages(monkeypatch, tmp_path) -> None:
-    """The workloads replay the published values, so no node starts."""
+    """`figures --quick` saves its data and renders its pages in a separate directory.
+
+    The workloads replay the published values, so no node starts.
+    """
 
     def replay(workload):
         def measure(contestant, bench):

@@ -1,4 +1,4 @@
-"""The delays of the benchmark `sick` reach a real producer. Otherwise its goals would be met for nothing."""
+"""Tests that the disk and link delays of the benchmark `sick` really slow down a producer."""
 
 import time
 

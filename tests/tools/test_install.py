@@ -1,4 +1,4 @@
-"""tools/install.sh chooses between uv and pip, and repairs an interrupted installation. Both installers are stand-ins here."""
+"""Tests that tools/install.sh chooses between uv and pip, and repairs an interrupted installation. Both are fakes here."""
 
 import os
 import subprocess
@@ -17,7 +17,10 @@ case "$FAILING" in *"$name"*) exit 1 ;; esac
 
 @pytest.fixture
 def install(tmp_path):
-    """`install("package", FAILING="uv")` returns the script's exit status, and the installers that it has called."""
+    """A function that runs install.sh with fake installers, and returns its exit status and the installers called.
+
+    Example: `install("package", FAILING="uv")`.
+    """
     (tmp_path / ".venv/bin").mkdir(parents=True)
     for name in ("python", "pip", "uv"):
         (tmp_path / ".venv/bin" / name).write_text(INSTALLER)

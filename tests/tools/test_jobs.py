@@ -1,4 +1,4 @@
-"""The runner of CI's jobs and of the long jobs, and the files that name these jobs."""
+"""Tests of the runner of CI, nightly and weekly jobs, and of the files that list these jobs."""
 
 import json
 import re
@@ -26,7 +26,10 @@ def clone(tmp_path, monkeypatch):
 
 @pytest.fixture
 def run(tmp_path, monkeypatch, clone):
-    """`run(text, "ci", "name")` runs the command on this catalogue, and returns its exit status and the results by name."""
+    """A function that runs the job runner on a TOML catalogue, and returns its exit status and each job's result.
+
+    Example: `run(text, "ci", "name")`.
+    """
     monkeypatch.setattr(catalogue, "CATALOGUE", tmp_path / "jobs.toml")
     monkeypatch.setattr(command, "LOGS", tmp_path)
     monkeypatch.setattr(command.signal, "signal", lambda number, handler: None)

@@ -1,4 +1,4 @@
-"""`make release` in a small repository of its own: what it refuses, and what it leaves."""
+"""Tests of `make release`, in a small temporary repository."""
 
 import datetime
 import hashlib
@@ -29,7 +29,7 @@ CHANGELOG = "# Changelog\n\n## [Unreleased]\n\n### Added\n\n- Hares.\n\n## [0.1.
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    """A committed package with a Makefile whose checks succeed."""
+    """A git repository with a minimal committed package, and a Makefile whose checks succeed."""
     root = tmp_path / "repository"
     files = {
         "pyproject.toml": PROJECT,
@@ -60,15 +60,15 @@ def git(root: Path, *words: str) -> str:
     ("version", "reason"),
     [("0.1.0", "exists"), ("0.0.9", "exists"), ("0.3.0", "exists"), ("1.0", "no version"), ("2", "no version")],
 )
-def test_a_version_is_new(root: Path, version: str, reason: str) -> None:
-    """Newer than the last one, without a tag."""
+def test_an_old_or_malformed_version_is_refused(root: Path, version: str, reason: str) -> None:
+    """A release is refused if its version is malformed, already tagged, or not newer than the last one."""
     git(root, "tag", "v0.3.0")
     with pytest.raises(Refused, match=reason):
         release.plan(root, version, TODAY)
 
 
 def test_the_changelog_gets_a_section(root: Path) -> None:
-    """Older sections stay, and an empty one begins the next version. Nothing new is no release."""
+    """A release moves the unreleased changelog entries to a dated section, and is refused if there are none."""
     planned = release.plan(root, "0.2.0", TODAY)
     assert planned.changelog == CHANGELOG.replace("[Unreleased]\n", "[Unreleased]\n\n## [0.2.0] - 2026-12-24\n")
     assert planned.notes == "### Added\n\n- Hares."
@@ -78,7 +78,7 @@ def test_the_changelog_gets_a_section(root: Path) -> None:
         release.plan(root, "0.3.0", TODAY)
 
 
-def test_no_release_of_what_is_not_committed_or_not_right(root: Path) -> None:
+def test_uncommitted_changes_or_failing_checks_prevent_a_release(root: Path) -> None:
     (root / "new").write_text("")
     with pytest.raises(Refused, match="not committed"):
         release.release(root, "0.2.0", dry_run=True)
@@ -90,7 +90,7 @@ def test_no_release_of_what_is_not_committed_or_not_right(root: Path) -> None:
 
 
 def test_the_bill_names_dependencies_as_scanners_expect() -> None:
-    """Names are normalised, and a file of our own is not said to come from PyPI."""
+    """The bill of materials has normalized PyPI URLs for dependencies, and a generic package URL for quorumlog."""
     ours = {"name": "quorumlog", "version": "0.2.0"}
     theirs = {"name": "Py_YAML", "version": "6.0", "classifier": ["License :: OSI Approved :: MIT License"]}
     packages: list[object] = [
@@ -105,8 +105,10 @@ def test_the_bill_names_dependencies_as_scanners_expect() -> None:
 
 @pytest.mark.slow
 @pytest.mark.needs("helm")
-def test_a_release(root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """A preview changes nothing. Then there are four files, a tag, and a commit that begins the next version."""
+def test_a_release_builds_tags_and_begins_the_next_version(
+    root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A release builds four files, creates a tag, and begins the next version. A dry run changes nothing."""
     monkeypatch.setattr("shutil.which", lambda _name: None)  # no container engine
     release.release(root, "0.2.0", dry_run=True)
     assert "0.2.0 can be released" in capsys.readouterr().out

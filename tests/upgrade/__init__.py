@@ -1,1 +1,1 @@
-"""The released versions beside the working tree: upgrades, stored data, and what programs rely on."""
+"""Tests of compatibility with released versions: upgrades, stored data and public interfaces."""

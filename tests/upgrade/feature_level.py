@@ -9,7 +9,7 @@ PATIENCE_S = 180  # of one step; a busy machine is not what is judged
 
 
 def features(bootstrap: str, *words: str) -> None:
-    """`quorumlog features`, which a busy controller may refuse at first."""
+    """Run `quorumlog features` with the arguments, and retry while it fails, as it may with a busy controller."""
 
     def succeeds() -> bool:
         result = CliRunner().invoke(quorumlog, ["features", *words, "--yes", "--bootstrap-server", bootstrap])

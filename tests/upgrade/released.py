@@ -1,4 +1,4 @@
-"""The released versions of quorumlog as programs beside the working tree.
+"""Installs and runs released versions of quorumlog alongside the working tree.
 
 Each is built once from its commit, which needs a clone with the whole history, and kept in ~/.cache/quorumlog-releases
 (QUORUMLOG_RELEASES_CACHE). Its dependencies are those of the running environment.
@@ -31,7 +31,7 @@ class Release:
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """One version of quorumlog, by the interpreter that imports it."""
+    """An installed version of quorumlog, and the Python interpreter that runs it."""
 
     version: str
     python: str
@@ -41,7 +41,7 @@ class Program:
         return self.python, "-P", "-m", "quorumlog.node"
 
     def run(self, *words: object, text: str = "", status: int | None = 0) -> subprocess.CompletedProcess[str]:
-        """The command `quorumlog`. It must end with this status, unless that is None."""
+        """Run this version's `quorumlog` command with `text` as input, and assert its exit status unless `status` is None."""
         command = [self.python, "-P", "-m", "quorumlog.cli.main", *map(str, words)]
         done = subprocess.run(command, input=text, capture_output=True, text=True, check=False, timeout=TIMEOUT_S)
         assert status in (None, done.returncode), f"{self.version}: {words}: {done.stdout}{done.stderr}"
@@ -49,7 +49,7 @@ class Program:
 
 
 def read_releases(path: Path) -> list[Release]:
-    """The oldest first."""
+    """Return the releases listed in the file, oldest first."""
     return [Release(*line.split()) for line in path.read_text().splitlines() if not line.startswith("#")]
 
 
@@ -58,7 +58,7 @@ WORKING_TREE = Program("working tree", sys.executable)
 
 
 def install(release: Release, directory: Path) -> Program:
-    """A virtual environment in this directory.
+    """Create a virtual environment in `directory` that runs the release.
 
     A `.pth` file in a folder that a `.pth` file names is not read: the environment has the dependencies, but not the editable
     installation of the working tree.
@@ -71,7 +71,10 @@ def install(release: Release, directory: Path) -> Program:
 
 @contextmanager
 def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
-    """A cluster of one node. It creates no topic for a client that still knows its port from another test."""
+    """Run a one-node cluster of this version during the `with` block.
+
+    Automatic topic creation is off, because a client of another test may still use the port.
+    """
     settings = {key: str(value) for key, value in TEST_SETTINGS.items()} | {"auto_create_topics": "false"}
     cluster, ports = LocalProcesses(directory, die_with_parent=True, node_command=program.node_command), ReservedPorts(1)
     try:
@@ -83,7 +86,7 @@ def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
 
 
 def _built(release: Release) -> Path:
-    """The folder into which pip has installed the commit."""
+    """Return the cache directory in which the release is installed, building it from its commit if needed."""
     cache = Path(os.environ.get("QUORUMLOG_RELEASES_CACHE") or "~/.cache/quorumlog-releases").expanduser()
     target = cache / release.commit
     if target.exists():

@@ -1,4 +1,4 @@
-"""Prints, as JSON, what programs and scripts can rely on in the quorumlog that this interpreter imports.
+"""Prints the public interface of the installed quorumlog as JSON: commands, settings, routes and Python API.
 
     python surface.py MODULES PACKAGES NAMES
 
@@ -33,22 +33,29 @@ def module(name: str) -> ModuleType | None:
 
 
 def plain(value: Any) -> Any:
-    """A default, if it is a simple value."""
+    """Return `value` if it is a bool, number or string, or else None."""
     return value if isinstance(value, bool | int | float | str) else None
 
 
 def commands(command: click.Command, path: str) -> Facts:
-    yield f"command {path}", {"required": sorted(one.opts[-1] for one in command.params if is_required_option(one))}
-    arguments = [one for one in command.params if isinstance(one, click.Argument)]
-    yield f"command {path}: arguments", {"required": [index for index, one in enumerate(arguments) if one.required]}
+    yield (
+        f"command {path}",
+        {"required": sorted(parameter.opts[-1] for parameter in command.params if is_required_option(parameter))},
+    )
+    arguments = [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
+    yield f"command {path}: arguments", {"required": [index for index, parameter in enumerate(arguments) if parameter.required]}
     for index in range(len(arguments)):
         yield f"command {path}: argument {index}", {}
-    for one in command.params:
-        facts = {"default": plain(one.default) or None, "is_flag": getattr(one, "is_flag", False)}
-        for name in (*one.opts, *one.secondary_opts, *getattr(one, "aliases", ())) if isinstance(one, click.Option) else ():
+    for parameter in command.params:
+        facts = {"default": plain(parameter.default) or None, "is_flag": getattr(parameter, "is_flag", False)}
+        for name in (
+            (*parameter.opts, *parameter.secondary_opts, *getattr(parameter, "aliases", ()))
+            if isinstance(parameter, click.Option)
+            else ()
+        ):
             yield f"flag {path} {name}", facts
-        name = one.opts[-1] if isinstance(one, click.Option) else arguments.index(one)
-        for choice in getattr(one.type, "choices", ()):
+        name = parameter.opts[-1] if isinstance(parameter, click.Option) else arguments.index(parameter)
+        for choice in getattr(parameter.type, "choices", ()):
             yield f"choice {path} {name} {choice}", {}
     if isinstance(command, click.Group):
         context = click.Context(command)
@@ -93,7 +100,7 @@ def own_names(source: ModuleType) -> list[str]:
 
 
 def python_api(names: Iterable[str]) -> Facts:
-    """Describe each `module:name` that can be imported. An alias counts like the thing itself."""
+    """Yield the members and signatures of each importable `module:name`. An alias is treated like its target."""
     for path in names:
         module_name, _, name = path.partition(":")
         if hasattr(module(module_name), name):
@@ -119,13 +126,13 @@ def described(path: str, thing: Any) -> Facts:
 
 
 def parameters(path: str, function: Any) -> Facts:
-    found = list(inspect.signature(function).parameters.values())
-    named = [one for one in found if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
-    yield f"call {path}", {"required": sorted(one.name for one in named if one.default is one.empty)}
-    for index, one in enumerate(found):
-        name = one.name if one in named else one.kind.description
-        yield f"parameter {path}({name})", {} if one.default is one.empty else {"default": plain(one.default)}
-        if one.kind is one.POSITIONAL_OR_KEYWORD:
+    declared = list(inspect.signature(function).parameters.values())
+    named = [parameter for parameter in declared if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)]
+    yield f"call {path}", {"required": sorted(parameter.name for parameter in named if parameter.default is parameter.empty)}
+    for index, parameter in enumerate(declared):
+        name = parameter.name if parameter in named else parameter.kind.description
+        yield f"parameter {path}({name})", {} if parameter.default is parameter.empty else {"default": plain(parameter.default)}
+        if parameter.kind is parameter.POSITIONAL_OR_KEYWORD:
             yield f"parameter {path}({name}) at {index}", {}
 
 

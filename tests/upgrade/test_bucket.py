@@ -1,4 +1,4 @@
-"""The buckets of released versions are restored, and continued, by the working tree."""
+"""Tests that the working tree can restore from, and keep writing to, the buckets of released versions."""
 
 import shutil
 import subprocess
@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
-from tests.support.events import made_up, numbered, produce_all
+from tests.support.events import numbered, produce_all, synthetic_events
 from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, read, wait_uploaded
 
@@ -39,7 +39,7 @@ def test_an_old_bucket_with_pages_is_restored_and_merged(tmp_path: Path) -> None
     ):
         old.create_topic("orders", configs=TIERED)
         old.coordinator("reader")
-        produce_all(old.bootstrap_servers, "orders", numbered(made_up(COUNT, size=300)), batch_num_messages=1)
+        produce_all(old.bootstrap_servers, "orders", numbered(synthetic_events(COUNT, size=300)), batch_num_messages=1)
         wait_uploaded(admin, "orders", is_deleted_locally=True)
         records = read(old, "orders")
         wait_until(lambda: list(bucket.glob("backups/*/0/*.list")), "the backup of the groups", timeout_s=TIMEOUT_S)
@@ -72,7 +72,7 @@ def test_a_bucket_of_a_release_is_restored_and_continued(release, tmp_path: Path
         Admin(old.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
     ):
         old.create_topic("orders", configs=TIERED)
-        produce_all(old.bootstrap_servers, "orders", numbered(made_up(COUNT, size=300)))
+        produce_all(old.bootstrap_servers, "orders", numbered(synthetic_events(COUNT, size=300)))
         wait_uploaded(admin, "orders", is_deleted_locally=True)
         records = read(old, "orders")
     assert len(records) == COUNT
@@ -84,7 +84,7 @@ def test_a_bucket_of_a_release_is_restored_and_continued(release, tmp_path: Path
         LocalCluster(1, tmp_path / "old", settings=settings) as upgraded,
         Admin(upgraded.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
     ):
-        produce_all(upgraded.bootstrap_servers, "orders", numbered(made_up(10)))
+        produce_all(upgraded.bootstrap_servers, "orders", numbered(synthetic_events(10)))
         wait_uploaded(admin, "orders", is_deleted_locally=True)
         continued = read(upgraded, "orders")
     assert (continued[:COUNT], len(continued)) == (records, COUNT + 10)

@@ -1,4 +1,4 @@
-"""A mirror that version 0.4 has created continues, pins its source, and can return to that version."""
+"""Tests that a mirror created by version 0.4 survives an upgrade and a downgrade."""
 
 from pathlib import Path
 

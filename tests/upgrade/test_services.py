@@ -1,4 +1,4 @@
-"""The generations of a backup, a standby and Celery's queues, as a release has stored them, work with the working tree."""
+"""Tests that backups, standbys and Celery queues created by a release work with the working tree."""
 
 import subprocess
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What a released version has stored opens with the working tree: data directories with their settings, and backups."""
+"""Tests that the working tree can use the data directories, settings and backups of released versions."""
 
 import json
 import os
@@ -14,7 +14,7 @@ from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError
 from quorumlog.wire.batches import iterate_headers
 from tests.cluster.segments import segment_files
-from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.events import EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
 
 from .feature_level import features
 from .released import RELEASES, WORKING_TREE, Program, install, running
@@ -25,7 +25,7 @@ VALUES = ("--format", "{value}")
 
 
 def listen_everywhere(cluster: LocalProcesses) -> None:
-    """Stop the node, and change its file of settings."""
+    """Stop the node, and configure its Kafka listener to bind to 0.0.0.0."""
     cluster.signal(1, signal.SIGTERM)
     [node] = cluster.nodes
     lines = [line for line in node.config_file.read_text().splitlines() if not line.startswith("kafka_")]
@@ -49,7 +49,7 @@ def test_a_node_of_the_first_version_still_listens_on_all_addresses(tmp_path: Pa
     assert any("kafka_listen" in line and "allow_anonymous_network_access" in line for line in warnings)
 
 
-def test_a_new_directory_is_refused_with_that_setting(tmp_path: Path) -> None:
+def test_a_new_node_on_all_addresses_needs_an_advertised_address(tmp_path: Path) -> None:
     with running(WORKING_TREE, tmp_path) as cluster:
         listen_everywhere(cluster)
         with pytest.raises(LocalClusterError, match="set kafka_advertised"):
@@ -57,7 +57,7 @@ def test_a_new_directory_is_refused_with_that_setting(tmp_path: Path) -> None:
 
 
 def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_path: Path) -> None:
-    """It opens the directory after a clean stop at its own level."""
+    """Version 0.3 refuses a directory with journal records, and opens it after a level downgrade and a clean stop."""
     [release] = (one for one in RELEASES if one.version == "0.3.0")
     released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
     with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
@@ -79,12 +79,12 @@ def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_pat
         new.signal(1, signal.SIGTERM)
         assert not journal.exists()
         old.start(1, timeout_s=180)
-        assert judge(producer.promises, read_all(bootstrap, "orders")).is_clean
+        assert compare_with_acks(producer.promises, read_all(bootstrap, "orders")).is_clean
 
 
 @pytest.mark.parametrize("release", RELEASES[3:], ids=lambda release: release.version)  # earlier ones have no journal
 def test_the_journal_of_a_killed_release_is_replayed(release, tmp_path: Path) -> None:
-    """The last batch is removed from its segment, as a power cut can do. Only the journal has it then."""
+    """The working tree recovers a batch that exists only in the journal of a killed release, as after a power cut."""
     released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
     with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
         stack.callback(new.kill_all)
@@ -97,12 +97,12 @@ def test_the_journal_of_a_killed_release_is_replayed(release, tmp_path: Path) ->
         *_, (last_batch_position, _) = iterate_headers(segment.read_bytes())
         os.truncate(segment, last_batch_position)
         new.start(1, timeout_s=180)
-        assert judge(producer.promises, read_all(bootstrap, "orders")).is_clean
+        assert compare_with_acks(producer.promises, read_all(bootstrap, "orders")).is_clean
 
 
 def produce_until_journaled(producer: EventProducer, journal: Path) -> None:
     """Send one record at a time, until the node has synced one in its journal."""
-    for key, value in numbered(made_up(1000)):
+    for key, value in numbered(synthetic_events(1000)):
         producer.send(key, value)
         assert producer.flush() == 0
         if journal.exists() and value in journal.read_bytes():

@@ -1,4 +1,4 @@
-"""A program that was written for a released version keeps working: all that the version offers, the working tree offers, too."""
+"""Tests that the working tree keeps the public interface of every released version."""
 
 import json
 import re
@@ -51,7 +51,7 @@ CORRECTED = {
 
 
 def surface_of(program: Program) -> tuple[list[str], dict[str, Any]]:
-    """Return the Python names that a version offers, and the facts about them and about everything else."""
+    """Return a version's public Python names, and a description of its commands, settings, routes and signatures."""
     script = Path(__file__).with_name("surface.py")
     open_packages = OPEN_PACKAGES if program.version in RELEASES_WITH_OPEN_PACKAGES else ()
     command = [program.python, "-P", script, *map(json.dumps, (PUBLIC_MODULES, open_packages, UNLISTED_CLASSES))]
@@ -60,7 +60,7 @@ def surface_of(program: Program) -> tuple[list[str], dict[str, Any]]:
 
 
 def without_constructors_of_admin_attributes(facts: dict[str, Any]) -> dict[str, Any]:
-    """Only `Admin` creates the objects in its attributes, such as `admin.topics`. Their methods are public."""
+    """Return `facts` without the constructors of objects such as `admin.topics`, which only `Admin` may create."""
     with Admin("127.0.0.1:1") as admin:  # it connects at its first request
         classes = {type(getattr(admin, name)) for name in dir(admin) if not name.startswith("_")}
     constructors = [f" {kind.__module__}:{kind.__name__}.__init__" for kind in classes if kind.__module__ in PUBLIC_MODULES]
@@ -68,8 +68,8 @@ def without_constructors_of_admin_attributes(facts: dict[str, Any]) -> dict[str,
 
 
 def differences(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    """What is gone, has another default, or demands more than before."""
-    found = [f"{name} is gone" for name in old if name not in new]
+    """Return the incompatible changes from `old` to `new`: removals, changed defaults and stricter requirements."""
+    changes = [f"{name} is gone" for name in old if name not in new]
     for name in old.keys() & new.keys():
         for key, before in old[name].items():
             now = new[name].get(key, "missing")
@@ -80,8 +80,8 @@ def differences(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
             else:
                 is_kept = now == before
             if not is_kept:
-                found.append(f"{name}: {key} is {now!r} instead of {before!r}")
-    return sorted(found)
+                changes.append(f"{name}: {key} is {now!r} instead of {before!r}")
+    return sorted(changes)
 
 
 def test_each_kind_of_difference_is_found() -> None:
@@ -114,7 +114,7 @@ def test_the_working_tree_has_a_version_of_its_own() -> None:
 
 
 def served_by(program: Program, cluster: LocalProcesses) -> Iterator[str]:
-    """What a running node offers, and the fields of the commands' answers."""
+    """Yield the API versions, settings, endpoints and metrics of a running node, and the JSON fields of the commands."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     program.run("topics", "create", "orders", "--partitions", 1, *at)
     program.run("produce", "orders", *at, text="order 1\n")
@@ -141,11 +141,11 @@ def served_by(program: Program, cluster: LocalProcesses) -> Iterator[str]:
 def fields_of(value: Any, path: str) -> Iterator[str]:
     yield path
     if isinstance(value, dict):
-        for key, one in value.items():
-            yield from fields_of(one, f"{path}.{key}")
+        for key, child in value.items():
+            yield from fields_of(child, f"{path}.{key}")
     elif isinstance(value, list):
-        for one in value:
-            yield from fields_of(one, f"{path}[]")
+        for child in value:
+            yield from fields_of(child, f"{path}[]")
 
 
 @pytest.fixture(scope="module")

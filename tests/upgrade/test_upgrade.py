@@ -1,4 +1,4 @@
-"""Nodes are upgraded from each released version to the working tree, one after the other, and back, while clients work."""
+"""Tests of rolling upgrades from each release to the working tree, and back, while clients produce."""
 
 import contextlib
 import itertools
@@ -19,7 +19,7 @@ from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import ReservedPorts
 from tests.cluster.leaders import wait_in_sync
-from tests.support.events import EventProducer, create_topic, judge, made_up, numbered, read_all
+from tests.support.events import EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
 
 from .feature_level import PATIENCE_S, features
 from .released import RELEASES, Program
@@ -40,8 +40,11 @@ SETTINGS = {
 }
 
 
-class Cluster:
-    """One directory whose nodes run either version. Both owners of processes find a node by its command line."""
+class MixedVersionCluster:
+    """A local cluster in which each node can run either a released version or the working tree.
+
+    `old` and `new` share one directory, and both find a node by its command line.
+    """
 
     def __init__(self, directory: Path, released: Sequence[str]) -> None:
         self.old = LocalProcesses(directory, die_with_parent=True, node_command=released)
@@ -61,13 +64,13 @@ class Cluster:
         self._administer(f"step-{next(self._steps)}")
 
     def _administer(self, name: str) -> None:
-        """Requests whose records both versions must replay: a topic, a setting, a committed offset."""
+        """Create a topic, change a setting and commit an offset, so that both versions must replay those records."""
         patiently(lambda: create(self.bootstrap_servers, name))
         patiently(lambda: set_retention(self.bootstrap_servers, name))
         patiently(lambda: commit(self.bootstrap_servers, group=name, offset=7))
 
     def visit_newest_level(self) -> None:
-        """Change to the newest formats, use them, and return to those that the released version reads."""
+        """Upgrade to the newest format level, write metadata with it, and downgrade to the previous level."""
         held = patiently(lambda: level_of(self.bootstrap_servers))
         features(self.bootstrap_servers, "upgrade")
         self._administer("newest-level")
@@ -86,7 +89,7 @@ def level_of(bootstrap: str) -> int:
 
 
 def patiently(action: Callable[[], Result]) -> Result:
-    """An administrator repeats a request for which there was no time, or no coordinator."""
+    """Return the result of `action`, retrying after Kafka client errors for up to PATIENCE_S."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
         try:
@@ -128,9 +131,9 @@ def committed(bootstrap: str, group: str) -> int:
 
 
 @pytest.fixture
-def cluster(tmp_path: Path, released: Program) -> Iterator[Cluster]:
-    """Three nodes of the released version."""
-    cluster = Cluster(tmp_path / "cluster", released.node_command)
+def cluster(tmp_path: Path, released: Program) -> Iterator[MixedVersionCluster]:
+    """A three-node cluster that runs the released version."""
+    cluster = MixedVersionCluster(tmp_path / "cluster", released.node_command)
     ports = ReservedPorts(len(NODES))
     try:
         cluster.old.up(node_count=len(NODES), base_port=ports.base_port, settings=SETTINGS)
@@ -142,11 +145,11 @@ def cluster(tmp_path: Path, released: Program) -> Iterator[Cluster]:
 
 
 def produce_during(work: Callable[[], None], producers: Sequence[EventProducer]) -> None:
-    """Send events at a steady rate through each producer until the work is done and all are answered. Raises what it raises."""
+    """Run `work` in a thread while each producer sends events at a steady rate, then flush. Errors of `work` propagate."""
     started = time.monotonic()
     with ThreadPoolExecutor(1) as operator:
         under_way = operator.submit(work)
-        for number, (key, value) in enumerate(numbered(made_up(10**9))):
+        for number, (key, value) in enumerate(numbered(synthetic_events(10**9))):
             if under_way.done():
                 break
             for producer in producers:
@@ -158,8 +161,11 @@ def produce_during(work: Callable[[], None], producers: Sequence[EventProducer])
 
 
 @pytest.mark.timeout(600)
-def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: Cluster, released: Program) -> None:
-    """Every record is acknowledged with the default retries and is there; that of an idempotent producer exactly once."""
+def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: MixedVersionCluster, released: Program) -> None:
+    """A rolling upgrade and downgrade loses no record or offset, and duplicates none of an idempotent producer.
+
+    Every record is acknowledged with the default retries.
+    """
     bootstrap = cluster.bootstrap_servers
     for topic in ("safe", "plain"):
         create(bootstrap, topic)
@@ -181,9 +187,9 @@ def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: Cluster, release
     try:
         produce_during(upgrade_and_downgrade, [safe, plain])
         assert (safe.promises.failed, plain.promises.failed) == ({}, {})
-        verdict = judge(safe.promises, read_all(bootstrap, "safe"))
+        verdict = compare_with_acks(safe.promises, read_all(bootstrap, "safe"))
         assert verdict.is_clean, verdict
-        assert judge(plain.promises, read_all(bootstrap, "plain"), strict_offsets=False).lost == 0
+        assert compare_with_acks(plain.promises, read_all(bootstrap, "plain"), strict_offsets=False).lost == 0
         steps = range(len(NODES) if is_first else 2 * len(NODES))
         assert [patiently(partial(committed, bootstrap, f"step-{step}")) for step in steps] == [7] * len(steps)
     except Exception as error:

@@ -1,4 +1,4 @@
-"""Chromium in front of a console, for the tests, the benchmark and the README's picture."""
+"""Drives the web console with Chromium, for the tests, the benchmark and the README's screenshot."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,7 +16,7 @@ MARKUP = "<img src=x onerror=alert(1)></td><script>alert(2)</script>\"'&amp;"
 
 @contextmanager
 def chromium() -> Iterator[Browser]:
-    """Playwright runs an event loop on this thread until the end."""
+    """Run a Chromium browser during the `with` block. Playwright occupies this thread's event loop meanwhile."""
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=find_chromium(), args=FLAGS)
@@ -27,7 +27,7 @@ def chromium() -> Iterator[Browser]:
 
 
 class Tab:
-    """A page of the console. `errors` has its exceptions, its violations of the policy, and its requests to other sites."""
+    """A browser tab on the console. `errors` collects exceptions, CSP violations and requests to other sites."""
 
     def __init__(self, browser: Browser, url: str, **options: object) -> None:
         self.url, self.errors = url, []
@@ -42,7 +42,7 @@ class Tab:
         self.page.on("response", lambda one: one.status == 500 and self.errors.append(f"status 500: {one.url}"))
 
     def open(self, link: str = "") -> Page:
-        """Such as "topic?name=orders"."""
+        """Navigate to a console route, such as "topic?name=orders", and return the page."""
         self.page.goto(f"{self.url}#/{link}")
         return self.page
 
@@ -53,14 +53,14 @@ class Tab:
         expect(self.page.get_by_role("button", name="Log out")).to_be_visible()
 
     def check(self) -> None:
-        """What holds for each page once it has loaded: no error, no markup of users, no violation by axe, and it fits."""
+        """Assert that the loaded page has no errors, injected markup, accessibility violations or horizontal scrolling."""
         expect(self.page.locator(".loading")).to_have_count(0)
         assert not self.errors
         assert not self.page.locator("main img:not(.brand img), main script").count()
         for size, scheme in ((NARROW, "dark"), (WIDE, "light")):
             self.show(size, scheme)
-            found = Axe().run(self.page, options={"resultTypes": ["violations"], "preload": False})
-            assert not found.violations_count, f"{scheme}, {size}: {found.generate_report()}"
+            audit = Axe().run(self.page, options={"resultTypes": ["violations"], "preload": False})
+            assert not audit.violations_count, f"{scheme}, {size}: {audit.generate_report()}"
             assert self.page.evaluate("document.documentElement.scrollWidth") <= size["width"], "the page scrolls sideways"
 
     def show(self, size: dict[str, int], scheme: str) -> None:

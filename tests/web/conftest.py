@@ -1,4 +1,4 @@
-"""A console in front of a cluster, a client of its API, and a browser."""
+"""Fixtures for the web console's tests: clusters, a console, an API client and a browser."""
 
 import json
 import ssl
@@ -16,7 +16,10 @@ PASSWORD = "a long password"
 
 
 class Api:
-    """`api.get("topic", name="orders")` returns the JSON of a response, which must have the status `expect` or a good one."""
+    """An HTTP client for the console's API that returns parsed JSON, and asserts success or the status `expect`.
+
+    Example: `api.get("topic", name="orders")`.
+    """
 
     def __init__(self, console, **options):
         self.console = console
@@ -44,7 +47,7 @@ class Api:
 
 @pytest.fixture(scope="module")
 def cluster():
-    """Three nodes in memory, shared by the tests of a file."""
+    """An in-memory cluster of three nodes, shared by the tests of a file."""
     with Cluster(nodes=3) as running:
         yield running
 
@@ -65,7 +68,10 @@ def secured():
 
 @pytest.fixture
 def serve():
-    """`serve(servers, is_read_only=True)` starts a console on a free port, and returns a client of its API."""
+    """A function that starts a console for the given servers on a free port, and returns a client of its API.
+
+    Example: `serve(servers, is_read_only=True)`.
+    """
     with ExitStack() as stack:
 
         def start(servers, **settings):
@@ -84,7 +90,10 @@ def api(serve, cluster):
 
 @pytest.fixture(scope="module")
 def browser():
-    """Not for the session: tests that call asyncio.run cannot run beside Playwright."""
+    """A Chromium browser shared by the tests of a file.
+
+    It is not session-scoped, because `asyncio.run` fails while Playwright is running.
+    """
     from tests.web.browsing import chromium
 
     with chromium() as running:
@@ -93,7 +102,7 @@ def browser():
 
 @pytest.fixture
 def browse(browser, serve):
-    """`browse(api)` is a `Tab` of that console. An error in its page fails the test."""
+    """A function that opens a browser tab on the console of an API client. Any page error fails the test."""
     from tests.web.browsing import Tab
 
     tabs = []

@@ -1,4 +1,4 @@
-"""The logins of a cluster, without a cluster, on virtual time."""
+"""Fakes a cluster's authentication on virtual time, for tests of console and gateway logins."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -20,8 +20,8 @@ NOWHERE = "nowhere"  # no address: any other request to the cluster fails before
 WITH_LOGINS = Servers(NOWHERE, Security("SASL_PLAINTEXT", user="server", password=PASSWORD))
 
 
-class Logins:
-    """Judges each new connection of an `Admin`, for one test.
+class FakeLogins:
+    """A fake of a cluster's authentication, which checks the password or token of each new `Admin` connection.
 
     As in a cluster, a password can change, a token can be refused before its end, and a login takes time or gets no response.
     """
@@ -37,7 +37,10 @@ class Logins:
         real_contact = Transport.contact
 
         def contact(transport: Transport) -> object:
-            """Leave the clients of other clusters alone: a thread of an earlier test may still be retrying."""
+            """Authenticate a connection to the fake cluster, and pass other connections to the real transport.
+
+            A thread of an earlier test may still be retrying its own cluster.
+            """
             is_ours = NOWHERE in transport.servers.addresses.split(",")
             return self._user_of(transport.servers) if is_ours else real_contact(transport)
 
@@ -61,7 +64,7 @@ class Logins:
 
 @contextmanager
 def refused(status: int) -> Iterator[None]:
-    """Expect an error whose response has this status. The gateway responds to a token's WrongLogin with 401."""
+    """Assert that the `with` block raises an error that maps to the HTTP status `status`. WrongLogin maps to 401."""
     with pytest.raises((HttpError, WrongLogin)) as refusal:
         yield
     assert rejection(refusal.value).status == status, refusal.value

@@ -1,4 +1,4 @@
-"""Records for the tests of the pages about records and dead letters."""
+"""Helpers that produce records and dead-letter records for the console's tests."""
 
 import json
 
@@ -11,7 +11,7 @@ AVRO = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "lo
 
 
 def produce(cluster, topic, records, **settings):
-    """Each record has the arguments of `Producer.produce`."""
+    """Produce `records`, each a dict of arguments for `Producer.produce`, and assert that all are delivered."""
     producer, errors = Producer({"bootstrap.servers": cluster.bootstrap_servers, "linger.ms": 1, **settings}), []
     for record in records:
         producer.produce(topic, on_delivery=lambda error, _: error and errors.append(error), **record)
@@ -33,7 +33,7 @@ def register(cluster, topic):
 
 
 def letter(source, error, message="", offset=0, value=b"{}", group=None):
-    """As Kafka Connect writes it; with `group`, as quorumlog.clients.retries does."""
+    """Return a dead-letter record with Kafka Connect's error headers. With `group`, add quorumlog's retry headers."""
     causes = {"topic": source, "partition": "0", "offset": str(offset), "exception.class.name": error}
     causes |= {"exception.message": message, "exception.stacktrace": f"{error}\n  at line 1"}
     own = [("retries.group", group), ("retries.attempts", "3")] if group else []

@@ -1,4 +1,4 @@
-"""Topics and groups for the tests of their routes and pages."""
+"""Helpers that set up topics and consumer groups for the console's tests."""
 
 import json
 from contextlib import closing, contextmanager
@@ -12,7 +12,7 @@ HUGE = 2**53 + 1  # JavaScript would round it
 
 
 def write(cluster, topic, count, **options):
-    """`count` records with the options of `Producer.produce`."""
+    """Produce `count` one-byte records, passing `options` to `Producer.produce`."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
     for _ in range(count):
         producer.produce(topic, b"x", **options)
@@ -20,7 +20,7 @@ def write(cluster, topic, count, **options):
 
 
 def write_orders(cluster, topic, heavy="UK", field="customer_id"):
-    """1,000 orders of 250 customers, keyed by their country. 800 have the country `heavy`."""
+    """Produce 1,000 orders of 250 customers, keyed by country, of which 800 have the country `heavy`."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
     for number in range(1000):
         country = heavy if number % 5 else f"country {number % 35}"
@@ -30,7 +30,7 @@ def write_orders(cluster, topic, heavy="UK", field="customer_id"):
 
 @contextmanager
 def member(cluster, group, topic, client="reader"):
-    """A consumer that has joined its group, and commits nothing."""
+    """Yield a consumer that has joined the group and has an assignment. It commits no offsets."""
     settings = {"group.id": group, "client.id": client, "group.protocol": "consumer", "enable.auto.commit": False}
     with closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
         consumer.subscribe([topic])
@@ -43,7 +43,7 @@ def member(cluster, group, topic, client="reader"):
 
 
 def let_ann_describe(secured, topic, group):
-    """Creates the topic with three records, and the group with a lag of two."""
+    """Create a topic with three records and a group with a lag of two, and let the user `ann` describe both."""
     with Admin(secured.bootstrap_servers) as admin:
         admin.topics.create(f"not-{topic}")
         (place,) = admin.topics.create(topic, partitions=1).places()

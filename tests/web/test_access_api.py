@@ -1,4 +1,4 @@
-"""The routes about users, ACLs and quotas."""
+"""Tests of the console's API for users, ACLs and quotas."""
 
 import logging
 
@@ -21,7 +21,7 @@ def message(failure):
     return failure["error"]["message"]
 
 
-def test_a_user_keeps_its_mechanisms_and_no_password_is_repeated(api, caplog):
+def test_a_password_change_keeps_the_mechanisms_and_no_password_leaks(api, caplog):
     caplog.set_level(logging.DEBUG)
     name = "<i>a/b?c</i>"
     responses = [
@@ -81,7 +81,7 @@ def test_an_acl_that_would_never_apply_is_refused(api, changes, expected):
     assert expected in message(api.post("acls", grant, expect=400))
 
 
-def test_a_doubtful_name_can_be_meant_and_is_marked(api):
+def test_a_suspicious_user_name_can_be_forced_and_is_flagged(api):
     grant = {"user": "a,b", "operations": ["read"], "resources": [ORDERS], "as_written": True}
     assert api.post("acls/preview", grant)["new"][0]["problem"] == "'a,b' is one name and no list; add one at a time"
 

@@ -1,4 +1,4 @@
-"""The pages Schemas, Access and Transactions in Chromium, with markup in each name."""
+"""Browser tests of the Schemas, Access and Transactions pages, with HTML markup in the names."""
 
 import json
 
@@ -9,7 +9,7 @@ from quorumlog.admin import ErrorCode, Refused
 from tests.web.browsing import MARKUP
 from tests.web.conftest import PASSWORD
 from tests.web.forms import confirm, fill, press
-from tests.web.transacting import LARGE, enlarge_producer_ids, forget, open_transaction
+from tests.web.transacting import LARGE, enlarge_producer_ids, hide_transactional_id, open_transaction
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -129,7 +129,7 @@ def test_a_cluster_without_a_registry_and_an_authorizer_says_so(api, browse, mon
     expect(tab.open("access?tab=acls").get_by_text("This cluster has no authorizer")).to_be_visible()
 
 
-def test_a_user_without_permissions_is_told_so(serve, secured, browse):
+def test_a_user_without_permissions_sees_not_permitted(serve, secured, browse):
     tab = browse(serve(secured.servers))
     page = tab.open("access")
     tab.log_in("ann", PASSWORD)
@@ -144,7 +144,7 @@ def test_transactions_are_shown_and_aborted(api, cluster, browse, monkeypatch):
     topic = cluster.create_topic("orders", partitions=2)
     open_transaction(cluster.bootstrap_servers, "lost", topic, [1])
     open_transaction(cluster.bootstrap_servers, MARKUP, topic, [0])
-    forget(monkeypatch, "lost")
+    hide_transactional_id(monkeypatch, "lost")
     enlarge_producer_ids(monkeypatch)
     tab = browse(api)
     page = tab.open("transactions")

@@ -1,4 +1,4 @@
-"""The routes of the cluster and of its operations."""
+"""Tests of the console's API for cluster health, drains, moves and balancing."""
 
 from dataclasses import replace
 from operator import itemgetter

@@ -1,4 +1,4 @@
-"""Chromium on the frame and on the pages of the cluster."""
+"""Browser tests of the console's navigation and cluster pages."""
 
 import re
 

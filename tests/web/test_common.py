@@ -1,4 +1,4 @@
-"""Exact numbers, streams and the cache."""
+"""Tests of the console's 64-bit number encoding, streamed responses and result cache."""
 
 import threading
 import time
@@ -29,7 +29,7 @@ def test_a_number_is_exact_in_both_directions(number):
 
 
 @pytest.mark.parametrize("text", ["9007199254740993.0", "1e3", '"1e3"', '"1_0"', '" 1"', '"١"', "true", f'"{2**63}"'])
-def test_what_may_have_been_rounded_is_refused(text):
+def test_an_inexact_or_malformed_int64_is_refused(text):
     with pytest.raises(ValidationError, match="whole number"):
         TypeAdapter(Int64).validate_json(text)
 
@@ -66,7 +66,7 @@ def test_an_error_is_the_last_line_of_a_stream(streaming):
     assert first == {"offset": "9007199254740993"} and last["error"]["message"] == "the node is gone"
 
 
-def test_a_stream_has_a_place_until_its_page_disconnects(streaming):
+def test_a_stream_counts_toward_the_limit_until_its_client_disconnects(streaming):
     api, ended = streaming
     with api.http.stream("GET", "lines?fails=false") as response:
         assert response.is_success
@@ -76,14 +76,14 @@ def test_a_stream_has_a_place_until_its_page_disconnects(streaming):
 
 
 @pytest.mark.slow
-def test_a_stream_outlasts_the_time_for_its_request(streaming, monkeypatch):
+def test_a_stream_outlasts_the_request_timeout(streaming, monkeypatch):
     monkeypatch.setattr(connections, "REQUEST_S", 0.5)
     with streaming[0].http.stream("GET", "lines?fails=false") as response:
         end_s = time.monotonic() + 1.2
         assert any(time.monotonic() > end_s for _ in response.iter_lines())
 
 
-def test_one_user_cannot_take_all_places(streaming, monkeypatch):
+def test_each_user_has_a_limit_of_concurrent_streams(streaming, monkeypatch):
     api, ended = streaming
     monkeypatch.setattr(common, "STREAMS_MAX", 2)
     monkeypatch.setattr(common, "STREAMS_OF_USER_MAX", 1)

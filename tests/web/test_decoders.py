@@ -1,4 +1,4 @@
-"""How records are shown: the choice of a decoder, fields as columns, and internal topics."""
+"""Tests of how the console displays records: decoders, fields as columns, and internal topics."""
 
 import json
 import struct
@@ -24,7 +24,7 @@ def test_fields_keep_their_digits():
 
 
 @pytest.mark.parametrize("key", [b"", b"\0\1\0\x09g", b"\x01\x77"])
-def test_an_odd_internal_record_is_a_problem_of_that_record(key):
+def test_a_malformed_internal_record_raises_value_error(key):
     with pytest.raises(ValueError, match=r"record"):
         internal_json("__consumer_offsets", key, b"")
 
@@ -52,16 +52,16 @@ def test_internal_topics_are_decoded(api, cluster):
         }
 
     with Admin(cluster.bootstrap_servers) as admin:
-        stage = SituationBuilder(cluster, admin)
-        stage.topic()
-        stage.join()
-        stage.commit(HUGE)
-        stage.transaction(1)
+        builder = SituationBuilder(cluster, admin)
+        builder.topic()
+        builder.join()
+        builder.commit(HUGE)
+        builder.transaction(1)
         cluster.create_queue()
     groups, transaction = latest("__consumer_offsets"), latest("__transaction_state")["TransactionRecord"]
-    assert (groups["OffsetCommit"]["offset"], groups["GroupMember"]["topic_names"]) == (HUGE, [stage.name])
+    assert (groups["OffsetCommit"]["offset"], groups["GroupMember"]["topic_names"]) == (HUGE, [builder.name])
     assert "SharePosition" in groups
-    assert (transaction["state"], transaction["partitions"]) == ("ONGOING", [f"{stage.name}-0"])
+    assert (transaction["state"], transaction["partitions"]) == ("ONGOING", [f"{builder.name}-0"])
 
 
 def test_the_page_has_columns_and_decoders_and_names_waiting_records(browse, api, cluster):

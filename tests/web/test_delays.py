@@ -1,4 +1,4 @@
-"""Delayed records in the console."""
+"""Tests of the console's view of delayed records."""
 
 import pytest
 from playwright.sync_api import expect
@@ -25,7 +25,7 @@ def test_the_next_records_are_listed(api, topic):
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_a_topic_with_the_setting_has_a_tab_for_them(browse, api, topic):
+def test_a_topic_with_delays_has_a_tab_for_delayed_records(browse, api, topic):
     tab = browse(api)
     page = tab.open(f"topic?name={topic}")
     page.get_by_role("link", name="Delayed records").click()

@@ -1,4 +1,4 @@
-"""Dialogs that remove or revoke name what depends on it."""
+"""Tests that the console's delete and revoke dialogs list the dependent resources."""
 
 import pytest
 from playwright.sync_api import expect

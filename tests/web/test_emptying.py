@@ -1,4 +1,4 @@
-"""Emptying a topic deletes what its preview has counted, and nothing else."""
+"""Tests that emptying a topic in the console deletes only the records that the preview counted."""
 
 from quorumlog.admin import Admin
 from tests.web.shop import write

@@ -1,4 +1,4 @@
-"""Findings with their guesses and actions, and the page of a node, to which they lead."""
+"""Tests of the console's diagnostic findings, their suggested actions, and the node page."""
 
 from importlib.metadata import version
 
@@ -15,13 +15,13 @@ ASSIGNOR = {"setting": "share.assignor", "value": "all"}
 
 def test_a_guess_is_marked_and_its_action_is_absent_in_read_only_mode(browse, serve, cluster):
     with Admin(cluster.bootstrap_servers) as admin:
-        stage = SituationBuilder(cluster, admin)
-        stage.topic()
-        stage.commit(5_000)
+        builder = SituationBuilder(cluster, admin)
+        builder.topic()
+        builder.commit(5_000)
     for is_read_only in (False, True):
-        page = browse(serve(cluster.bootstrap_servers, is_read_only=is_read_only)).open(f"group?name={stage.name}")
+        page = browse(serve(cluster.bootstrap_servers, is_read_only=is_read_only)).open(f"group?name={builder.name}")
         expect(page.locator(".guess")).to_contain_text("Guess The offsets come from another cluster")
-        expect(page.get_by_role("button", name=f"Reset {stage.name}-0")).to_have_count(int(not is_read_only))
+        expect(page.get_by_role("button", name=f"Reset {builder.name}-0")).to_have_count(int(not is_read_only))
 
 
 def test_a_finding_elects_the_preferred_leader_whose_page_lists_the_partition(browse, api, cluster):

@@ -1,4 +1,4 @@
-"""The routes about groups: lag, findings, and resets that commit what their preview has shown."""
+"""Tests of the console's API for consumer groups: lag, diagnoses and offset resets."""
 
 import time
 from itertools import count
@@ -24,7 +24,10 @@ def admin(cluster):
 
 @pytest.fixture
 def name(cluster, admin):
-    """Of a topic, and of its group. Each of two partitions has four old records and six new ones; committed are 2 and 8."""
+    """The name of a new two-partition topic, and of a group that has committed the offsets 2 and 8 in it.
+
+    Each partition has four old records and six new ones.
+    """
     topic = admin.topics.create(f"orders-{next(numbers)}", partitions=2)
     for number in (0, 1):
         write(cluster, topic.name, 4, partition=number, timestamp=round(1000 * (time.time() - 7200)))
@@ -119,7 +122,7 @@ def test_an_outdated_preview_is_refused(api, admin, name):
     assert committed(admin, name) == [3, 8]
 
 
-def test_what_cannot_be_reset_is_named(api, serve, cluster, name):
+def test_invalid_and_read_only_resets_are_refused(api, serve, cluster, name):
     api.post("group/reset/preview", {"to": "soon"}, name=name, expect=400)
     api.post("group/reset/preview", {"to": "latest"}, name="none", expect=404)
     api.post("group/reset/preview", {"to": "0", "targets": [{"topic": name, "partitions": [2]}]}, name=name, expect=404)

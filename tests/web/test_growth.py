@@ -1,4 +1,4 @@
-"""A growth in order in the console."""
+"""Tests of adding partitions in the console while keeping the order of each key."""
 
 import pytest
 from playwright.sync_api import expect

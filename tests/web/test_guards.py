@@ -1,4 +1,4 @@
-"""What keeps other sites and other machines out, and what holds for every route."""
+"""Tests of the console's security: TLS, Host and Origin checks, request limits, and logins on every route."""
 
 import json
 import re
@@ -28,7 +28,7 @@ WIDE_NUMBER = re.compile(r"(^|_)(offset|offsets|lag|producer_id|committed|timest
 
 @pytest.fixture
 def alone(serve):
-    """Its tests make no request to a cluster."""
+    """An API client of a console that has no cluster behind it."""
     return serve(OPEN, host_names=("Console.example.com",))
 
 
@@ -172,14 +172,14 @@ def test_read_only_mode_permits_only_what_changes_nothing(serve):
     assert {path.rpartition("/")[2] for path in permitted} <= HARMLESS
 
 
-def test_the_description_has_offsets_and_ids_as_strings(alone):
+def test_the_openapi_schema_has_offsets_and_ids_as_strings(alone):
     schemas = alone.get("openapi.json")["components"]["schemas"]
     fields = {(kind, name): str(one) for kind, schema in schemas.items() for name, one in schema.get("properties", {}).items()}
     assert any("int64" in one for one in fields.values())
     assert not [field for field, one in fields.items() if WIDE_NUMBER.search(field[1]) and "'integer'" in one]
 
 
-def test_the_description_names_the_streams(alone):
+def test_the_openapi_schema_declares_streams_as_ndjson(alone):
     responses = alone.get("openapi.json")["paths"]["/api/records/tail"]["post"]["responses"]
     assert [[*responses[status]["content"]] for status in ("200", "4XX")] == [["application/x-ndjson"], ["application/json"]]
 
@@ -189,7 +189,7 @@ def test_the_libraries_of_the_page_have_their_licences():
     assert libraries == {file.stem for file in (STATIC / "vendor").glob("*.LICENSE")}
 
 
-def test_a_host_name_may_end_in_a_dot_and_an_address_that_a_person_types_is_no_other_site():
+def test_a_trailing_dot_in_the_host_and_a_typed_address_are_accepted():
     for host, named in (("console.example.com.", "console.example.com"), ("console.example.com", "Console.example.com.")):
         assert foreign_name(Headers({"host": host}), [named]) is None
     assert not is_from_other_site(Headers({"sec-fetch-site": "none"}))

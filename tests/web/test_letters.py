@@ -1,4 +1,4 @@
-"""The API for dead letters."""
+"""Tests of the console's API for dead-letter records."""
 
 from confluent_kafka import AcknowledgeType
 
@@ -11,7 +11,7 @@ def read(api, topic, **more):
     return api.post("letters/read", {"topic": topic, **more})[-1]
 
 
-def test_letters_are_listed_by_error_and_replayed_once(api, cluster):
+def test_dead_letters_are_listed_by_error_and_replayed_once(api, cluster):
     source, topic = cluster.create_topic("orders"), cluster.create_topic("billing.orders.dlq")
     retries = cluster.create_topic("billing.orders.retry.1")
     slow = [letter(source, "Timeout", f"after {n} s", BIG + n, group="billing") for n in range(3)]
@@ -44,7 +44,7 @@ def test_a_read_only_console_previews_and_replays_nothing(serve, cluster):
     api.post("letters/replay", request, expect=403)
 
 
-def test_a_letter_with_absurd_numbers_is_shown_and_replayed_to_a_smaller_topic(api, cluster):
+def test_a_dead_letter_with_huge_numbers_is_shown_and_replayed_to_a_smaller_topic(api, cluster):
     source, topic = cluster.create_topic(partitions=1), cluster.create_topic(partitions=2)
     headers = [("kafka_dlt-original-topic", source), ("kafka_dlt-original-offset", b"\xff" * 2000)]
     headers += [("__connect.errors.partition", "9" * 5000), ("retries.attempts", str(2**63))]
@@ -57,7 +57,7 @@ def test_a_letter_with_absurd_numbers_is_shown_and_replayed_to_a_smaller_topic(a
     assert [one.value for one in cluster.records(source)] == [b"v"]
 
 
-def test_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
+def test_dead_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
     queue = cluster.create_queue()
     topic = f"dlq.{queue}"
     send(cluster, queue, "seen", "new")
@@ -76,7 +76,7 @@ def test_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
         assert finish(consumer, AcknowledgeType.ACCEPT)[0].offset() == 1
 
 
-def test_a_live_topic_gets_no_note(api, cluster):
+def test_dead_letter_actions_are_refused_on_an_ordinary_topic(api, cluster):
     send(cluster, topic := cluster.create_topic(), "live")
     assert "not look like a dead-letter topic" in read(api, topic)["notes"][0]
     for action in ("preview", "replay", "discard"):

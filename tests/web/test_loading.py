@@ -1,4 +1,4 @@
-"""The console's page when one of its files does not arrive."""
+"""Tests of the message that the console shows when its static files fail to load."""
 
 import pytest
 from playwright.sync_api import expect

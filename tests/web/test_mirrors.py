@@ -1,4 +1,4 @@
-"""The view of the mirrors."""
+"""Tests of the console's view of mirrors."""
 
 import pytest
 from playwright.sync_api import expect

@@ -1,4 +1,4 @@
-"""The page of the job queues."""
+"""Tests of the console's page for job queues."""
 
 import pytest
 from playwright.sync_api import expect

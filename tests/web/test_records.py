@@ -1,4 +1,4 @@
-"""The API for records: browse, search, tail, export, produce and replay."""
+"""Tests of the console's API for records: browse, search, tail, export, produce and replay."""
 
 import csv
 import io
@@ -38,7 +38,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def orders(cluster):
-    """Record n has the time 1000 + n, and lies in partition n % 3."""
+    """A topic with 30 JSON records. Record n has the timestamp 1000 + n, and is in partition n % 3."""
     records = [
         {"key": f"c{n}", "value": json.dumps({"n": n, "city": "Köln" if n % 10 == 7 else "Bonn"}, ensure_ascii=False)}
         | {"partition": n % 3, "timestamp": 1000 + n, "headers": [("trace", f"t{n}")]}
@@ -64,7 +64,7 @@ def export(api, topic, **params):
     return api.http.get("records/export", params={"topic": topic, **params}).raise_for_status().content
 
 
-def test_pages_lead_both_ways_and_join_no_group(api, cluster, orders):
+def test_paging_works_in_both_directions_without_a_consumer_group(api, cluster, orders):
     def page(**more):
         return api.post("records/page", {"topic": orders, "count": 20, **more})
 
@@ -87,7 +87,7 @@ def test_client_properties_may_allow_large_records(serve, cluster):
         assert page["records"][0]["value"]["size"] == 3 << 20
 
 
-def test_odd_records_are_shown_as_what_they_are(api, odd):
+def test_null_binary_and_huge_records_are_shown_accurately(api, odd):
     gone, empty, binary, huge, exact = api.post("records/page", {"topic": odd, "is_backward": False})["records"]
     assert (gone["value"], empty["key"], empty["value"]["size"]) == (None, None, 0)
     assert [(binary[part]["form"], binary[part]["text"]) for part in ("key", "value")] == [("hex", "ff fe"), ("hex", "01 02")]
@@ -125,7 +125,7 @@ def test_a_header_whose_name_is_not_utf8_is_marked_and_stops_an_export(api, clus
         ({"jsonpath": "$.n < 3", "is_backward": False, "partition": 2}, [2]),
     ],
 )
-def test_a_search(api, orders, wanted, found):
+def test_a_search_finds_records_by_text_regex_and_jsonpath(api, orders, wanted, found):
     lines = api.post("records/search", {"topic": orders, **wanted})
     assert numbers(*lines) == found
     assert lines[-1]["is_complete"]
@@ -192,7 +192,7 @@ def test_produce_reads_an_export_back(api, cluster, odd):
     assert stored(cluster, target) == stored(cluster, odd)
 
 
-def test_csv_has_no_formula_and_no_number_to_round(api, cluster):
+def test_a_csv_export_escapes_formulas_and_large_numbers(api, cluster):
     values = ["=1+1", "\t@SUM(A1)", " -2", "＝1", str(BIG), 'a;"=1\n+2', '{"a": 1}', b"\xfb\xff", None]
     content = export(api, filled(cluster, [{"key": "+k", "value": one} for one in values]), format="csv")
     assert content.startswith(b"\xef\xbb\xbf")

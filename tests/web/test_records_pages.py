@@ -1,4 +1,4 @@
-"""The pages about records and dead-letter records, in Chromium."""
+"""Browser tests of the console's pages for records and dead-letter records."""
 
 import threading
 import time
@@ -121,7 +121,7 @@ def test_a_tail_goes_on_after_its_leader_is_killed(browse, api, cluster):
     expect(page.get_by_text("stopped")).to_be_visible()
 
 
-def test_dead_letters(browse, api, cluster):
+def test_dead_letters_can_be_inspected_replayed_and_discarded(browse, api, cluster):
     source, topic, tab = cluster.create_topic(), cluster.create_topic("shop.dlq"), browse(api)
     produce(cluster, topic, [*[letter(source, MARKUP, MARKUP, BIG, MARKUP, group=MARKUP)] * 2, letter(source, "KeyError")])
     page = tab.open("letters")
@@ -160,7 +160,7 @@ def test_dead_letters(browse, api, cluster):
 
 
 @pytest.mark.process
-def test_without_a_permission_and_read_only(browse, serve, secured):
+def test_records_need_a_permission_and_read_only_mode_offers_only_export(browse, serve, secured):
     topic, tab = filled(secured, [{"value": "secret"}]), browse(serve(secured.servers, is_read_only=True))
     page = tab.open(f"records?topic={topic}")
     tab.log_in("ann", PASSWORD)
@@ -181,7 +181,7 @@ def test_times_are_shown_and_read_in_the_zone_of_the_browser(browse, api, cluste
     expect(tab.open(f"records?topic={topic}&from=2023-02-31").get_by_role("alert")).to_contain_text("'2023-02-31' is neither")
 
 
-def test_escapes_of_json_are_readable_and_texts_are_no_numbers(browse, api, cluster):
+def test_json_escapes_are_decoded_and_strings_are_not_compared_as_numbers(browse, api, cluster):
     stored = r'{"a": "\u6771\ud83d\ude00 \\u6771 \u0022\u202e\ud83d", "n": "12"}'
     topic, tab = filled(cluster, [{"value": stored}]), browse(api)
     page = tab.open(f"records?topic={topic}&tab=search&text={quote('東')}")
@@ -200,7 +200,7 @@ def test_an_emptied_topic_says_so(browse, api, cluster):
     expect(browse(api).open(f"records?topic={topic}").get_by_text("The earlier offsets were deleted")).to_be_visible()
 
 
-def test_the_keyboard_keeps_its_place(browse, api, cluster):
+def test_keyboard_focus_survives_paging_and_dialogs(browse, api, cluster):
     page = browse(api).open(f"records?topic={filled(cluster, [{'value': 'x'}] * 120)}")
     older, newer = (page.get_by_role("link", name=name) for name in ("Older", "Newer"))
     older.focus()

@@ -1,4 +1,4 @@
-"""The routes about schemas, on the registry of a cluster."""
+"""Tests of the console's API for schemas, against a cluster's registry."""
 
 import json
 
@@ -28,7 +28,7 @@ def check(api, subject, text, **more):
 
 @pytest.mark.parametrize("subject", ["orders-value", "<b>a/b?c#d %2F ü</b>", "..", ":.staging:orders"])
 @pytest.mark.slow
-def test_a_subject_from_its_first_version_to_its_end(api, subject):
+def test_a_subject_is_registered_versioned_and_deleted(api, subject):
     first, second = register(api, subject, record(ID)), register(api, subject, record(ID, NOTE | {"default": ""}))
     assert (first["version"], second["version"]) == (1, 2)
     assert register(api, subject, record(ID)) == first
@@ -115,7 +115,7 @@ def test_references_are_shown_from_both_ends_and_prevent_a_deletion(api):
     assert refused["error"]["message"] == "other schemas refer to money: version 1 of bills"
 
 
-def test_a_missing_name_never_means_all(api):
+def test_an_empty_subject_or_version_is_refused_and_never_means_all(api):
     register(api, "kept", '"string"')
     api.send("DELETE", "schema", subject="", expect=400)
     api.send("DELETE", "schema", subject="kept", version=0, expect=400)

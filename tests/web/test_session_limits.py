@@ -1,4 +1,4 @@
-"""When a session of the console begins and ends. `test_sessions.py` has the same with a real cluster."""
+"""Tests of the lifetime and limits of console sessions, with fake logins. `test_sessions.py` uses a real cluster."""
 
 from http.cookies import SimpleCookie
 
@@ -10,12 +10,12 @@ from quorumlog.web.console import ConsoleSettings, viewers
 from quorumlog.web.console.viewers import IDLE_S, LIFETIME_S, SESSIONS_OF_USER_MAX, VERIFIED_S, Viewers
 from quorumlog.web.login import LOGINS_AT_ONCE_MAX
 from tests.web.conftest import PASSWORD
-from tests.web.logins import NOWHERE, WITH_LOGINS, Logins, is_closed, refused
+from tests.web.logins import NOWHERE, WITH_LOGINS, FakeLogins, is_closed, refused
 
 
 @pytest.fixture
 def logins(monkeypatch):
-    return Logins(monkeypatch)
+    return FakeLogins(monkeypatch)
 
 
 @pytest.fixture

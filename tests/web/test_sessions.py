@@ -1,4 +1,4 @@
-"""Logins with the credentials of a cluster."""
+"""Tests of console logins and sessions against a real cluster with SASL."""
 
 from dataclasses import replace
 from itertools import islice

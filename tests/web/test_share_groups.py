@@ -1,4 +1,4 @@
-"""Share groups in the console."""
+"""Tests of the console's view of share groups."""
 
 import pytest
 from playwright.sync_api import expect

@@ -1,4 +1,4 @@
-"""The page of the push subscriptions. No gateway runs, so nothing is called."""
+"""Tests of the console's page for push subscriptions. No gateway runs, so no endpoint is called."""
 
 import pytest
 from playwright.sync_api import expect

@@ -1,4 +1,4 @@
-"""Tenants on a node process: the commands, librdkafka, the registry, the console, metrics, and a backup."""
+"""Tests of tenants through the commands, librdkafka, the registry, the console, metrics and backups."""
 
 import json
 from collections.abc import Callable
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    """`ann` belongs to the tenant acme, and `bob` to beta. Each has a topic."""
+    """A one-node cluster with the tenants acme (user `ann`) and beta (user `bob`), each with one topic."""
     (scrapers := tmp_path_factory.mktemp("http") / "users").write_text(f"scraper:{PASSWORD}\n")
     settings = {"delegation_token_secret": "s" * 32, "http_users_file": scrapers, **OPEN}
     with cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, **settings) as cluster:
@@ -77,7 +77,7 @@ def test_a_delegation_token_is_confined_as_its_owner(shared):
             admin.topics.create("acme.more", partitions=3)
 
 
-def test_the_ids_and_contexts_of_others_are_like_unknown_ones(shared):
+def test_schema_ids_and_contexts_of_other_tenants_appear_not_to_exist(shared):
     def ask(user, method, path, body=None):
         headers = {"accept": "application/vnd.schemaregistry.v1+json"}
         url = f"http://{shared.nodes[0].http}{path}"
@@ -114,7 +114,7 @@ def test_no_route_of_the_console_shows_another_tenant(shared, serve):
     operator.send("PUT", "tenant", {"name": "acme", "limits": {"partitions.max": None}}, expect=403)
 
 
-def test_tenants_come_back_from_a_back_up(shared, tmp_path):
+def test_tenants_are_restored_from_a_backup(shared, tmp_path):
     run(shared.bootstrap_servers, f"backup create {tmp_path}")
     with Cluster(nodes=1, settings={"authorization": "acl", **OPEN}) as new:
         assert "the tenants acme, beta" in run(new.bootstrap_servers, f"backup restore {tmp_path} --dry-run")
@@ -123,7 +123,7 @@ def test_tenants_come_back_from_a_back_up(shared, tmp_path):
     assert [one | {"usage": None} for one in restored] == [one | {"usage": None} for one in old]
 
 
-def test_a_bucket_counts_for_a_tenant_and_brings_it_back():
+def test_tiered_bytes_count_for_a_tenant_and_a_restore_keeps_the_tenant():
     store, settings = MemoryObjects("memory://old"), {"authorization": "acl", **OPEN, **QUICK}
     with Cluster(nodes=1, settings=settings, object_store=store) as old, Admin(old.bootstrap_servers) as admin:
         admin.tenants.create("acme", users=["ann"], limits={"partitions.max": "1"})

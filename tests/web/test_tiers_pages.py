@@ -1,4 +1,4 @@
-"""The sizes of a tiered topic, in Chromium."""
+"""Browser tests of the size and upload status of a tiered topic."""
 
 import pytest
 from playwright.sync_api import expect

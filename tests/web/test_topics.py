@@ -1,4 +1,4 @@
-"""The routes about topics: what they show, and that a preview changes nothing."""
+"""Tests of the console's API for topics, including the previews of changes."""
 
 import time
 
@@ -127,7 +127,7 @@ def test_only_the_topic_of_the_preview_is_deleted(api, cluster, admin):
     assert admin.topics.find("doomed") is None
 
 
-def test_a_hot_partition_has_its_key_and_a_better_one(api, cluster, admin):
+def test_a_hot_partition_is_shown_with_its_hot_key_and_a_better_key(api, cluster, admin):
     admin.topics.create("hot", partitions=4)
     write_orders(cluster, "hot", field="\ud800_id")  # JSON can have half of a surrogate pair
     found = api.get("topic/spread", name="hot")

@@ -1,4 +1,4 @@
-"""The pages of topics and groups, in Chromium."""
+"""Browser tests of the console's pages for topics and groups."""
 
 import pytest
 from playwright.sync_api import expect
@@ -54,7 +54,7 @@ def test_a_topic_is_created_changed_and_deleted(browse, api, admin):
     assert admin.topics.find("invoices") is None
 
 
-def test_markup_stays_text_from_the_list_to_a_hot_key_and_a_member(browse, api, cluster, admin):
+def test_markup_in_group_names_keys_and_client_ids_is_shown_as_text(browse, api, cluster, admin):
     topic = admin.topics.create("orders", partitions=4)
     write_orders(cluster, "orders", heavy=MARKUP, field=f"{MARKUP}_id")
     admin.groups.commit(MARKUP, dict.fromkeys(topic.places(), 0))
@@ -138,7 +138,7 @@ def test_the_pages_follow_a_killed_node(browse, serve, quorumlog):
     expect(page.locator(".stat").filter(has_text="unknown in 1 partition")).to_contain_text("≥ 0")
 
 
-def test_a_user_with_few_permissions_in_a_read_only_console(browse, serve, secured):
+def test_a_read_only_console_shows_a_restricted_user_only_the_permitted_parts(browse, serve, secured):
     let_ann_describe(secured, "open", "readers")
     tab = browse(serve(secured.servers, is_read_only=True))
     page = tab.open("topic?name=open")

@@ -1,4 +1,4 @@
-"""The routes about transactions."""
+"""Tests of the console's API for listing and aborting transactions."""
 
 import pytest
 from confluent_kafka import KafkaException
@@ -6,7 +6,7 @@ from confluent_kafka import KafkaException
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.acls import Operation, ResourceType
 from quorumlog.admin.grants import acls_for
-from tests.web.transacting import LARGE, enlarge_producer_ids, forget, open_transaction
+from tests.web.transacting import LARGE, enlarge_producer_ids, hide_transactional_id, open_transaction
 
 
 def open_in(api, topic):
@@ -40,7 +40,7 @@ def test_a_hanging_transaction_names_its_readers_and_is_aborted(api, cluster, mo
     with Admin(cluster.bootstrap_servers) as admin:
         for group, offset in (("waits", 0), ("reads-uncommitted", 3)):
             admin.groups.commit(group, {TopicPartition(topic, 0): offset})
-    forget(monkeypatch, status, hanging_s=hanging_s)
+    hide_transactional_id(monkeypatch, status, hanging_s=hanging_s)
     (found,) = open_in(api, topic)
     assert (found["status"], found["name"], found["held_back"], found["groups"]) == (status, None, "3", ["waits"])
     missing = api.post("transactions/abort", {"topic": topic, "partition": 0, "start_offset": str(LARGE)}, expect=404)

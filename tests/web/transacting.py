@@ -1,4 +1,4 @@
-"""Open transactions for the tests of the console."""
+"""Helpers that create open and hanging transactions for the console's tests."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ LARGE = 2**62 + 1
 
 
 def open_transaction(servers, name, topic, partitions=(0,), *, records=3):
-    """Its producer."""
+    """Begin a transaction, write `records` records to each partition, and return its producer without committing."""
     producer = Producer({"bootstrap.servers": servers, "transactional.id": name, "log_level": 0})
     producer.init_transactions(30)
     producer.list_topics(topic, 30)
@@ -21,20 +21,25 @@ def open_transaction(servers, name, topic, partitions=(0,), *, records=3):
     return producer
 
 
-def forget(monkeypatch, name, *, hanging_s=0):
-    """Let the coordinators not list an id, as after the loss of their log. No client can make a transaction hang."""
+def hide_transactional_id(monkeypatch, name, *, hanging_s=0):
+    """Hide a transactional id from listings, so that its transaction appears to hang.
+
+    This imitates the loss of a coordinator's log. No client can make a transaction hang.
+    """
     monkeypatch.setattr("quorumlog.web.console.api.transactions.HANGING_S", hanging_s)
     listed = Transactions.all
     monkeypatch.setattr(
-        Transactions, "all", lambda *given, **named: [one for one in listed(*given, **named) if one.transactional_id != name]
+        Transactions,
+        "all",
+        lambda *given, **named: [transaction for transaction in listed(*given, **named) if transaction.transactional_id != name],
     )
 
 
 def enlarge_producer_ids(monkeypatch):
-    """Let the list of transactions have the producer id LARGE, which a float cannot hold."""
+    """Patch transaction listings to report the producer id LARGE, which a float cannot represent exactly."""
     listed = Transactions.all
 
     def enlarged(self, **filters):
-        return [one if filters else replace(one, producer_id=LARGE) for one in listed(self, **filters)]
+        return [transaction if filters else replace(transaction, producer_id=LARGE) for transaction in listed(self, **filters)]
 
     monkeypatch.setattr(Transactions, "all", enlarged)

@@ -1,4 +1,4 @@
-"""What a broken or hostile client does to a frame, and what reading it may cost."""
+"""Helpers that corrupt protocol frames at random, and measure the memory that decoding uses."""
 
 import tracemalloc
 from collections.abc import Callable
@@ -22,7 +22,7 @@ def mutate(random: Random, frame: bytes) -> bytes:
 
 
 def peak_bytes(action: Callable[[], object]) -> int:
-    """The most memory that was held at once while it ran."""
+    """Run `action`, and return the peak number of bytes that it had allocated."""
     tracemalloc.start()
     try:
         action()

@@ -1,4 +1,4 @@
-"""The client's side of SCRAM, against the example of RFC 7677."""
+"""Tests of the client side of SCRAM authentication, including the example of RFC 7677."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def login():
     return ScramLogin("SCRAM-SHA-256", "user", "pencil", NONCE)
 
 
-def test_the_example_of_the_rfc():
+def test_the_exchange_matches_the_example_of_rfc_7677():
     exchange = login()
     assert exchange.first() == f"n,,n=user,r={NONCE}".encode()
     assert exchange.step(CHALLENGE.encode()) == f"c=biws,{BOTH},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=".encode()

@@ -1,4 +1,4 @@
-"""Aim: our codec writes and reads every message as kio's does, and refuses everything else with a DecodeError."""
+"""Tests that the Kafka message codec agrees with the kio library, and rejects malformed input with DecodeError."""
 
 import contextlib
 from random import Random
@@ -50,7 +50,7 @@ def assert_holds(struct: Any, body: Any) -> None:
 
 @pytest.mark.parametrize("api_key", twin.ALL_APIS, ids=api_name)
 def test_agrees_with_kio(api_key: int) -> None:
-    """Random messages of every version: the same bytes as kio's, and every field read back from them."""
+    """Random messages of every version encode to the same bytes as with kio, and decode to the original fields."""
     random = Random(api_key)
     for version, direction in twin.every_message(api_key):
         for _ in range(MESSAGES_EACH):
@@ -64,7 +64,7 @@ def test_agrees_with_kio(api_key: int) -> None:
 
 @pytest.mark.parametrize("api_key", twin.ALL_APIS, ids=api_name)
 def test_mutations_are_refused_or_read(api_key: int) -> None:
-    """Flipped, cut and hostile bytes: a DecodeError or a message, and no other exception."""
+    """A randomly corrupted message either decodes or raises a DecodeError that names its API."""
     random = Random(api_key)
     for version, direction in twin.every_message(api_key):
         frame = twin.encode(twin.random_message(random, api_key, version, direction)[0])
@@ -80,7 +80,7 @@ def test_mutations_are_refused_or_read(api_key: int) -> None:
 
 @pytest.mark.parametrize("cut", range(60))
 def test_every_prefix_is_refused(cut: int) -> None:
-    """A message cut anywhere is refused."""
+    """A request that is truncated at any byte raises DecodeError."""
     body = {"topics": [{"name": "orders", "topic_id": UUID(int=5)}, {"name": None, "topic_id": UUID(int=6)}]}
     frame = codec.encode_request(METADATA, 12, body)
     with pytest.raises(DecodeError):
@@ -88,14 +88,17 @@ def test_every_prefix_is_refused(cut: int) -> None:
 
 
 def test_bytes_behind_a_request_are_ignored() -> None:
-    """librdkafka 2.16.1 asks for all topics with these bytes: it reserves four for the count and uses one."""
+    """Trailing bytes after a request are ignored, because librdkafka 2.16.1 sends them when it requests all topics.
+
+    It reserves four bytes for the count, and uses one.
+    """
     request = codec.decode_request(METADATA, 13, bytes.fromhex("00 000000 01 00 00"))
     assert request.topics is None
     assert request.allow_auto_topic_creation is False
 
 
 def test_bytes_behind_a_response_are_refused() -> None:
-    """What follows our own message is an error, and the sentence says where."""
+    """Trailing bytes after a response raise a DecodeError that names the API and version."""
     frame = codec.encode_response(METADATA, 9, {}) + b"x"
     with pytest.raises(DecodeError, match="metadata v9 response: 1 bytes follow the message"):
         codec.decode_response(METADATA, 9, frame)
@@ -103,19 +106,19 @@ def test_bytes_behind_a_response_are_refused() -> None:
 
 @pytest.mark.parametrize("frame", [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\x07" + b"\x01" * 100])
 def test_hostile_counts_reserve_nothing(frame: bytes) -> None:
-    """An array that claims 2^32 items costs no memory."""
+    """Decoding an array that claims billions of items allocates almost no memory."""
     peak_of(METADATA, 9, frame)  # compiles the decoder
     assert peak_of(METADATA, 9, frame) < 20_000
 
 
 def test_memory_is_a_small_multiple_of_the_input() -> None:
-    """The most structs that a frame can hold."""
+    """Decoding a frame full of minimal structs uses less than 60 times its size in memory."""
     frame = commit_of(topic=b"\x01\x01\x00", count=1_800)
     assert peak_of(OFFSET_COMMIT, 9, frame) < 60 * len(frame)
 
 
 def commit_of(topic: bytes, count: int) -> bytes:
-    """An OffsetCommit with so many topics of these bytes."""
+    """Return an encoded OffsetCommit request that repeats the encoded `topic` entry `count` times."""
     empty = codec.encode_request(OFFSET_COMMIT, 9, {"topics": []})
     assert empty.endswith(b"\x01\x00")
     return empty[:-2] + unsigned_varint(count + 1) + topic * count + b"\x00"
@@ -124,7 +127,7 @@ def commit_of(topic: bytes, count: int) -> bytes:
 @pytest.mark.parametrize("kind", ["structs", "strings", "numbers"])
 @pytest.mark.slow
 def test_a_message_has_a_bounded_number_of_items(kind: str) -> None:
-    """More items than the reader wants are refused before the first is made, of whatever kind they are."""
+    """An array of structs, strings or numbers above the item limit is refused before its items are allocated."""
     many = unsigned_varint(300_001)
     api_key, version, frame = {
         "structs": (OFFSET_COMMIT, 9, commit_of(topic=b"\x01\x01\x00", count=300_000)),
@@ -139,7 +142,7 @@ def test_a_message_has_a_bounded_number_of_items(kind: str) -> None:
 
 @pytest.mark.parametrize("version", [1, 5])
 def test_text_that_is_not_utf_8_is_replaced(version: int) -> None:
-    """In classic and flexible versions; the replacement is never longer than what an answer can repeat."""
+    """Invalid UTF-8 in a request is decoded with replacement characters, and still fits into a response."""
     for raw in (b"ab\xffcd", b"\xff" * 32767):
         frame = codec.encode_request(DELETE_TOPICS, version, {"topic_names": ["#" * len(raw)]}).replace(b"#" * len(raw), raw)
         (name,) = codec.decode_request(DELETE_TOPICS, version, frame).topic_names
@@ -148,8 +151,8 @@ def test_text_that_is_not_utf_8_is_replaced(version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [1, 2])
-def test_a_long_error_message_loses_its_end(version: int) -> None:
-    """It may repeat the longest name that a request can have."""
+def test_a_long_error_message_is_truncated(version: int) -> None:
+    """An overlong error message, such as one that quotes a very long topic name, is truncated when it is encoded."""
     sentence = "there is no topic " + "\ufffd" * 32767
     body = codec.encode_response(ALTER_CONFIGS, version, {"responses": [{"error_message": sentence}]})
     (refused,) = codec.decode_response(ALTER_CONFIGS, version, body).responses
@@ -159,7 +162,7 @@ def test_a_long_error_message_loses_its_end(version: int) -> None:
 
 @pytest.mark.parametrize("version", [8, 9])
 def test_long_texts_are_refused(version: int) -> None:
-    """As in Kafka a text has at most 32,767 bytes, also where its length is a varint."""
+    """Strings over 32,767 bytes are refused, as in Kafka, even in versions with a varint length."""
     longest = codec.encode_request(METADATA, version, {"topics": [{"name": "x" * 32767}]})
     assert len(codec.decode_request(METADATA, version, longest).topics[0].name) == 32767
     with pytest.raises(EncodeError, match="text of 32768 bytes, allowed are 32767"):
@@ -177,7 +180,7 @@ def peak_of(api_key: int, version: int, frame: bytes) -> int:
 
 
 def test_fields_of_other_versions_hold_their_defaults() -> None:
-    """A handler reads the fields of all versions, whatever the request's is."""
+    """A decoded request has default values for the fields that its version lacks."""
     oldest = codec.decode_request(METADATA, 0, codec.encode_request(METADATA, 0, {"topics": [{"name": "a"}]}))
     assert oldest.allow_auto_topic_creation is True
     assert oldest.include_topic_authorized_operations is False
@@ -190,13 +193,13 @@ def test_fields_of_other_versions_hold_their_defaults() -> None:
 
 
 def test_missing_fields_take_the_schema_default() -> None:
-    """An answer names only what it has to say."""
+    """Fields that the caller omits from a response are encoded with their schema defaults."""
     response = codec.decode_response(METADATA, 12, codec.encode_response(METADATA, 12, {}))
     assert (response.controller_id, response.cluster_id, response.topics) == (-1, None, ())
 
 
-def test_names_are_checked() -> None:
-    """A name of another version is dropped, one of no version is our slip."""
+def test_an_unknown_field_name_raises_encode_error() -> None:
+    """Encoding ignores a field of another version, but raises EncodeError for a field that no version has."""
     codec.encode_response(
         METADATA, 0, {"throttle_time_ms": 5, "cluster_id": "c", "topics": [{"topic_id": NO_TOPIC_ID, "name": "a"}]}
     )
@@ -207,14 +210,14 @@ def test_names_are_checked() -> None:
 @pytest.mark.parametrize(
     "topic", [{"error_code": 2**15}, {"error_code": None}, {"name": None}, {"name": 5}, {"partitions": 7}, {"name": "x" * 2**15}]
 )
-def test_values_that_do_not_fit_are_our_slip(topic: dict[str, Any]) -> None:
-    """A value that its field cannot hold is named."""
+def test_a_value_that_does_not_fit_its_field_raises_encode_error(topic: dict[str, Any]) -> None:
+    """A value of the wrong type or size raises an EncodeError that names the message."""
     with pytest.raises(EncodeError, match="metadata v1 response"):
         codec.encode_response(METADATA, 1, {"topics": [{"name": "a"} | topic]})
 
 
 def test_unknown_tags_are_stepped_over() -> None:
-    """A field of a later version, behind a tag, does not disturb."""
+    """The decoder skips tagged fields that it does not know."""
     plain = codec.encode_request(METADATA, 9, {"topics": None})
     struct = codec.decode_request(METADATA, 9, plain[:-1] + b"\x01\x63\x03abc")
     assert struct == codec.decode_request(METADATA, 9, plain)
@@ -230,21 +233,21 @@ def test_a_tagged_field_must_fill_its_size() -> None:
 
 
 def test_memoryviews_are_read_like_bytes() -> None:
-    """Frames arrive as views."""
+    """Decoding from a memoryview at an offset gives the same result as decoding from bytes."""
     frame = codec.encode_request(METADATA, 12, {"topics": [{"name": "ä"}]})
     view = memoryview(b"head" + frame)
     assert codec.decode_request(METADATA, 12, view, 4) == codec.decode_request(METADATA, 12, frame)
 
 
 def test_structs_are_frozen() -> None:
-    """Defaults are shared between messages, so nobody may change one."""
+    """Decoded structs are immutable, because default values are shared between messages."""
     struct = codec.decode_request(METADATA, 12, codec.encode_request(METADATA, 12, {}))
     with pytest.raises(AttributeError):
         struct.topics = ()  # type: ignore[attr-defined]
 
 
-def test_catalogue() -> None:
-    """Versions as in Apache Kafka 4.3; keys that stand for nothing have none."""
+def test_the_catalogue_has_the_versions_of_kafka() -> None:
+    """The API catalogue has the Produce and Fetch versions of Kafka 4.3, and no versions for an unknown key."""
     assert (api_name(0), known_versions(0), known_versions(1)) == ("produce", range(3, 14), range(4, 19))
     assert (known_versions(999), api_name(999)) == (range(0), "api 999")
     assert (is_flexible(0, 8), is_flexible(0, 9)) == (False, True)

@@ -1,4 +1,4 @@
-"""Aim: what is compressed comes back whole, and nothing that claims or holds more than allowed costs more than that."""
+"""Tests of the compression codecs: round trips, size limits, corrupt input and compatibility with clients."""
 
 import time
 import zlib
@@ -24,7 +24,7 @@ payloads = st.one_of(
 @pytest.mark.parametrize("compression", EVERY)
 @given(data=payloads)
 def test_round_trip(compression: Compression, data: bytes) -> None:
-    """The bound may be just the size, and not one byte less."""
+    """Data decompresses unchanged if the size limit equals its length, and is refused if the limit is one byte less."""
     compressed = compress(compression, data)
     assert bytes(decompress(compression, memoryview(compressed), bytes_max=len(data))) == data
     if data:
@@ -35,7 +35,7 @@ def test_round_trip(compression: Compression, data: bytes) -> None:
 @pytest.mark.parametrize("compression", REAL)
 @pytest.mark.slow
 def test_bombs_are_refused(compression: Compression) -> None:
-    """200 MB in a small frame: refused, for little more memory than is allowed."""
+    """A frame that expands to 200 MB is refused at a limit of 1 MB, using less than 6 MB of memory."""
     bomb = compress(compression, bytes(200 * MEGABYTE))
 
     def refused() -> None:
@@ -48,7 +48,7 @@ def test_bombs_are_refused(compression: Compression) -> None:
 @pytest.mark.parametrize("compression", REAL)
 @given(data=st.data())
 def test_damage_is_refused_or_read(compression: Compression, data: st.DataObject) -> None:
-    """Any bytes: a BatchError, or not more than is allowed."""
+    """Corrupted compressed data either raises BatchError or decompresses within the size limit."""
     frame = bytearray(compress(compression, b"some records " * 50))
     for _ in range(data.draw(st.integers(1, 3))):
         frame[data.draw(st.integers(0, len(frame) - 1))] = data.draw(st.integers(0, 255))
@@ -60,28 +60,31 @@ def test_damage_is_refused_or_read(compression: Compression, data: st.DataObject
 
 
 @pytest.mark.parametrize("compression", REAL)
-def test_a_cut_end_is_refused(compression: Compression) -> None:
-    """What lost its last byte is damaged."""
+def test_truncated_data_is_refused(compression: Compression) -> None:
+    """Compressed data without its last byte raises BatchError."""
     frame = compress(compression, bytes(range(256)) * 4)
     with pytest.raises(BatchError):
         decompress(compression, frame[:-1], bytes_max=MEGABYTE)
 
 
 def test_raw_snappy_is_read() -> None:
-    """librdkafka sends snappy without frames."""
+    """Snappy data without framing, as librdkafka sends it, can be decompressed."""
     data = b"abc" * 100
     assert decompress(Compression.SNAPPY, bytes(cramjam.snappy.compress_raw(data)), bytes_max=300) == data
 
 
 @pytest.mark.parametrize("compression", [5, 7, -1])
 def test_unknown_compressions_are_refused(compression: int) -> None:
-    """There are four."""
+    """A compression code outside 0 to 4 raises BatchError."""
     with pytest.raises(BatchError, match=f"compression {compression}, known are 0 to 4"):
         decompress(compression, b"", bytes_max=1)
 
 
 def test_gzip_may_have_several_members() -> None:
-    """Writers that compress in parallel, or flush by closing, make such streams (RFC 1952). Reading tiny ones is quick."""
+    """A gzip stream of many concatenated members (RFC 1952) decompresses quickly, and a malformed one is refused.
+
+    Writers that compress in parallel, or flush by closing, make such streams.
+    """
     members = [compress(Compression.GZIP, b"%d," % number) for number in range(20_000)]
     plain = b"".join(b"%d," % number for number in range(20_000))
     started = time.process_time()
@@ -96,7 +99,7 @@ def test_gzip_may_have_several_members() -> None:
 
 
 def test_agrees_with_aiokafka() -> None:
-    """A client library reads ours, and we read its."""
+    """aiokafka and quorumlog can decompress each other's output for all four codecs."""
     data = b"the same line again and again\n" * 5000
     for compression, encode, decode in (
         (Compression.GZIP, aiokafka_codec.gzip_encode, aiokafka_codec.gzip_decode),
@@ -109,7 +112,10 @@ def test_agrees_with_aiokafka() -> None:
 
 
 def test_blocks_of_lz4_do_not_depend_on_each_other() -> None:
-    """Kafka's Java clients read no others ("Dependent block stream is unsupported")."""
+    """LZ4 frames use independent blocks, because Kafka's Java clients reject dependent ones.
+
+    Their error is "Dependent block stream is unsupported".
+    """
     frame = compress(Compression.LZ4, bytes(300_000))
     assert frame[:4] == b"\x04\x22\x4d\x18"
     assert frame[4] & 1 << 5

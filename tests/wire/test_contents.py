@@ -1,4 +1,4 @@
-"""What a batch's records come to is told in one pass, and nothing that readers would stop at passes for records."""
+"""Tests of `contents_of`, which validates and summarizes the records of a batch in one pass."""
 
 import pytest
 from hypothesis import given
@@ -29,7 +29,7 @@ def payload_of(given_records: list[Record]) -> bytes:
 
 @given(found=st.lists(records, min_size=1, max_size=5))
 def test_agrees_with_reading_each_record(found: list[Record]) -> None:
-    """The times are counted from the first record's."""
+    """`contents_of` reports the records' count, whether all have keys, and their time range relative to the first."""
     contents = contents_of(memoryview(payload_of(found)), len(found), read_all=False)
     times = [one.timestamp - found[0].timestamp for one in found]
     assert (contents.oldest, contents.newest) == (min(times), max(times))
@@ -38,8 +38,8 @@ def test_agrees_with_reading_each_record(found: list[Record]) -> None:
 
 
 @given(data=st.data())
-def test_what_passes_can_be_read(data: st.DataObject) -> None:
-    """Bytes changed anywhere: refused, or records that readers take."""
+def test_a_batch_that_passes_validation_can_be_parsed(data: st.DataObject) -> None:
+    """If a corrupted batch passes `contents_of`, the full record parser can read it, too."""
     whole = bytearray(
         build_batch([Record(offset=i, timestamp=i, key=b"k", value=b"v" * 9, headers=(("h", b"x"),)) for i in range(3)])
     )
@@ -55,7 +55,7 @@ def test_what_passes_can_be_read(data: st.DataObject) -> None:
 
 @pytest.mark.parametrize("value", [b"v" * 50, bytes(range(256)), b"\xc8\x0f" * 100, b""])
 def test_a_large_batch_is_read_at_both_ends(value: bytes) -> None:
-    """The last record is found whatever is in it, and wherever one is missing or something follows, all are read."""
+    """Only the first records and the last one of a large batch are parsed, yet a wrong count or length is detected."""
     count = 500
     payload = payload_of([Record(timestamp=i, value=value) for i in range(count)])
     contents = contents_of(payload, count, read_all=False)
@@ -67,7 +67,7 @@ def test_a_large_batch_is_read_at_both_ends(value: bytes) -> None:
 
 
 def test_a_small_batch_is_read_whole() -> None:
-    """What is wrong in its middle is found."""
+    """Every record of a small batch is parsed, so corruption in the middle is detected."""
     payload = bytearray(payload_of([Record(value=b"v" * 20) for _ in range(READ_WHOLE)]))
     assert contents_of(payload, READ_WHOLE, read_all=False).read_count == READ_WHOLE
     at = payload.index(b"v" * 20, len(payload) // 2) - 1

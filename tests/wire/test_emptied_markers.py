@@ -1,4 +1,4 @@
-"""Which batches become fillers for a `read_committed` consumer."""
+"""Tests that emptied transaction markers are replaced with filler batches for `read_committed` consumers."""
 
 from hypothesis import given
 from hypothesis import strategies as st

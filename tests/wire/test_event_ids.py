@@ -1,4 +1,4 @@
-"""Tests of the look for event ids in a batch: it finds what the careful way finds, and stands what is hostile."""
+"""Tests that the fast scan for event ids agrees with the full record parser, and handles corrupt batches."""
 
 import contextlib
 
@@ -23,27 +23,29 @@ def built(contents: Contents, step: int = 1) -> bytes:
     return build_batch([Record(step * n, time, key, value, headers) for n, (key, value, headers, time) in enumerate(contents)])
 
 
-def id_by_hand(record: Record) -> bytes | None:
-    """The last header of that name counts; an empty one is none."""
+def expected_event_id(record: Record) -> bytes | None:
+    """Return the value of the record's last `event-id` header, or None if it is missing or empty."""
     values = [value for name, value in record.headers if name == "event-id"]
     return (values[-1] or None) if values else None
 
 
 @settings(max_examples=100)
 @given(CONTENTS, st.sampled_from([1, 100]))
-def test_it_finds_what_the_careful_way_finds(contents: Contents, step: int) -> None:
+def test_the_scan_finds_the_same_event_ids_as_the_full_parser(contents: Contents, step: int) -> None:
     batch = built(contents, step)
     header, data = read_header(batch), batch[HEADER_SIZE:]
     marked = records_with_event_ids(data, header)
     careful = list(iterate_records(batch, header, decompressed_bytes_max=1 << 20))
-    assert [(delta, event_id or None) for delta, event_id, _, _ in marked] == [(one.offset, id_by_hand(one)) for one in careful]
+    assert [(delta, event_id or None) for delta, event_id, _, _ in marked] == [
+        (one.offset, expected_event_id(one)) for one in careful
+    ]
     assert b"".join(data[start:end] for _, _, start, end in marked) == data
 
 
 @settings(max_examples=100)
 @given(CONTENTS, st.data())
 def test_damage_is_found_or_changes_nothing_but_content(contents: Contents, data: st.DataObject) -> None:
-    """No other exception, no endless loop; offsets rise within the batch."""
+    """Scanning a corrupted batch either raises BatchError or returns all records with rising offsets in range."""
     batch = bytearray(built(contents))
     at = data.draw(st.integers(HEADER_SIZE, len(batch) - 1))
     batch[at] = data.draw(st.integers(0, 255))
@@ -55,8 +57,8 @@ def test_damage_is_found_or_changes_nothing_but_content(contents: Contents, data
         assert deltas[-1] <= header.last_offset_delta
 
 
-def test_headers_without_end_are_not_read() -> None:
-    """They may take nearly no room where they are compressed."""
+def test_an_excessive_header_count_is_refused() -> None:
+    """A record with a negative or excessive header count is refused. Such headers can compress to almost nothing."""
     for count in (HEADERS_MAX + 1, -1, 2**40):
         zigzag = unsigned_varint(count << 1 if count >= 0 else 1)
         fields = b"\x00\x00\x00\x01\x01" + zigzag + b"\x00\x01" * min(abs(count), HEADERS_MAX + 1)

@@ -1,4 +1,4 @@
-"""Aim: our Fetch codec reads and writes what kio does, in every version, and hands record buffers through untouched."""
+"""Tests that the Fetch codec agrees with the kio library in every version, and does not copy record buffers."""
 
 from dataclasses import replace
 from random import Random
@@ -88,7 +88,10 @@ def pieces(random: Random, records: bytes) -> list[Buffer]:
 
 
 def random_response(random: Random, version: int) -> tuple[Any, dict[str, Any]]:
-    """kio's answers with null records are left out: we write none as empty, as Kafka's broker does."""
+    """Return a random Fetch response as a kio entity and as a dict.
+
+    It has no null records, because quorumlog encodes missing records as empty, as Kafka does.
+    """
     while True:
         entity, body = twin.random_message(random, FETCH, version, MessageDirection.RESPONSE)
         if all(p["records"] is not None for topic in body["responses"] for p in topic["partitions"]):
@@ -97,7 +100,7 @@ def random_response(random: Random, version: int) -> tuple[Any, dict[str, Any]]:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_requests_agree_with_kio(version: int) -> None:
-    """Random requests are read field by field as kio wrote them."""
+    """Random Fetch requests that kio has encoded decode to the same field values."""
     random = Random(version)
     for _ in range(EXAMPLES):
         entity, body = twin.random_message(random, FETCH, version, MessageDirection.REQUEST)
@@ -107,7 +110,7 @@ def test_requests_agree_with_kio(version: int) -> None:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_responses_agree_with_kio(version: int) -> None:
-    """Random answers are the same bytes as kio's, wherever the records are cut."""
+    """Random Fetch responses encode to the same bytes as with kio, however their records are split into buffers."""
     random = Random(version)
     for _ in range(EXAMPLES):
         entity, body = random_response(random, version)
@@ -116,7 +119,7 @@ def test_responses_agree_with_kio(version: int) -> None:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_full_answers_are_written_in_every_version(version: int) -> None:
-    """What a version cannot say is left out, so that the handler says everything always."""
+    """A Fetch response with all fields set encodes in every version, omitting the fields that the version lacks."""
     partition = FetchedPartition(
         partition=1,
         error_code=6,
@@ -141,12 +144,12 @@ def test_full_answers_are_written_in_every_version(version: int) -> None:
 
 
 def test_every_version_of_the_catalogue_is_served() -> None:
-    """When kio's tables grow, so must this codec."""
+    """The Fetch codec supports exactly the versions that kio's schemas define."""
     assert known_versions(FETCH) == VERSIONS
 
 
 def test_record_buffers_are_handed_through() -> None:
-    """The very objects that were read from disk leave in the scatter list, in order, between our own bytes."""
+    """An encoded Fetch response contains the original record buffer objects, in order and without copies."""
     first, second, third = bytes(1000), memoryview(bytes(2000)), bytearray(3000)
     partitions = (FetchedPartition(0, records=[first, second]), FetchedPartition(1), FetchedPartition(2, records=[third]))
     buffers = encode_fetch_response(12, FetchResponse((FetchedTopic("a", NO_TOPIC_ID, partitions),)))
@@ -157,7 +160,7 @@ def test_record_buffers_are_handed_through() -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_mutations_are_refused_or_read(version: int) -> None:
-    """Flipped, cut and hostile bytes: a DecodeError or a request."""
+    """A randomly corrupted Fetch request either decodes or raises DecodeError."""
     random = Random(version)
     for _ in range(EXAMPLES * 10):
         frame = mutate(random, twin.encode(twin.random_message(random, FETCH, version, MessageDirection.REQUEST)[0]))
@@ -169,7 +172,7 @@ def test_mutations_are_refused_or_read(version: int) -> None:
 
 @pytest.mark.parametrize("count", [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\x07", b"\xff\x01"])
 def test_hostile_counts_reserve_nothing(count: bytes) -> None:
-    """An array that claims more than the frame can hold costs no memory."""
+    """A Fetch request that claims more topics than its frame can hold is refused without a large allocation."""
     frame = codec.encode_request(FETCH, 13, {"topics": []})[:-3]
 
     def refused() -> None:

@@ -1,4 +1,4 @@
-"""Aim: frames come out whole however the stream is cut, hostile sizes are refused, and memory follows what has come."""
+"""Tests of splitting a byte stream into size-prefixed frames, with limits on size and memory."""
 
 import time
 import tracemalloc
@@ -16,7 +16,7 @@ def stream_of(frames: list[bytes]) -> bytes:
 
 @given(st.lists(st.binary(max_size=40)), st.lists(st.integers(min_value=0, max_value=50)))
 def test_any_cut_gives_the_same_frames(frames: list[bytes], cuts: list[int]) -> None:
-    """The twin is the list of frames itself: whatever the pieces, they come back."""
+    """The reader returns the same frames however the byte stream is split into chunks."""
     stream, reader, seen = stream_of(frames), FrameReader(40), []
     for cut in cuts:
         piece, stream = stream[:cut], stream[cut:]
@@ -26,8 +26,8 @@ def test_any_cut_gives_the_same_frames(frames: list[bytes], cuts: list[int]) -> 
     assert reader.unfinished_bytes == 0
 
 
-def test_byte_by_byte() -> None:
-    """The slowest stream there is."""
+def test_frames_can_arrive_byte_by_byte() -> None:
+    """The reader reassembles frames that arrive one byte at a time."""
     reader, seen = FrameReader(10), []
     for byte in stream_of([b"abc", b"", b"0123456789"]):
         seen += reader.receive(bytes([byte]))
@@ -37,7 +37,7 @@ def test_byte_by_byte() -> None:
 @pytest.mark.parametrize("size", [-1, -(2**31), 11, 2**31 - 1])
 @pytest.mark.parametrize("cut", [1, 4])
 def test_hostile_sizes_are_refused(size: int, cut: int) -> None:
-    """A negative size or one over the maximum ends the stream, also when it comes in pieces."""
+    """A negative or excessive frame size raises FrameError, even if the size prefix arrives in pieces."""
     prefix = size.to_bytes(4, "big", signed=True)
     with pytest.raises(FrameError, match=f"frame of {size} bytes, allowed are 0 to 10"):
         reader = FrameReader(10)
@@ -46,7 +46,7 @@ def test_hostile_sizes_are_refused(size: int, cut: int) -> None:
 
 
 def test_a_claimed_size_reserves_nothing() -> None:
-    """A gigabyte announced and ten bytes sent cost ten bytes."""
+    """A frame that announces 1 GiB uses memory only for the bytes that have arrived."""
     reader = FrameReader(2**30)
     tracemalloc.start()
     reader.receive((2**30).to_bytes(4, "big") + b"0123456789")
@@ -57,7 +57,7 @@ def test_a_claimed_size_reserves_nothing() -> None:
 
 
 def test_a_big_frame_in_small_pieces_is_linear() -> None:
-    """16 MB in 64 KiB pieces take memory once and little time."""
+    """A 16 MiB frame that arrives in 64 KiB chunks is assembled in under half a second of CPU time."""
     reader, piece, count = FrameReader(2**24), bytes(2**16), 2**8
     started = time.process_time()
     reader.receive((2**24).to_bytes(4, "big"))
@@ -67,7 +67,7 @@ def test_a_big_frame_in_small_pieces_is_linear() -> None:
 
 
 def test_a_frame_owns_its_memory() -> None:
-    """What comes later does not change a frame, and nobody can write to one."""
+    """A returned frame is read-only, and later input does not change it."""
     reader = FrameReader(10)
     (first,) = reader.receive(stream_of([b"first"]) + b"\x00\x00")
     (second,) = reader.receive(b"\x00\x06second")
@@ -78,7 +78,7 @@ def test_a_frame_owns_its_memory() -> None:
 
 
 def test_framed_copies_nothing() -> None:
-    """A reply is a list of buffers with the size in front."""
+    """`framed` puts a size prefix before the buffers without copying them."""
     records = memoryview(b"records")
     parts = framed([b"head", records])
     assert parts == [b"\x00\x00\x00\x0b", b"head", records]
@@ -87,7 +87,7 @@ def test_framed_copies_nothing() -> None:
 
 @given(st.lists(st.binary(max_size=20)), st.integers(min_value=1, max_value=30))
 def test_divided_parts_have_the_same_bytes(parts: list[bytes], bytes_max: int) -> None:
-    """All pieces but the last one are full."""
+    """`split_buffers` keeps all bytes in order, and fills every piece except the last to `bytes_max`."""
     pieces = [b"".join(piece) for piece in split_buffers(parts, bytes_max)]
     assert b"".join(pieces) == b"".join(parts)
     assert all(len(piece) == bytes_max for piece in pieces[:-1])

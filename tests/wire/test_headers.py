@@ -1,4 +1,4 @@
-"""Aim: request and response headers are those of kio for every API and version, ApiVersions with its exception included."""
+"""Tests that request and response headers agree with the kio library for every API and version."""
 
 import pytest
 from hypothesis import given
@@ -20,7 +20,7 @@ from tests.wire import twin
 
 @pytest.mark.parametrize("client_id", [None, "", "kcat ä"])
 def test_request_headers_agree_with_kio(client_id: str | None) -> None:
-    """Each version of each API has the header version that kio's table gives it."""
+    """The request header of every API and version is encoded and decoded as in kio."""
     for api_key in twin.ALL_APIS:
         for version in known_versions(api_key):
             header_type = twin.table(api_key, version, MessageDirection.REQUEST).__header_schema__
@@ -33,7 +33,7 @@ def test_request_headers_agree_with_kio(client_id: str | None) -> None:
 
 
 def test_response_headers_agree_with_kio() -> None:
-    """Flexible answers have tags in the header, those of ApiVersions never."""
+    """Response headers match kio's: flexible versions have tagged fields, except those of ApiVersions."""
     for api_key in twin.ALL_APIS:
         for version in known_versions(api_key):
             header_type = twin.table(api_key, version, MessageDirection.RESPONSE).__header_schema__
@@ -43,22 +43,22 @@ def test_response_headers_agree_with_kio() -> None:
 
 
 @pytest.mark.parametrize(("api_key", "version"), [(18, 9), (999, 0), (0, -1), (3, 32767)])
-def test_headers_of_the_unknown_are_read(api_key: int, version: int) -> None:
-    """An unknown API or version is for the dispatcher to answer, so its header must be readable."""
+def test_headers_of_unknown_apis_and_versions_are_parsed(api_key: int, version: int) -> None:
+    """The header of an unknown API or version can be parsed, so that the dispatcher can respond."""
     frame = api_key.to_bytes(2, "big") + version.to_bytes(2, "big", signed=True) + b"\x00\x00\x00\x07\x00\x01x" + b"\xff"
     header, _ = read_request_header(frame)
     assert header == RequestHeader(api_key, version, 7, "x")
 
 
 def test_a_client_id_may_be_any_bytes() -> None:
-    """Kafka replaces what is not UTF-8, and answers."""
+    """Invalid UTF-8 in a client id is decoded with replacement characters, as in Kafka."""
     frame = b"\x00\x12\x00\x00\x00\x00\x00\x07\x00\x03\xff\xfex"
     assert read_request_header(frame) == (RequestHeader(18, 0, 7, "\ufffd\ufffdx"), len(frame))
 
 
 @given(st.binary(max_size=40))
 def test_any_bytes_are_a_header_or_refused(frame: bytes) -> None:
-    """Nothing but DecodeError comes out of arbitrary bytes."""
+    """Arbitrary bytes either parse as a request header or raise DecodeError."""
     try:
         header, position = read_request_header(frame)
     except DecodeError:

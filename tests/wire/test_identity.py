@@ -1,4 +1,4 @@
-"""A pinned identity accepts its own cluster through all ordinary changes, and no later cluster at the same address."""
+"""Tests that a pinned cluster identity survives ordinary changes, and rejects another cluster at the same address."""
 
 from uuid import UUID
 

@@ -1,4 +1,4 @@
-"""Tests of the quick way through a batch: it finds what the careful one finds, and refuses what that refuses."""
+"""Tests that the fast key and value scanners agree with the full record parser."""
 
 import contextlib
 
@@ -28,7 +28,7 @@ Contents = list[tuple[bytes | None, bytes | None, tuple[Header, ...], int]]
 
 @settings(max_examples=50)
 @given(CONTENTS, st.sampled_from(list(Compression)))
-def test_it_finds_what_the_careful_way_finds(contents: Contents, compression: Compression) -> None:
+def test_keys_and_values_returns_the_original_keys_and_values(contents: Contents, compression: Compression) -> None:
     records = [
         Record(offset=100 * number, timestamp=timestamp, key=key, value=value, headers=headers)
         for number, (key, value, headers, timestamp) in enumerate(contents)
@@ -41,7 +41,7 @@ def test_it_finds_what_the_careful_way_finds(contents: Contents, compression: Co
 @settings(max_examples=50)
 @given(CONTENTS)
 def test_slices_are_the_records_themselves(contents: Contents) -> None:
-    """Put together again, with other timestamps or the same, they are what they were."""
+    """Record slices reassemble into the original records, even after their timestamp deltas are rebased."""
     records = [
         Record(offset=100 * number, timestamp=timestamp, key=key, value=value, headers=headers)
         for number, (key, value, headers, timestamp) in enumerate(contents)
@@ -64,7 +64,7 @@ def test_slices_are_the_records_themselves(contents: Contents) -> None:
 @settings(max_examples=50)
 @given(CONTENTS, st.data())
 def test_damage_is_found_or_changes_nothing_but_content(contents: Contents, data: st.DataObject) -> None:
-    """No other exception, no endless loop, and never more records than the header says."""
+    """Scanning a corrupted batch either raises BatchError or yields exactly the header's number of records."""
     batch = bytearray(build_batch([Record(offset=n, key=key, value=value) for n, (key, value, _, _) in enumerate(contents)]))
     at = data.draw(st.integers(HEADER_SIZE, len(batch) - 1))
     batch[at] = data.draw(st.integers(0, 255))

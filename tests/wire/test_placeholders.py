@@ -1,4 +1,4 @@
-"""Which batches a placeholder replaces, and what it consists of."""
+"""Tests of placeholders, the control batches that consumers get instead of batches without records."""
 
 import pytest
 from hypothesis import given
@@ -12,7 +12,10 @@ from quorumlog.wire.records.rewriting import emptied, filler, with_header
 
 
 def batch(first, end, offsets, value=b"v", **how):
-    """It spans the offsets from `first` up to `end`, and has records only at `offsets`, which begin with `first`."""
+    """Return a batch that spans the offsets from `first` up to `end`, with records only at `offsets`.
+
+    Unless it is empty, `offsets` must begin with `first`.
+    """
     whole = build_batch([Record(offset=at, value=value) for at in offsets or [first]], **how)
     header = read_header(whole)._replace(last_offset_delta=end - first - 1)
     return with_header(whole, header) if offsets else emptied(header)
@@ -36,13 +39,13 @@ def test_a_placeholder_ends_no_transaction_and_has_the_last_offset_and_epoch():
 
 
 def batches_in(buffers):
-    """The header of each batch, and the offsets of its records."""
-    data, found = b"".join(buffers), []
+    """Return the header and the record offsets of each batch in the buffers, checking the CRCs."""
+    data, batches = b"".join(buffers), []
     for position, header in iterate_headers(data):
-        one = data[position : position + header.size]
-        check_crc(one, header)
-        found.append((header, [record.offset for record in iterate_records(one, header, decompressed_bytes_max=1000)]))
-    return found
+        batch_bytes = data[position : position + header.size]
+        check_crc(batch_bytes, header)
+        batches.append((header, [record.offset for record in iterate_records(batch_bytes, header, decompressed_bytes_max=1000)]))
+    return batches
 
 
 SHAPES = st.lists(st.tuples(st.integers(1, 4), st.integers(0, 4), st.booleans()), min_size=1, max_size=4)

@@ -1,4 +1,4 @@
-"""Aim: our Produce codec reads and writes what the schema codec (and so kio) does, in every version, without copying records."""
+"""Tests that the Produce codec agrees with the kio library in every version, and does not copy records."""
 
 from random import Random
 from typing import Any
@@ -77,7 +77,7 @@ def partition_of(body: dict[str, Any]) -> ProducedPartition:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_requests_agree_with_kio(version: int) -> None:
-    """Random requests are read field by field as kio wrote them."""
+    """Random Produce requests that kio has encoded decode to the same field values."""
     random = Random(version)
     for _ in range(EXAMPLES):
         entity, body = twin.random_message(random, PRODUCE, version, MessageDirection.REQUEST)
@@ -89,7 +89,7 @@ def test_requests_agree_with_kio(version: int) -> None:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_responses_agree_with_kio(version: int) -> None:
-    """Random answers are the same bytes as kio's."""
+    """Random Produce responses encode to the same bytes as with kio."""
     random = Random(version)
     for _ in range(EXAMPLES):
         entity, body = twin.random_message(random, PRODUCE, version, MessageDirection.RESPONSE)
@@ -98,7 +98,7 @@ def test_responses_agree_with_kio(version: int) -> None:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_full_answers_are_written_in_every_version(version: int) -> None:
-    """What a version cannot say is left out, so that the handler says everything always."""
+    """A Produce response with all fields set encodes in every version, omitting the fields that the version lacks."""
     partition = ProducedPartition(
         1, 6, 7, 8, 9, (RecordError(3, "bad"),), "not the leader", CurrentLeader(leader_id=2, leader_epoch=5)
     )
@@ -111,13 +111,13 @@ def test_full_answers_are_written_in_every_version(version: int) -> None:
 
 
 def test_every_version_of_the_catalogue_is_served() -> None:
-    """When kio's tables grow, so must this codec."""
+    """The Produce codec supports exactly the versions that kio's schemas define."""
     assert known_versions(PRODUCE) == VERSIONS
 
 
 @pytest.mark.parametrize("version", [8, 9, 13])
 def test_records_are_views_of_the_frame(version: int) -> None:
-    """A megabyte of records costs no memory to decode."""
+    """Decoding a Produce request returns its records as views of the frame, without copying them."""
     partitions = [{"index": 0, "records": bytes(2**20)}]
     frame = codec.encode_request(PRODUCE, version, {"topic_data": [{"name": "a", "partition_data": partitions}]})
     decode_produce(version, frame)
@@ -130,7 +130,7 @@ def test_records_are_views_of_the_frame(version: int) -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_mutations_are_refused_or_read(version: int) -> None:
-    """Flipped, cut and hostile bytes: a DecodeError or a request, in little memory."""
+    """A randomly corrupted Produce request either decodes or raises DecodeError."""
     random = Random(version)
     for _ in range(EXAMPLES * 10):
         frame = mutate(random, twin.encode(twin.random_message(random, PRODUCE, version, MessageDirection.REQUEST)[0]))
@@ -142,7 +142,10 @@ def test_mutations_are_refused_or_read(version: int) -> None:
 
 @pytest.mark.parametrize("count", [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\x07", b"\xff\x01"])
 def test_hostile_counts_reserve_nothing(count: bytes) -> None:
-    """The 12 bytes that abort kio's decoder are refused, and so are smaller lies."""
+    """A Produce request that claims more topics than it holds is refused without a large allocation.
+
+    The cases include the 12 bytes that abort kio's decoder.
+    """
     frame = b"\x00\x00\x01\x00\x00\x00\x00" + count
     with pytest.raises(DecodeError, match="topics claims"):
         decode_produce(9, frame)

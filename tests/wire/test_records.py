@@ -1,4 +1,4 @@
-"""Aim: single records are read and written as other libraries do, and a damaged or lying batch gives a BatchError."""
+"""Tests that records are encoded and decoded as in other libraries, and that corrupt batches raise BatchError."""
 
 import contextlib
 import io
@@ -28,7 +28,7 @@ TIMES = st.integers(0, 2**41)
 
 @st.composite
 def record_lists(draw: st.DrawFn) -> list[Record]:
-    """Offsets rise, with gaps as compaction leaves them."""
+    """Generate a list of records with rising offsets that may have gaps, as after compaction."""
     gaps = draw(st.lists(st.integers(1, 5), min_size=1, max_size=6))
     base_offset = draw(st.integers(0, 2**60))
     fields = st.builds(Record, timestamp=TIMES, key=blobs, value=blobs, headers=header_lists)
@@ -41,7 +41,7 @@ def read(batch: bytes, *, bytes_max: int = MEGABYTE) -> list[Record]:
 
 @given(record_lists(), st.sampled_from(Compression))
 def test_round_trip(records: list[Record], compression: Compression) -> None:
-    """What is built is sound by its header and checksum, and reads as it was."""
+    """A built batch has a correct header and checksum, and decodes to the original records."""
     batch = build_batch(records, compression=compression, leader_epoch=3, producer_id=7, producer_epoch=1, base_sequence=5)
     header = read_header(batch)
     check_crc(batch, header)
@@ -53,7 +53,7 @@ def test_round_trip(records: list[Record], compression: Compression) -> None:
 
 @given(record_lists(), st.booleans(), st.sampled_from([Compression.NONE, Compression.GZIP]))
 def test_kafka_python_reads_ours(records: list[Record], is_transactional: bool, compression: Compression) -> None:
-    """The twin finds the same fields in the header and the same records."""
+    """kafka-python reads the same header fields and records from a batch that quorumlog has built."""
     batch = build_batch(records, compression=compression, producer_id=9, producer_epoch=2, is_transactional=is_transactional)
     twin, header = DefaultRecordBatch(batch), read_header(batch)
     assert twin.validate_crc()
@@ -82,7 +82,7 @@ def assert_same_header(header: BatchHeader, twin: DefaultRecordBatch) -> None:
 
 @given(st.lists(st.tuples(TIMES, blobs, blobs, header_lists), min_size=1, max_size=6), st.sampled_from([0, 1]))
 def test_ours_reads_kafka_python(fields: list[Any], compression: int) -> None:
-    """A producer's batch, as its library builds it."""
+    """quorumlog reads the same header fields and records from a batch that kafka-python has built."""
     builder = DefaultRecordBatchBuilder(2, compression, True, 11, 4, 2**31 - 2, 10**6)
     for offset, (timestamp, key, value, headers) in enumerate(fields):
         builder.append(offset, timestamp, key, value, list(headers))
@@ -94,8 +94,8 @@ def test_ours_reads_kafka_python(fields: list[Any], compression: int) -> None:
 
 
 @given(record_lists())
-def test_ours_is_byte_for_byte_kio(records: list[Record]) -> None:
-    """kio's writer makes the same batch of the same records."""
+def test_a_built_batch_has_the_same_bytes_as_with_kio(records: list[Record]) -> None:
+    """`build_batch` produces the same bytes as kio does for the same records."""
     records = [replace(record, timestamp=record.timestamp // 1000 * 1000) for record in records]
     buffer = io.BytesIO()
     write_new_batch(buffer, kio_batch(records))
@@ -124,15 +124,15 @@ def kio_batch(records: list[Record]) -> Any:
     )
 
 
-def test_log_append_time_is_the_time_of_all() -> None:
-    """The broker's timestamp wins over the producer's."""
+def test_log_append_time_overrides_all_record_timestamps() -> None:
+    """In a batch with LogAppendTime, every record has the broker's timestamp instead of the producer's."""
     batch = build_batch([Record(0, 5), Record(1, 6)], log_append_time=99)
     assert [record.timestamp for record in read(batch)] == [99, 99]
     assert DefaultRecordBatch(batch).timestamp_type == 1
 
 
 def test_header_keys_that_are_no_text_survive() -> None:
-    """Nobody checks a header's key when it is appended, so reading must not fail on one."""
+    """A header key with invalid UTF-8 survives decoding and encoding, because appends do not validate keys."""
     batch = build_batch([Record(0, 0, headers=(("name", b"v"),))])
     broken = with_crc(batch.replace(b"name", b"n\xffme"))
     (record,) = read(broken)
@@ -141,7 +141,7 @@ def test_header_keys_that_are_no_text_survive() -> None:
 
 @pytest.mark.parametrize("compression", Compression)
 def test_too_many_bytes_are_refused(compression: Compression) -> None:
-    """The bound holds for every compression."""
+    """A batch whose records exceed the decompressed size limit is refused, with every codec."""
     batch = build_batch([Record(0, 0, value=bytes(10_000))], compression=compression)
     assert len(read(batch, bytes_max=10_100)) == 1
     with pytest.raises(BatchError):
@@ -150,7 +150,7 @@ def test_too_many_bytes_are_refused(compression: Compression) -> None:
 
 @pytest.mark.parametrize("count", [-1, 0, 1, 3, 2**31 - 1])
 def test_a_wrong_record_count_is_refused(count: int) -> None:
-    """Fewer or more records than the header says."""
+    """A batch with fewer or more records than its header states raises BatchError."""
     batch = build_batch([Record(0), Record(1)])
     header = read_header(batch)._replace(record_count=count)
     with pytest.raises(BatchError, match="batch at offset 0: "):
@@ -158,15 +158,15 @@ def test_a_wrong_record_count_is_refused(count: int) -> None:
 
 
 def test_an_offset_outside_the_batch_is_refused() -> None:
-    """A record may not lie behind the last offset of its batch."""
+    """A record whose offset is beyond the last offset of its batch raises BatchError."""
     batch = build_batch([Record(10), Record(12)])
     header = read_header(batch)._replace(last_offset_delta=1)
     with pytest.raises(BatchError, match="offset delta 2, allowed are 0 to 1"):
         list(iterate_records(batch, header, decompressed_bytes_max=MEGABYTE))
 
 
-def test_a_cut_batch_is_refused() -> None:
-    """The header says how long it is."""
+def test_a_truncated_batch_is_refused() -> None:
+    """A batch that is shorter than its header states raises BatchError."""
     batch = build_batch([Record(0)])
     with pytest.raises(BatchError, match="only"):
         list(iterate_records(batch[:-1], read_header(batch), decompressed_bytes_max=MEGABYTE))
@@ -174,7 +174,7 @@ def test_a_cut_batch_is_refused() -> None:
 
 @pytest.mark.parametrize("seed", range(300))
 def test_damage_is_refused_or_read(seed: int) -> None:
-    """Flipped bytes behind a checksum that matches them: a BatchError or records, in little memory."""
+    """Corrupted records under a valid checksum either decode or raise BatchError, using less than 3 MB of memory."""
     random = Random(seed)
     records = [Record(i, i, b"key", b"value" * i, (("h", b"x"),)) for i in range(5)]
     batch = bytearray(build_batch(records, compression=Compression(seed % 5)))
@@ -190,8 +190,8 @@ def test_damage_is_refused_or_read(seed: int) -> None:
     assert peak_bytes(read_damaged) < 3 * MEGABYTE
 
 
-def test_hostile_lengths_inside_a_record() -> None:
-    """A key of 2^31 bytes, or as many headers, claimed by a few bytes."""
+def test_impossible_lengths_inside_a_record_are_refused() -> None:
+    """A record with a huge or negative key length, or a huge header count, raises BatchError."""
     for fields in (b"\x00\x00\x00\xfe\xff\xff\xff\x0f", b"\x00\x00\x00\x01\x01\xfe\xff\xff\xff\x0f", b"\x00\x00\x00\x03\x01\x00"):
         payload = bytes([2 * len(fields)]) + fields
         header = BatchHeader(0, HEADER_SIZE - 12 + len(payload), 0, 2, 0, 0, 0, 0, 0, -1, -1, -1, 1)

@@ -1,4 +1,4 @@
-"""kio's own codec as the twin of ours: random messages, made side by side as kio's entity and as our plain body."""
+"""Generates random Kafka messages both as kio entities and as dicts, to compare quorumlog's codec with kio's."""
 
 import io
 from collections.abc import Iterator

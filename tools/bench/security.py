@@ -14,7 +14,7 @@ from typing import Any
 import click
 from confluent_kafka.admin import AdminClient
 
-from tests.clients.access import LISTENER, PROTOCOL, Access, Gate
+from tests.clients.access import LISTENER, PROTOCOL, Access, SecuredListener
 from tests.clients.kafka_peer import KafkaCluster, Setup
 from tests.cluster.listeners import ListenersCluster, cluster_with
 from tests.support.events import create_topic
@@ -51,25 +51,25 @@ def command(seconds: float, rounds: int, peer: str | None) -> None:
     """The rates of a producer and a consumer through PLAINTEXT and SASL_SSL listeners."""
     for name, cluster_of in {"quorumlog": _ours, "kafka": _kafka}.items():
         if name in ("quorumlog", peer):
-            with closing(Gate()) as gate, cluster_of(gate) as cluster:
+            with closing(SecuredListener()) as gate, cluster_of(gate) as cluster:
                 _compare(name, cluster, gate, seconds, rounds)
 
 
 @contextmanager
-def _ours(gate: Gate) -> Iterator[Cluster]:
+def _ours(gate: SecuredListener) -> Iterator[Cluster]:
     settings: dict[str, Any] = DEPLOYED | gate.quorumlog_settings
     with cluster_with({LISTENER: PROTOCOL}, **settings) as cluster:
         yield cluster
 
 
 @contextmanager
-def _kafka(gate: Gate) -> Iterator[Cluster]:
+def _kafka(gate: SecuredListener) -> Iterator[Cluster]:
     setup = Setup(kafka.SETTINGS, (*kafka.HEAP, *kafka.JVM))
     with KafkaCluster(len(NODES), gate.kafka_settings, protocols={LISTENER: PROTOCOL}, setup=setup) as cluster:
         yield cluster
 
 
-def _compare(name: str, cluster: Cluster, gate: Gate, seconds: float, rounds: int) -> None:
+def _compare(name: str, cluster: Cluster, gate: SecuredListener, seconds: float, rounds: int) -> None:
     create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
     ways = {"PLAINTEXT": Access(cluster.bootstrap_servers), PROTOCOL: gate.admit(admin, cluster.bootstrap(LISTENER))}

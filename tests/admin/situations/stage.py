@@ -1,4 +1,7 @@
-"""A topic and a group in which a test plays the clients. Nothing runs in the background, and nothing waits for time to pass."""
+"""A harness that puts a topic and a group into a given state by sending the requests of their clients.
+
+Nothing runs in the background, and nothing waits for time to pass.
+"""
 
 import time
 from contextlib import ExitStack, contextmanager
@@ -18,7 +21,7 @@ from quorumlog.wire.codes import ApiKey
 
 
 class SituationBuilder(ExitStack):
-    """The topic and the group have the same name."""
+    """A harness that acts as the producers and consumers of one topic and one group, both called `name`."""
 
     def __init__(self, cluster, admin, name=None):
         super().__init__()
@@ -33,7 +36,7 @@ class SituationBuilder(ExitStack):
 
     @contextmanager
     def earlier(self, seconds=600):
-        """Records, commits and joins in this block have a time in the past."""
+        """Set the clocks back by `seconds` inside the block, so that records, commits and joins get past timestamps."""
         self._set_back(seconds)
         try:
             yield
@@ -52,7 +55,7 @@ class SituationBuilder(ExitStack):
         assert producer.flush(30) == 0
 
     def transaction(self, count):
-        """Returns the producer of an open transaction."""
+        """Begin a transaction, write `count` records, and return the producer with the transaction still open."""
         producer = self._producer({"transactional.id": uuid4().hex, "transaction.timeout.ms": 900_000})
         producer.init_transactions(30)
         producer.begin_transaction()
@@ -60,7 +63,7 @@ class SituationBuilder(ExitStack):
         return producer
 
     def end(self, commit_or_abort):
-        """Returns when the marker is committed, which may be after the response."""
+        """End a transaction, and wait until its marker is committed, which can happen after the response."""
         commit_or_abort(30)
         ends = partial(self.admin.topics.offsets, [self.place()], LATEST)
         assert any(ends(committed=True) == ends() for _ in range(10_000))
@@ -84,7 +87,7 @@ class SituationBuilder(ExitStack):
         self._epochs[member] = self._send(ApiKey.CONSUMER_GROUP_HEARTBEAT, body | fields, checked).member_epoch
 
     def commit(self, offset, partition=0, member="a"):
-        """As that member, if it has joined."""
+        """Commit an offset for the group, as `member` if that member has joined, and otherwise without a member id."""
         epoch = self._epochs.get(member, -1)
         topics = [{"name": self.name, "partitions": [{"partition_index": partition, "committed_offset": offset}]}]
         body = {"member_id": member if epoch > 0 else "", "generation_id_or_member_epoch": epoch, "topics": topics}
@@ -103,14 +106,14 @@ class SituationBuilder(ExitStack):
         return member
 
     def take_job(self, worker, then=None):
-        """The worker holds one job, or acknowledges it with `then`."""
+        """Make the worker acquire one job, and acknowledge the job with the outcome `then` if one is given."""
         address = self.cluster.nodes[self.cluster.leader(self.name) - 1].kafka
         connection = Connection(address, self.admin.servers.security, "worker", 10)
         self.callback(connection.close)
         session = MemberShareSession(
             connection, group=self.name, member_id=worker.id, topic_id=self.admin.topics.describe(self.name).id
         )
-        job = next(one for _ in range(30) for one in session.exchange([0], {}, records_max=1, wait_s=1).locked)
+        job = next(locked_job for _ in range(30) for locked_job in session.exchange([0], {}, records_max=1, wait_s=1).locked)
         if then is not None:
             assert not session.exchange([], {job.position: then}, records_max=1, wait_s=0).errors
 

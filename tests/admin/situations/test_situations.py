@@ -1,4 +1,4 @@
-"""Situations with a known cause. Each fault gets its alarm and no other, and the healthy lookalikes after it get none."""
+"""Tests of `groups explain` on staged faults: each raises only its own alarm, and similar healthy groups raise none."""
 
 from contextlib import closing
 
@@ -34,7 +34,10 @@ def stage(cluster, monkeypatch):
 
 
 def verdict(stage):
-    """The kinds of the alarms, or else "healthy" with the kind of the first finding. A question mark stands for a guess."""
+    """Explain the group, and return the kinds of its alarms, or "healthy" with the kind of the first finding.
+
+    A question mark follows each kind that is a guess.
+    """
     return verdict_of(stage.explain().reasons)
 
 
@@ -46,7 +49,7 @@ def verdict_of(findings):
 
 
 def backlog(stage, partitions=1, *, has_member=True):
-    """Ten minutes ago, the group committed 3 of 10 records in each partition."""
+    """Create a topic in which the group committed 3 of 10 records per partition ten minutes ago."""
     stage.topic(partitions)
     with stage.earlier():
         if has_member:
@@ -59,7 +62,7 @@ def backlog(stage, partitions=1, *, has_member=True):
 # --- an offset that stands still
 
 
-def test_a_deadlocked_member_that_still_sends_heartbeats(stage):
+def test_a_deadlocked_member_that_sends_heartbeats_is_reported_as_stuck(stage):
     backlog(stage)
     assert verdict(stage) == "stuck?"
     report = run(stage.cluster, "groups", "explain", stage.name, "--output", "json")
@@ -69,19 +72,19 @@ def test_a_deadlocked_member_that_still_sends_heartbeats(stage):
     assert (first["partitions"], report["members"][0]["assigned"]) == ([f"{stage.name}-0"], [f"{stage.name}:0"])
 
 
-def test_a_member_that_retries_a_record_and_commits_the_same_offset(stage):
+def test_a_member_that_commits_the_same_offset_again_is_reported_as_stuck(stage):
     backlog(stage)
     stage.commit(3)
     assert verdict(stage) == "stuck?"
 
 
-def test_a_member_that_catches_up_with_old_records(stage):
+def test_a_member_that_catches_up_with_old_records_is_healthy(stage):
     backlog(stage)
     stage.commit(4)
     assert verdict(stage) == "healthy: slowest"
 
 
-def test_the_first_record_after_a_quiet_night(stage):
+def test_the_first_record_after_an_idle_period_raises_no_alarm(stage):
     backlog(stage)
     with stage.earlier():
         stage.commit(10)
@@ -89,21 +92,21 @@ def test_the_first_record_after_a_quiet_night(stage):
     assert verdict(stage) == "healthy: slowest"
 
 
-def test_a_partition_that_was_paused_and_forgotten(stage):
+def test_a_partition_that_stays_paused_is_reported_as_stuck(stage):
     backlog(stage, 2)
     stage.commit(10, 0)
     assert verdict(stage) == "stuck?"
     assert stage.explain().reasons[0].partitions == [stage.place(1)]
 
 
-def test_a_busy_member_with_a_hot_key(stage):
+def test_a_busy_member_with_a_hot_key_is_healthy(stage):
     backlog(stage, 2)
     stage.write(500, 0, key="hot")
     stage.commit(5, 0)
     assert verdict(stage) == "healthy: busy?"
 
 
-def test_a_young_backlog_does_not_excuse_an_old_one(stage):
+def test_a_stuck_partition_is_reported_although_another_has_a_recent_backlog(stage):
     backlog(stage, 2)
     with stage.earlier(20):
         stage.write(5, 1)
@@ -121,7 +124,7 @@ def test_a_repeated_commit_in_a_short_window_is_no_progress(stage, monkeypatch):
     assert stage.explain().group.partitions[0].advances
 
 
-def test_a_record_with_an_old_event_time_that_has_just_arrived(stage, monkeypatch):
+def test_a_new_record_with_an_old_event_time_raises_no_alarm(stage, monkeypatch):
     def commit_while_watched(*arguments, **options):
         stage.commit(11)
         return poll(*arguments, **options)
@@ -134,7 +137,7 @@ def test_a_record_with_an_old_event_time_that_has_just_arrived(stage, monkeypatc
     assert verdict(stage) == "healthy: fine"
 
 
-def test_a_crash_loop_at_one_record(stage):
+def test_a_crash_loop_at_one_record_is_reported_as_stuck(stage):
     backlog(stage)
     with stage.earlier(300):
         stage.leave("a")
@@ -145,7 +148,7 @@ def test_a_crash_loop_at_one_record(stage):
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_consumer_that_starts_after_a_deployment(stage, protocol):
+def test_a_consumer_that_starts_after_a_deployment_is_healthy(stage, protocol):
     def start():
         settings = {"group.id": stage.name, "group.protocol": protocol, "enable.auto.commit": False}
         consumer = Consumer({"bootstrap.servers": stage.cluster.bootstrap_servers, **settings})
@@ -160,7 +163,7 @@ def test_a_consumer_that_starts_after_a_deployment(stage, protocol):
         assert verdict(stage) == "healthy: starting?"
 
 
-def test_a_new_group_that_begins_at_the_end(stage):
+def test_a_new_group_that_begins_at_the_log_end_is_healthy(stage):
     stage.topic()
     with stage.earlier():
         stage.write(10)
@@ -172,19 +175,19 @@ def test_a_new_group_that_begins_at_the_end(stage):
 # --- members
 
 
-def test_consumers_that_have_stopped(stage):
+def test_a_backlog_without_members_raises_an_alarm(stage):
     backlog(stage)
     stage.leave()
     assert verdict(stage) == "no_members?"
 
 
-def test_a_job_that_assigns_its_partitions_itself(stage):
+def test_a_job_that_assigns_its_partitions_itself_is_healthy(stage):
     backlog(stage, has_member=False)
     stage.commit(8)
     assert verdict(stage) == "healthy: no_members?"
 
 
-def test_delayed_records_that_wait(stage):
+def test_delayed_records_that_are_not_due_do_not_count_as_lag(stage):
     stage.topic(configs={"quorumlog.delay.enable": "true"})
     with stage.earlier():
         stage.commit(0)
@@ -192,7 +195,7 @@ def test_delayed_records_that_wait(stage):
     assert (verdict(stage), stage.explain().group.lag) == ("healthy: fine", 0)
 
 
-def test_a_topic_that_a_deployment_has_dropped_from_the_subscription(stage):
+def test_lag_on_an_unsubscribed_topic_is_reported_as_not_owned(stage):
     other = SituationBuilder(stage.cluster, stage.admin)
     backlog(other, has_member=False)
     stage.topic()
@@ -202,7 +205,7 @@ def test_a_topic_that_a_deployment_has_dropped_from_the_subscription(stage):
     assert "delete its offsets" in stage.explain().findings[0]
 
 
-def test_a_standby_member(stage):
+def test_a_standby_member_raises_no_alarm(stage):
     stage.topic()
     stage.join("a")
     stage.join("b")
@@ -210,14 +213,14 @@ def test_a_standby_member(stage):
     assert verdict(stage) == "healthy: idle_members"
 
 
-def test_a_member_that_does_not_give_up_its_partitions(stage):
+def test_a_member_that_does_not_revoke_its_partitions_raises_a_rebalance_alarm(stage):
     backlog(stage, 2)
     with stage.earlier(200):
         stage.join("b")
     assert verdict(stage) == "rebalance?, stuck?"
 
 
-def test_a_group_that_is_scaling_out(stage):
+def test_a_group_that_is_scaling_out_is_healthy(stage):
     backlog(stage, 2)
     stage.commit(5, 0)
     stage.commit(5, 1)
@@ -228,7 +231,7 @@ def test_a_group_that_is_scaling_out(stage):
 # --- transactions and retention
 
 
-def test_a_producer_that_died_in_a_transaction(stage):
+def test_a_producer_that_died_in_a_transaction_raises_an_alarm(stage):
     backlog(stage)
     with stage.earlier(300):
         stage.commit(10)
@@ -236,14 +239,14 @@ def test_a_producer_that_died_in_a_transaction(stage):
     assert verdict(stage) == "transaction?"
 
 
-def test_a_transaction_that_has_just_begun(stage):
+def test_a_transaction_that_has_just_begun_raises_no_alarm(stage):
     backlog(stage)
     stage.commit(10)
     stage.transaction(3)
     assert verdict(stage) == "healthy: transaction?"
 
 
-def test_a_reader_of_uncommitted_records_in_a_long_transaction(stage):
+def test_a_read_uncommitted_consumer_is_healthy_during_a_long_transaction(stage):
     backlog(stage)
     with stage.earlier(300):
         stage.transaction(3)
@@ -251,7 +254,7 @@ def test_a_reader_of_uncommitted_records_in_a_long_transaction(stage):
     assert verdict(stage) == "healthy: fine"
 
 
-def test_a_reader_of_uncommitted_records_that_hangs_behind_an_open_transaction(stage):
+def test_a_read_uncommitted_consumer_that_hangs_past_an_open_transaction_is_stuck(stage):
     stage.topic()
     with stage.earlier():
         stage.join()
@@ -261,7 +264,7 @@ def test_a_reader_of_uncommitted_records_that_hangs_behind_an_open_transaction(s
     assert (verdict(stage), stage.explain().group.lag) == ("stuck?", 6)
 
 
-def test_a_caught_up_reader_of_transactions(stage):
+def test_markers_and_aborted_records_do_not_count_as_lag(stage):
     stage.topic()
     with stage.earlier():
         stage.join()
@@ -276,14 +279,14 @@ def test_a_caught_up_reader_of_transactions(stage):
     assert describe_group(stage.admin, "behind").lag == 9, "without the report, offsets count"
 
 
-def test_retention_that_overtakes_a_reader(stage):
+def test_deleting_unread_records_raises_an_alarm(stage):
     backlog(stage)
     stage.commit(4)
     stage.admin.topics.delete_records({stage.place(): 8})
     assert verdict(stage) == "deleted?"
 
 
-def test_retention_that_deletes_the_last_marker(stage):
+def test_deleting_only_an_unread_marker_raises_no_alarm(stage):
     stage.topic()
     stage.end(stage.transaction(3).commit_transaction)
     stage.commit(3)
@@ -291,7 +294,7 @@ def test_retention_that_deletes_the_last_marker(stage):
     assert verdict(stage) == "healthy: deleted?"
 
 
-def test_offsets_that_were_copied_from_another_cluster(stage):
+def test_a_committed_offset_beyond_the_log_end_raises_an_alarm(stage):
     backlog(stage)
     stage.commit(5_000)
     assert verdict(stage) == "ahead?"
@@ -300,20 +303,20 @@ def test_offsets_that_were_copied_from_another_cluster(stage):
 # --- queues
 
 
-def test_a_queue_whose_workers_have_stopped(stage):
+def test_a_queue_with_jobs_and_no_workers_raises_an_alarm(stage):
     stage.queue()
     stage.write(3)
     assert verdict(stage) == "no_members"
 
 
-def test_an_idle_queue_with_jobs_for_later(stage):
+def test_an_idle_queue_with_only_delayed_jobs_is_healthy(stage):
     stage.queue(has_delays=True)
     stage.write(3, headers=DELAYED)
     assert (verdict(stage), stage.explain().group.lag) == ("healthy: fine", 0)
 
 
 @pytest.mark.parametrize(("timeout_s", "expected"), [(200, "old_lock?"), (900, "healthy: old_lock")])
-def test_a_job_that_hangs_and_one_that_is_expected_to_take_long(timeout_s, expected):
+def test_an_old_job_lock_raises_an_alarm_only_near_the_job_timeout(timeout_s, expected):
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as stage:
         stage.queue(job_timeout_ms=timeout_s * 1000)
         stage.write(1)
@@ -325,14 +328,14 @@ def test_a_job_that_hangs_and_one_that_is_expected_to_take_long(timeout_s, expec
 
 
 @pytest.mark.parametrize(("outcome", "expected"), [(release(), "blocking_key"), (None, "healthy: blocking_key")])
-def test_a_key_whose_job_fails_and_one_whose_job_runs(stage, outcome, expected):
+def test_a_blocked_key_raises_an_alarm_only_if_its_job_has_failed(stage, outcome, expected):
     stage.queue(is_ordered=True, backoff_ms=600_000)
     stage.write(3, key="customer")
     stage.take_job(stage.worker(), outcome)
     assert verdict(stage) == expected
 
 
-def test_jobs_that_retention_has_deleted(stage):
+def test_deleting_unprocessed_jobs_raises_an_alarm(stage):
     stage.queue()
     stage.write(3)
     stage.admin.topics.delete_records({stage.place(): 3})
@@ -342,7 +345,7 @@ def test_jobs_that_retention_has_deleted(stage):
 # --- nodes
 
 
-def test_a_node_that_is_down_and_one_that_has_restarted():
+def test_a_stopped_node_raises_alarms_until_it_restarts():
     with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as stage:
         stage.topic(2)
         stage.commit(0)

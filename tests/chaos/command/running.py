@@ -1,4 +1,4 @@
-"""`quorumlog chaos` as a process, with a process group of its own as in a terminal."""
+"""A harness that runs `quorumlog chaos` in its own process group, as a terminal does."""
 
 import json
 import os
@@ -12,8 +12,8 @@ from tests.support.waiting import wait_until
 MANUAL = Path(__file__).parents[3] / "docs" / "features" / "chaos.md"
 
 
-class Command:
-    """Runs during a `with` block. Its progress is printed, and kept in `progress`."""
+class ChaosProcess:
+    """A `quorumlog chaos` process that runs during a `with` block. Its stderr is printed and kept in `progress`."""
 
     def __init__(self, directory, *options, program=(sys.executable, "-m", "quorumlog")):
         words = [*program, "chaos", "--yes", "--output=json", *map(str, options)]
@@ -40,7 +40,7 @@ class Command:
         assert text in self.progress, self.progress
 
     def result(self, timeout_s=300):
-        """Wait for the end, and return the status and the JSON."""
+        """Wait for the process to exit, and return its exit status and its parsed JSON output."""
         status = self._process.wait(timeout_s)
         for thread in self._threads:
             thread.join(timeout_s)
@@ -58,6 +58,6 @@ class Command:
 
 
 def documented(beginning, containing):
-    """Return the words after `beginning` of the manual's only command that contains a text."""
+    """Return the arguments of the one command in the manual that starts with `beginning` and contains `containing`."""
     [line] = [line for line in MANUAL.read_text().splitlines() if line.startswith(beginning) and containing in line]
     return line.removeprefix(beginning).split()

@@ -1,4 +1,4 @@
-"""The load and the faults reach the same compose project, from the host and from the image. Docker is a fake."""
+"""Tests that the load and the faults reach the same Compose project, from the host or the image, with a fake Docker."""
 
 import json
 import signal
@@ -42,7 +42,7 @@ def node(project, number):
     return container(project, f"node-{number}", f"QUORUMLOG_NODE_ID={number}", advertised, port=number)
 
 
-class Engine(BaseHTTPRequestHandler):
+class FakeDockerEngine(BaseHTTPRequestHandler):
     def do_GET(self):
         containers = self.server.containers
         name = self.path.split("/")[2]
@@ -57,7 +57,10 @@ class Engine(BaseHTTPRequestHandler):
 @pytest.fixture
 def engine(monkeypatch):
     containers = [container("ours", "chaos"), *(node(project, number) for project in ("other", "ours") for number in (1, 2))]
-    with tempfile.TemporaryDirectory() as directory, socketserver.UnixStreamServer(f"{directory}/socket", Engine) as server:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        socketserver.UnixStreamServer(f"{directory}/socket", FakeDockerEngine) as server,
+    ):
         server.containers = {fields["Name"][1:]: fields for fields in containers}
         server.changes = []
         for module in (docker, compose):

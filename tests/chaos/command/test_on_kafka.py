@@ -1,4 +1,4 @@
-"""The command reports what Apache Kafka loses with acks=1 and an unclean election."""
+"""Tests that `quorumlog chaos` reports the records that Apache Kafka loses with acks=1 and an unclean election."""
 
 import signal
 
@@ -10,7 +10,7 @@ from tests.clients.kafka_peer import KafkaCluster
 from tests.support.waiting import wait_until
 from tests.upgrade.released import WORKING_TREE
 
-from .running import Command
+from .running import ChaosProcess
 
 pytestmark = [pytest.mark.nightly, pytest.mark.process, pytest.mark.needs("java"), pytest.mark.timeout(900)]
 
@@ -18,11 +18,14 @@ UNSAFE = ("--acks=1", "--set=unclean.leader.election.enable=true", "--set=min.in
 
 
 def test_an_unclean_election_loses_records(tmp_path):
-    """A partition has two replicas. Node 1 accepts records alone and dies; node 2 returns without them, and is elected."""
+    """`quorumlog chaos` reports lost records after an unclean election in Apache Kafka.
+
+    A partition has two replicas. Node 1 accepts records alone and dies; node 2 returns without them, and is elected.
+    """
     with (
         KafkaCluster(3, {"unclean.leader.election.interval.ms": "1000"}) as kafka,
         Admin(kafka.bootstrap_servers, timeout_s=120) as admin,
-        Command(tmp_path, "-b", kafka.bootstrap_servers, *UNSAFE, "--duration=15m", "--recovery-timeout=90s") as command,
+        ChaosProcess(tmp_path, "-b", kafka.bootstrap_servers, *UNSAFE, "--duration=15m", "--recovery-timeout=90s") as command,
     ):
         command.wait_for("the load is running")
         [topic] = [name for name in admin.topics.all() if name.endswith("-records")]

@@ -1,4 +1,4 @@
-"""What a run counts, what it has proved, and which plans it refuses."""
+"""Tests of how `quorumlog chaos` counts anomalies, decides a run's outcome, and refuses unsafe plans."""
 
 import itertools
 from collections import Counter
@@ -41,14 +41,14 @@ def last_read(values, key=KEY, process=1):
 
 
 @given(st.text("abcdef", max_size=10), st.sets(st.sampled_from("abcdef")))
-def test_the_counts_agree_with_sets(log, unknown):
+def test_lost_and_duplicated_counts_match_a_set_model(log, unknown):
     records = tally(sends("abcdef", unknown) + last_read(log))
     assert records.lost == len(set("abcdef") - unknown - set(log))
     assert records.duplicated == sum(count > 1 for count in Counter(log).values())
 
 
 @given(st.permutations("abcde"))
-def test_any_other_order_is_noticed(log):
+def test_any_reordering_of_records_is_detected(log):
     assert bool(tally(sends("abcde") + last_read(log)).reordered) == (log != sorted(log))
 
 
@@ -132,12 +132,12 @@ def test_the_report_has_versions_leaders_and_recoveries():
 
 
 @given(st.integers(0, 2**53))
-def test_each_kind_comes_before_any_repeats(seed):
+def test_each_kind_of_fault_is_injected_before_any_repeats(seed):
     plan = replace(PLAN, kinds=FAULTS, load=replace(LOAD, seed=seed))
     assert {fault.kind for fault in itertools.islice(plan.faults(), len(FAULTS))} == set(FAULTS)
 
 
-def test_foreign_text_stays_text():
+def test_untrusted_text_is_escaped_in_the_report_and_refused_in_commands():
     history = sends(["<script>"]) + last_read([])
     result = judge(history, replace(COURSE, gaps=["<script>"], repairs=["<script>"]), LOAD)
     assert "<script>" not in report_page(
@@ -187,5 +187,5 @@ def test_an_unsafe_plan_is_refused(changes, reason):
         "--set retention.ms=1",
     ],
 )
-def test_wrong_usage(words):
+def test_invalid_options_are_a_usage_error(words):
     assert CliRunner().invoke(chaos, [*words.split(), "-b", "node.invalid:9092"]).exit_code == 2

@@ -1,4 +1,4 @@
-"""Whole runs: the command finds a planted bug, and leaves no damage however it ends."""
+"""End-to-end tests that `quorumlog chaos` finds a planted bug, and cleans up however it ends."""
 
 import itertools
 import signal
@@ -13,7 +13,7 @@ from quorumlog.partitions.producers.states import ProducerStates
 from quorumlog.testing import Cluster, LocalCluster
 from tests.support.waiting import wait_until
 
-from .running import Command, documented
+from .running import ChaosProcess, documented
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -41,7 +41,7 @@ def test_a_broker_that_acknowledges_without_appending_is_found(cluster, tmp_path
         return check(self, header, wall_ms, **options) if self.has_stored(header, wall_ms) else None
 
     monkeypatch.setattr(ProducerStates, "check", mistake_for_duplicate)
-    with Command(tmp_path, "-b", cluster.bootstrap_servers) as command:
+    with ChaosProcess(tmp_path, "-b", cluster.bootstrap_servers) as command:
         command.wait_for("the load is running")
         wait_until(lambda: dropped, timeout_s=180)
         command.signal(signal.SIGINT)
@@ -52,7 +52,7 @@ def test_a_broker_that_acknowledges_without_appending_is_found(cluster, tmp_path
 
 
 def test_a_killed_command_undoes_its_fault_and_deletes_its_topics(cluster, tmp_path):
-    with Command(tmp_path, "-b", cluster.bootstrap_servers, *MARKERS) as command:
+    with ChaosProcess(tmp_path, "-b", cluster.bootstrap_servers, *MARKERS) as command:
         wait_until((tmp_path / "down").exists, timeout_s=180)
         command.signal(signal.SIGKILL)
     wait_until(lambda: not (tmp_path / "down").exists() and cluster.topics() == ["orders"], timeout_s=180)
@@ -82,16 +82,16 @@ def test_a_fault_whose_command_fails_is_undone_too(tmp_path):
 @pytest.mark.parametrize(("start", "status", "reason"), [("true", 3, "no visible effect"), ("false", 4, "could not be undone")])
 def test_no_fault_follows_one_that_went_wrong(cluster, tmp_path, start, status, reason):
     commands = ("--stop", "echo {node} >> stops", "--start", start + " {node}", "--fault-duration", 5)
-    with Command(tmp_path, "-b", cluster.bootstrap_servers, *commands) as command:
+    with ChaosProcess(tmp_path, "-b", cluster.bootstrap_servers, *commands) as command:
         actual, result = command.result()
     assert actual == status and reason in result["reasons"][0]
     assert len((tmp_path / "stops").read_text().split()) == 1 and cluster.topics() == ["orders"]
 
 
 @pytest.mark.process
-def test_the_command_of_the_manual_fails(tmp_path):
+def test_the_manuals_max_pause_example_ends_as_too_slow(tmp_path):
     options = documented("quorumlog chaos --compose", containing="--max-pause")
-    with LocalCluster(3) as cluster, Command(tmp_path, "--local", cluster.directory, *options) as command:
+    with LocalCluster(3) as cluster, ChaosProcess(tmp_path, "--local", cluster.directory, *options) as command:
         status, result = command.result()
         assert (status, result["result"], result["reasons"]) == (1, "too-slow", []) and not cluster.topics()
     fault = next(fault for fault in result["faults"] if fault["fault"] == "pause")
@@ -108,7 +108,7 @@ def test_the_command_of_the_manual_fails(tmp_path):
 def test_sigterm_heals_a_local_cluster(tmp_path):
     with (
         LocalCluster(3) as cluster,
-        Command(tmp_path, "--local", cluster.directory, "--faults=kill", "--fault-duration=5") as command,
+        ChaosProcess(tmp_path, "--local", cluster.directory, "--faults=kill", "--fault-duration=5") as command,
     ):
         wait_until(lambda: "stopped" in cluster.states().values(), timeout_s=180)
         command.signal(signal.SIGTERM)

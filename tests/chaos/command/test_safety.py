@@ -1,4 +1,4 @@
-"""When a fault may begin, what proves that it has happened, and what its errors reveal."""
+"""Tests of when `quorumlog chaos` may inject a fault, how it detects an outage, and that its results hide secrets."""
 
 import io
 import json
@@ -59,8 +59,12 @@ def test_a_helm_release_must_be_the_cluster_under_load_and_at_rest(monkeypatch, 
         ([".xx."], True, True),
     ],
 )
-def test_a_failure_of_the_worker_is_no_failure_of_node_1(probes, is_seen, is_certain):
-    """Each node has a character per second: an answer, an error (x), silence, or an ISR without node 1."""
+def test_a_failure_of_the_probing_worker_is_not_taken_for_a_node_outage(probes, is_seen, is_certain):
+    """Failed probes count as an outage of node 1 only if a failure of the probing worker cannot explain them.
+
+    `probes` has a string per node and a character per second: a response (.), an error (x), silence (a space), or an ISR without
+    node 1 (1).
+    """
     log = OutageLog(range(1, len(probes) + 1), 0)
     for second, results in enumerate(zip(*probes, strict=True)):
         for node, result in enumerate(results, 1):
@@ -73,7 +77,10 @@ def test_a_failure_of_the_worker_is_no_failure_of_node_1(probes, is_seen, is_cer
 
 
 def perform(monkeypatch, plan, recovered_at):
-    """Run a plan on a fake clock, with node 2 down from second 1, and return its course and its messages."""
+    """Run a chaos plan on a fake clock, and return the `Course` of events and the printed messages.
+
+    Node 2 is down from second 1 until `recovered_at`.
+    """
     sleeps, messages = [], []
     monkeypatch.setattr(run, "time", Mock(monotonic=lambda: sum(sleeps), sleep=sleeps.append))
 
@@ -87,7 +94,7 @@ def perform(monkeypatch, plan, recovered_at):
 
 
 @pytest.mark.parametrize("recovered_at", [2, 20])
-def test_the_calm_begins_again_after_an_outage(monkeypatch, recovered_at):
+def test_the_wait_before_a_fault_restarts_after_an_outage(monkeypatch, recovered_at):
     monkeypatch.setattr(run, "Guard", lambda *_: Mock(wait_injected=str, wait_undone=str))
     course, _ = perform(monkeypatch, PLAN, recovered_at)
     assert course.injected[0].begin >= recovered_at + next(PLAN.faults()).calm_s
@@ -100,7 +107,7 @@ def test_a_run_names_the_faults_that_it_has_left_out(monkeypatch, duration_s, re
 
 
 @pytest.mark.slow
-def test_only_the_terminal_gets_the_commands_of_the_user(monkeypatch):
+def test_user_commands_appear_on_the_terminal_but_not_in_the_result(monkeypatch):
     target = commands_target(CLUSTER.addresses, stop="false secret {node}", start="false secret {node}")
     course, messages = perform(monkeypatch, replace(PLAN, target=target), 2)
     assert "--stop command" in course.gaps[0] and "--start command" in course.repairs[0]

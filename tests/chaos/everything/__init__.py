@@ -1,1 +1,1 @@
-"""The workload `everything`: random features on each topic, faults, and a drill that moves to a second cluster."""
+"""The chaos workload `everything`: random features on each topic, faults, and then a migration to a second cluster."""

@@ -1,4 +1,4 @@
-"""Clients that run in threads, and stop together."""
+"""A helper that runs workload clients in threads, and stops them together."""
 
 import threading
 import time
@@ -10,8 +10,11 @@ Client = Callable[[threading.Event], None]
 """Works until the event is set."""
 
 
-class Crew:
-    """Runs from its creation until `stop`. The threads are daemons, because a call of librdkafka may never return."""
+class ClientThreads:
+    """A group of workload clients, each of which runs in its own thread until `stop`.
+
+    The threads are daemons, because a call into librdkafka may never return.
+    """
 
     def __init__(self, clients: Mapping[str, Client]) -> None:
         self._stopping = threading.Event()
@@ -21,7 +24,7 @@ class Crew:
             thread.start()
 
     def stop(self, timeout_s: float) -> None:
-        """Raises WorkloadError if a client has failed, or does not end."""
+        """Stop all clients, and wait for their threads. Raises WorkloadError if a client has failed or does not end."""
         self._stopping.set()
         deadline = time.monotonic() + timeout_s
         for thread in self._threads:

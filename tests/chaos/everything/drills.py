@@ -1,4 +1,4 @@
-"""The two ways from the cluster that had the faults to a second one."""
+"""Disaster recovery drills that move the data to a second cluster, by mirror promotion or by restore."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -7,7 +7,7 @@ from pathlib import Path
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import ReservedPorts
 from tests.chaos.faults.maintenance import quorumlog
-from tests.chaos.stage import Disorder
+from tests.chaos.stage import ClusterMisbehaved
 from tests.chaos.targets import Target
 
 from .plan import PREFIX, Feature, Topic
@@ -15,7 +15,7 @@ from .topics import tier
 
 
 class Drill(ABC):
-    """Owns the second cluster, which has one node, until `close`."""
+    """A procedure that moves the topics to a second, single-node cluster, which it owns until `close`."""
 
     def __init__(self, source: Target, topics: Sequence[Topic], *, bucket: Path, directory: Path) -> None:
         self._source, self._topics, self._bucket = source, topics, bucket
@@ -28,11 +28,11 @@ class Drill(ABC):
 
     @abstractmethod
     def prepare(self) -> None:
-        """Called before the faults."""
+        """Set up what the drill needs before any fault is injected."""
 
     @abstractmethod
     def travel(self) -> None:
-        """Called when the clients have stopped. Afterwards only the second cluster runs."""
+        """Move the topics to the second cluster, and stop the source cluster. The clients must have stopped."""
 
     def close(self) -> None:
         self._cluster.kill_all()
@@ -44,6 +44,8 @@ class Drill(ABC):
 
 
 class Promotion(Drill):
+    """A drill that mirrors the source cluster, and then promotes the mirror."""
+
     def prepare(self) -> None:
         self._start()
         selection = ["--topics", f"{PREFIX}.*", "--groups", f"{PREFIX}.*", "--schemas"]
@@ -59,8 +61,10 @@ class Promotion(Drill):
 
 
 class Restore(Drill):
+    """A drill that kills the source cluster, and restores a new one from the object store."""
+
     def prepare(self) -> None:
-        """The source fills its bucket by itself."""
+        """Do nothing, because the source cluster uploads to its bucket without any setup."""
 
     def travel(self) -> None:
         for topic in self._topics:
@@ -70,7 +74,7 @@ class Restore(Drill):
         self._source.kill(*self._source.nodes)  # a clean stop would flush again
         self._start(restore_from=str(self._bucket))
         if self._cluster.is_restored_in_part:
-            raise Disorder(f"the restore after a flush is incomplete: see {self._cluster.node(1).log_file}")
+            raise ClusterMisbehaved(f"the restore after a flush is incomplete: see {self._cluster.node(1).log_file}")
 
 
 DRILLS = {"promotion": Promotion, "restore": Restore}

@@ -1,4 +1,4 @@
-"""What the clients of a topic have sent and seen in both clusters, and the check of it."""
+"""A record of the events that a topic's clients sent and read in both clusters, with checks for anomalies."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -12,7 +12,10 @@ from .plan import Feature, Topic
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """The ids of a topic ascend. A timer has a due time, and a key of its own."""
+    """An event that the workload sends, with an id that increases within its topic.
+
+    A delayed event (a timer) has a due time and a unique key.
+    """
 
     id: int
     key: str
@@ -20,8 +23,8 @@ class Event:
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
-    """`at_ms` is the record's timestamp, or the time of reading if that is earlier."""
+class SeenEvent:
+    """An event that a consumer has read. `at_ms` is the record's timestamp, or the time of reading if that is earlier."""
 
     id: int
     at_ms: int = 0
@@ -29,30 +32,39 @@ class Seen:
 
 @dataclass
 class Ledger:
-    """One writer adds to `sent`, and each group to its own list. The checks need the writer to be stopped."""
+    """The events sent to one topic with their outcomes, and the events that each group has read.
+
+    One writer adds to `sent`, and each group to its own list. Stop the writer before running the checks.
+    """
 
     topic: Topic
     sent: dict[Event, Outcome] = field(default_factory=dict)
-    groups: dict[Feature, list[Seen]] = field(default_factory=dict)
+    groups: dict[Feature, list[SeenEvent]] = field(default_factory=dict)
 
     @property
     def acknowledged(self) -> list[Event]:
         return [event for event, outcome in self.sent.items() if outcome is Outcome.OK]
 
-    def check(self, log: Sequence[Seen], *, due_by_ms: float) -> list[str]:
-        """What is wrong with a reading of the whole topic. Timers that are due later may be missing."""
-        doubled = [event_id for event_id, count in Counter(one.id for one in log).items() if count > 1]
+    def check(self, log: Sequence[SeenEvent], *, due_by_ms: float) -> list[str]:
+        """Return a message for each kind of anomaly in a full read of the topic, such as lost or duplicated events.
+
+        Timers that are due after `due_by_ms` may be missing.
+        """
+        doubled = [event_id for event_id, count in Counter(event.id for event in log).items() if count > 1]
         return self._sentences("the log", self._anomalies(log, due_by_ms) | {"doubled": doubled})
 
     def check_groups(self, *, due_by_ms: float) -> list[str]:
-        """A group may get a record again. A share group has no order."""
+        """Return a message for each kind of anomaly in what the groups have read.
+
+        Any group may get a record twice, and a share group may get records in any order.
+        """
         wrong = []
         for kind, seen in self.groups.items():
             reordered = self._reordered(seen) if kind is Feature.CONSUMER_GROUPS else []
             wrong += self._sentences(kind, self._anomalies(seen, due_by_ms) | {"out of order": reordered})
         return wrong
 
-    def _anomalies(self, seen: Sequence[Seen], due_by_ms: float) -> dict[str, list[int]]:
+    def _anomalies(self, seen: Sequence[SeenEvent], due_by_ms: float) -> dict[str, list[int]]:
         ids = {one.id for one in seen}
         due = {event.id: event.due_ms or 0 for event in self.sent}
         return {
@@ -63,12 +75,12 @@ class Ledger:
         }
 
     def _missing(self, ids: set[int]) -> list[Event]:
-        """Compaction may remove a record if the reader got a later one of its key."""
+        """Return the acknowledged events that are not in `ids`, except those that compaction may have replaced."""
         last = {event.key: event.id for event in self.sent if event.id in ids} if Feature.COMPACTION in self.topic else {}
         return [event for event in self.acknowledged if event.id not in ids and event.id > last.get(event.key, -1)]
 
-    def _reordered(self, seen: Sequence[Seen]) -> list[int]:
-        """The events whose first delivery came after a later event of their key."""
+    def _reordered(self, seen: Sequence[SeenEvent]) -> list[int]:
+        """Return the ids of the events that were first delivered after a later event with the same key."""
         keys = {event.id: event.key for event in self.acknowledged}
         last: dict[str, int] = {}
         late = []

@@ -1,4 +1,4 @@
-"""The features of each topic and the drill, as a seed determines them."""
+"""Chooses each topic's features and the recovery drill at random from a seed."""
 
 import random
 from dataclasses import dataclass
@@ -39,17 +39,17 @@ class Topic:
         return f"{self.name}: {', '.join(sorted(self.features)) or 'no feature'}"
 
 
-def draw_topics(seed: int) -> list[Topic]:
+def random_topics(seed: int) -> list[Topic]:
     rng = random.Random(f"topics {seed}")
-    return [Topic(f"{PREFIX}{index}", _draw_features(rng)) for index in range(TOPIC_COUNT)]
+    return [Topic(f"{PREFIX}{index}", _random_features(rng)) for index in range(TOPIC_COUNT)]
 
 
-def draw_drill(seed: int) -> str:
+def random_drill(seed: int) -> str:
     return random.Random(f"drill {seed}").choice(["promotion", "restore"])
 
 
-def _draw_features(rng: random.Random) -> frozenset[Feature]:
+def _random_features(rng: random.Random) -> frozenset[Feature]:
     while True:
-        drawn = frozenset(feature for feature in Feature if rng.random() < 0.5)
-        if not any(pair <= drawn for pair in FORBIDDEN):
-            return drawn
+        chosen = frozenset(feature for feature in Feature if rng.random() < 0.5)
+        if not any(pair <= chosen for pair in FORBIDDEN):
+            return chosen

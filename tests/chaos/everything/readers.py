@@ -1,4 +1,4 @@
-"""The consumers of a topic, with the defaults of librdkafka: a member of each kind of group, and a reader of the whole log."""
+"""The workload's consumers, with librdkafka's defaults: a member of each kind of group, and a reader of the full log."""
 
 import logging
 import threading
@@ -10,7 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 from quorumlog.chaos.load import hanging
 from tests.chaos.workloads import WorkloadError
 
-from .ledger import Ledger, Seen
+from .ledger import Ledger, SeenEvent
 from .plan import Feature, Topic
 from .topics import group_of
 from .values import decode
@@ -35,7 +35,7 @@ def run_member(bootstrap: str, ledger: Ledger, kind: Feature, stopping: threadin
     hanging.close(consumer)
 
 
-def read_log(bootstrap: str, topic: Topic) -> list[Seen]:
+def read_log(bootstrap: str, topic: Topic) -> list[SeenEvent]:
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "audit", "enable.partition.eof": True, "logger": logger})
     try:
         unread = set(consumer.list_topics(topic.name, READ_S).topics[topic.name].partitions)
@@ -45,7 +45,7 @@ def read_log(bootstrap: str, topic: Topic) -> list[Seen]:
             if time.monotonic() > deadline:
                 raise WorkloadError(f"{topic.name}: the partitions {unread} cannot be read to their ends")
             messages = consumer.consume(POLL_RECORDS, POLL_S)
-            unread -= {one.partition() for one in messages if _is_end(one)}
+            unread -= {message.partition() for message in messages if _is_end(message)}
             seen += _seen(messages)
         return seen
     finally:
@@ -60,10 +60,10 @@ def _member(bootstrap: str, ledger: Ledger, kind: Feature) -> Consumer | ShareCo
     return Consumer(settings if ledger.groups[kind] else settings | {"auto.offset.reset": "earliest"})
 
 
-def _seen(messages: Iterable[Message]) -> Iterator[Seen]:
+def _seen(messages: Iterable[Message]) -> Iterator[SeenEvent]:
     for message in messages:
         if message.error() is None:
-            yield Seen(decode(message.value()), min(message.timestamp()[1], int(time.time() * 1000)))
+            yield SeenEvent(decode(message.value()), min(message.timestamp()[1], int(time.time() * 1000)))
         elif not _is_end(message):
             logger.warning("%s: %s", message.topic(), message.error())
 

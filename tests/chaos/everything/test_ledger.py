@@ -1,4 +1,4 @@
-"""The check finds each kind of anomaly, and allows what the features allow."""
+"""Tests that the ledger's checks find each kind of anomaly, and accept what a topic's features permit."""
 
 import math
 
@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.checker.history import Outcome
 
-from .ledger import Event, Ledger, Seen
+from .ledger import Event, Ledger, SeenEvent
 from .plan import Feature, Topic
 
 SENT = {
@@ -22,8 +22,8 @@ def ledger_of(*features: Feature) -> Ledger:
     return Ledger(Topic("t", frozenset(features)), SENT)
 
 
-def seen(*ids: int, at_ms: int = 100) -> list[Seen]:
-    return [Seen(event_id, at_ms) for event_id in ids]
+def seen(*ids: int, at_ms: int = 100) -> list[SeenEvent]:
+    return [SeenEvent(event_id, at_ms) for event_id in ids]
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def seen(*ids: int, at_ms: int = 100) -> list[Seen]:
         (seen(0, 1, 2, 9), ["never sent: 9"]),
     ],
 )
-def test_anomalies_of_the_log(log: list[Seen], wrong: list[str]) -> None:
+def test_each_anomaly_of_the_log_is_reported(log: list[SeenEvent], wrong: list[str]) -> None:
     assert ledger_of().check(log, due_by_ms=math.inf) == [f"t, the log: {one}" for one in wrong]
 
 

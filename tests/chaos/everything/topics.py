@@ -1,4 +1,4 @@
-"""Sets up the features of a topic, as an operator does."""
+"""Helpers that create the workload's topics and enable their features, as an operator would."""
 
 import json
 
@@ -21,7 +21,7 @@ QUEUE = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_c
 
 
 def create(bootstrap: str, topic: Topic) -> int:
-    """Returns the id of the topic's schema, or 0 if it has none."""
+    """Create the topic with its features, and return the id of its schema, or 0 if it has none."""
     config = {name: value for feature in topic.features for name, value in CONFIGS.get(feature, {}).items()}
     create_topic(bootstrap, topic.name, partitions=PARTITIONS, config=config | {"retention.ms": "-1"})
     if Feature.SHARE_GROUPS in topic:
@@ -33,7 +33,7 @@ def create(bootstrap: str, topic: Topic) -> int:
 
 
 def grow(bootstrap: str, topic: Topic) -> None:
-    """No producer may run."""
+    """Double the topic's partitions while keeping the order of keys. No producer may be running."""
     quorumlog(bootstrap, "topics", "grow", topic.name, 2 * PARTITIONS, "--keep-order", "--wait-for-producers", "0s", "--yes")
 
 

@@ -1,4 +1,4 @@
-"""The value of a record: a zero byte, a schema id of four bytes, and the event id as an Avro string."""
+"""The encoding of the workload's record values: a zero byte, a four-byte schema id, and the event id as an Avro string."""
 
 import struct
 

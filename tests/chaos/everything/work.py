@@ -1,4 +1,4 @@
-"""What the clients do before the drill and after it."""
+"""The clients of the `everything` workload, before and after the move to the second cluster."""
 
 import math
 import random
@@ -13,22 +13,25 @@ from tests.chaos.round import FINISH_S
 from tests.chaos.workloads import Counts, WorkloadError
 
 from . import topics
-from .crew import Crew
+from .crew import ClientThreads
 from .ledger import Ledger
 from .plan import Feature, Topic
 from .readers import read_log, run_member
-from .writer import DELAY_MS_MAX, Writer
+from .writer import DELAY_MS_MAX, EventWriter
 
 GROUPS = (Feature.CONSUMER_GROUPS, Feature.SHARE_GROUPS)
 DRILL_S = 60.0  # timers wait for so long after the faults
 
 
-class Work:
-    """Takes the place of `Running` in a `Round`. It records no response times, because default clients back off for long."""
+class EverythingWorkload:
+    """The producers, consumers and checks of the `everything` workload; a `Round` uses it in place of `Running`.
+
+    It records no response times, because clients with default settings have long backoffs.
+    """
 
     def __init__(self, drawn: Sequence[Topic]) -> None:
         self.ledgers = [Ledger(topic, groups={kind: [] for kind in GROUPS if kind in topic}) for topic in drawn]
-        self.writers: list[Writer] = []
+        self.writers: list[EventWriter] = []
         self.started = time.monotonic()
         self.acks, self.reads, self.waits = Marks(), Marks(), Waits()
 
@@ -36,11 +39,14 @@ class Work:
         self._first = bootstrap
         late_ms = _ms_after(seconds + 2 * DRILL_S)
         self.writers = [_set_up(bootstrap, ledger, seed=seed, late_ms=late_ms) for ledger in self.ledgers]
-        self._writing = Crew({f"the producer of {writer.topic.name}": writer.run for writer in self.writers})
+        self._writing = ClientThreads({f"the producer of {writer.topic.name}": writer.run for writer in self.writers})
         self._members = self._join_groups(bootstrap)
 
     def finish(self, timeout_s: float) -> None:
-        """Stop the clients of the first cluster, and leave unread records and waiting timers. Raises WorkloadError."""
+        """Stop the first cluster's clients, check their records, and write more records and timers for the drill to move.
+
+        Raises WorkloadError if a check fails.
+        """
         self._writing.stop(timeout_s)
         if wrong := self._finish_groups(due_by_ms=_ms_after(0)) + self._check_logs(self._first, due_by_ms=0):
             raise WorkloadError(f"before the drill: {'; '.join(wrong)}")
@@ -51,7 +57,7 @@ class Work:
             writer.write_some()
 
     def resume(self, bootstrap: str) -> list[str]:
-        """Continue in the second cluster until all timers are due. Returns what is wrong."""
+        """Continue the workload in the second cluster until all timers are due, and return the anomalies found."""
         # Check first, because a resent event would hide the loss of the original.
         wrong = [f"on arrival: {sentence}" for sentence in self._check_logs(bootstrap, due_by_ms=0)]
         self._members = self._join_groups(bootstrap)
@@ -62,7 +68,7 @@ class Work:
         return wrong + self._finish_groups(due_by_ms=math.inf) + self._check_logs(bootstrap, due_by_ms=math.inf)
 
     def waiting_timers(self) -> list[int]:
-        """Their due times."""
+        """Return the due times, in milliseconds, of the acknowledged timers that are not due yet."""
         now_ms = _ms_after(0)
         return [event.due_ms for ledger in self.ledgers for event in ledger.acknowledged if (event.due_ms or 0) > now_ms]
 
@@ -72,9 +78,11 @@ class Work:
         read = sum(len(seen) for ledger in self.ledgers for seen in ledger.groups.values())
         return Counts(sent.total(), sent[Outcome.OK], sent[Outcome.FAIL], sent[Outcome.UNKNOWN], read)
 
-    def _join_groups(self, bootstrap: str) -> Crew:
+    def _join_groups(self, bootstrap: str) -> ClientThreads:
         groups = [(ledger, kind) for ledger in self.ledgers for kind in ledger.groups]
-        return Crew({topics.group_of(one.topic, kind): partial(run_member, bootstrap, one, kind) for one, kind in groups})
+        return ClientThreads(
+            {topics.group_of(one.topic, kind): partial(run_member, bootstrap, one, kind) for one, kind in groups}
+        )
 
     def _finish_groups(self, *, due_by_ms: float) -> list[str]:
         deadline = time.monotonic() + FINISH_S
@@ -87,12 +95,16 @@ class Work:
         return [wrong for ledger in self.ledgers for wrong in ledger.check_groups(due_by_ms=due_by_ms)]
 
     def _check_logs(self, bootstrap: str, *, due_by_ms: float) -> list[str]:
-        return [wrong for one in self.ledgers for wrong in one.check(read_log(bootstrap, one.topic), due_by_ms=due_by_ms)]
+        return [
+            wrong for ledger in self.ledgers for wrong in ledger.check(read_log(bootstrap, ledger.topic), due_by_ms=due_by_ms)
+        ]
 
 
-def _set_up(bootstrap: str, ledger: Ledger, *, seed: int, late_ms: int) -> Writer:
+def _set_up(bootstrap: str, ledger: Ledger, *, seed: int, late_ms: int) -> EventWriter:
     topic = ledger.topic
-    writer = Writer(ledger, random.Random(f"{seed} {topic.name}"), schema_id=topics.create(bootstrap, topic), late_ms=late_ms)
+    writer = EventWriter(
+        ledger, random.Random(f"{seed} {topic.name}"), schema_id=topics.create(bootstrap, topic), late_ms=late_ms
+    )
     writer.connect(bootstrap)
     if Feature.GROWTH in topic:
         writer.write_some()  # the next batch has the same keys
@@ -102,7 +114,7 @@ def _set_up(bootstrap: str, ledger: Ledger, *, seed: int, late_ms: int) -> Write
     return writer
 
 
-def _write_again(bootstrap: str, writer: Writer) -> None:
+def _write_again(bootstrap: str, writer: EventWriter) -> None:
     writer.connect(bootstrap)
     writer.write_some()
     writer.resend_all()

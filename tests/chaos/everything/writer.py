@@ -1,4 +1,4 @@
-"""The producer of a topic. It has the defaults of librdkafka, except for what a user must set to get each record once."""
+"""The workload's producer, which uses librdkafka's defaults except for the settings that prevent duplicates."""
 
 import logging
 import random
@@ -25,8 +25,11 @@ DELAY_MS_MAX = 5000
 ABORTED_SHARE = RESENT_SHARE = 0.2
 
 
-class Writer:
-    """Sends one batch at a time. `late_ms` is the due time of the timers that are to wait during the drill."""
+class EventWriter:
+    """A producer that sends one batch of events at a time to a topic, and records each outcome in the ledger.
+
+    `late_ms` is the due time of the timers that must still be waiting during the drill.
+    """
 
     def __init__(self, ledger: Ledger, rng: random.Random, *, schema_id: int, late_ms: int) -> None:
         self.ledger, self.topic, self.late_ms = ledger, ledger.topic, late_ms
@@ -35,7 +38,7 @@ class Writer:
         self._rng, self._schema_id = rng, schema_id
 
     def connect(self, bootstrap: str) -> None:
-        """Replace the client. That ends an open transaction."""
+        """Replace the producer with a new one for `bootstrap`, which also ends any open transaction."""
         self._bootstrap = bootstrap
         settings = {"bootstrap.servers": bootstrap, "logger": logger}
         if Feature.TRANSACTIONS in self.topic:
@@ -51,19 +54,25 @@ class Writer:
                 self._resend(events)
 
     def write_some(self) -> None:
-        """Two batches for a healthy cluster, which must accept them. In a topic with transactions, the first is aborted."""
+        """Write two batches, and raise WorkloadError unless the cluster accepts both.
+
+        In a transactional topic, the first batch is aborted.
+        """
         for aborts in (True, False):
             self._require(self.ledger.sent[self._write(aborts=aborts)[0]])
 
     def resend_all(self) -> None:
-        """Half of the timers are omitted, because a resent timer would hide the loss of the original."""
+        """Resend the acknowledged events that the topic must deduplicate.
+
+        Half of the timers are omitted, because a resent timer would hide the loss of the original.
+        """
         events = list(self.ledger.sent)
         if Feature.COMPACTION in self.topic:  # a new replica learns only the ids of records that still exist
             events = list({event.key: event for event in events if self.ledger.sent[event] is not Outcome.FAIL}.values())
         self._require(self._resend([event for event in events if event.due_ms is None or event.id // BATCH_EVENTS % 2]))
 
     def send_invalid(self) -> None:
-        """Raises WorkloadError unless a record with an unknown schema is refused."""
+        """Send a record with an unknown schema id, and raise WorkloadError unless the cluster refuses it."""
         errors: list[KafkaError | None] = []
         producer = Producer({"bootstrap.servers": self._bootstrap, "logger": logger})
         producer.produce(self.topic.name, encode(-1, schema_id=999), "invalid", on_delivery=lambda error, _: errors.append(error))
@@ -94,7 +103,10 @@ class Writer:
         return self._send(again, aborts=False) if again else Outcome.OK
 
     def _is_deduplicated(self, event: Event) -> bool:
-        """Deduplication does not reach across a growth. In transactions, it applies only to timers."""
+        """Return whether the topic would drop a resent copy of the event.
+
+        Events from before the topic grew are not deduplicated. In a transactional topic, only timers are.
+        """
         is_exempt = event.id < self.first_id_after_growth or (Feature.TRANSACTIONS in self.topic and event.due_ms is None)
         return Feature.DEDUPLICATION in self.topic and not is_exempt
 

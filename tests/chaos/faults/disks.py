@@ -1,4 +1,4 @@
-"""Disks that fill up and lose power."""
+"""Disk faults: a full disk, a replaced disk, a power loss, and a damaged journal."""
 
 import random
 from dataclasses import dataclass
@@ -7,8 +7,8 @@ from typing import ClassVar, Self
 from quorumlog.node.storage.journaled import find_incomplete
 from quorumlog.partitions.journal.file import DAMAGED, JOURNAL
 from tests.chaos.faults.damage import damage_journal
-from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, FaultContext, Victim
+from tests.chaos.faults.fault import Fault, FaultImpact
+from tests.chaos.stage import ClusterMisbehaved, FaultContext, Victim
 from tests.chaos.targets import Ability, Disks, TargetError
 
 IN_SYNC_TIMEOUT_S = 30.0  # of a node that fetches everything
@@ -17,7 +17,7 @@ EXIT_S = 3.0  # from a failed write to the end of the process
 
 @dataclass
 class DiskFull(Fault):
-    """No byte is left on a node's disk: the node stops, since it cannot write; later there is room again and it is started."""
+    """A fault that fills a node's disk, later frees the space, and restarts the node if it has stopped."""
 
     name: ClassVar[str] = "disk-full"
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.DISKS})
@@ -27,10 +27,10 @@ class DiskFull(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(1.0, 6.0), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         disks_of(stage).fill(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         disks_of(stage).free(self._node)
@@ -40,7 +40,7 @@ class DiskFull(Fault):
 
 @dataclass
 class ReplaceDiskOfVoter(Fault):
-    """A node loses its disk and comes back on an empty one. Every node is a voter."""
+    """A fault that kills a voter, and restarts it with an empty disk. Every node of the test cluster is a voter."""
 
     name: ClassVar[str] = "replace-disk-of-voter"
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.FILES})
@@ -50,13 +50,13 @@ class ReplaceDiskOfVoter(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 3.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         # A disk that is lost while another node is not in sync may be the last one with some record.
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         stage.target.replace_disk(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node)
@@ -65,8 +65,11 @@ class ReplaceDiskOfVoter(Fault):
 
 @dataclass
 class PowerLoss(Fault):
-    """Some nodes lose power together: what they had not synced is gone. Those that stand still lose the same moment; those that
-    run on notice that their disk fails and stop by themselves."""
+    """A fault that cuts the power of one or more nodes, so that they lose their unsynced writes.
+
+    With `stand_still` the nodes are paused first, so that all fail at the same instant. Otherwise a node must detect its disk
+    failure and stop by itself.
+    """
 
     name: ClassVar[str] = "power-loss"
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.DISKS})
@@ -79,7 +82,7 @@ class PowerLoss(Fault):
         count = rng.choice([1, 1, 2, 3])
         return cls(hold_s=rng.uniform(0.0, 2.0), victim=Victim.draw(rng), count=count, stand_still=rng.random() < 0.7)
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         first = stage.node_of(self.victim)
         self._nodes = tuple(sorted((first, *stage.others(first))[: self.count]))
         if self.stand_still:
@@ -90,14 +93,14 @@ class PowerLoss(Fault):
             self._expect_exits(stage)
         stage.target.kill(*self._nodes)
         disks_of(stage).mount_again(*self._nodes)
-        return Struck(self._nodes, f"{self.victim}{' and others' if self.count > 1 else ''}; {_replays(stage, self._nodes)}")
+        return FaultImpact(self._nodes, f"{self.victim}{' and others' if self.count > 1 else ''}; {_replays(stage, self._nodes)}")
 
     def end(self, stage: FaultContext) -> None:
         for node in self._nodes:
             stage.target.start_node(node, wait=False)
 
     def _expect_exits(self, stage: FaultContext) -> None:
-        # The first to fail stops the writes of the others, who may then have nothing to fail at: one is enough.
+        # One exit is enough: after it, the other nodes may have no further write that could fail.
         stage.wait_for(
             f"one of nodes {self._nodes} stops when its disk fails",
             lambda: any(not stage.target.is_running(node) for node in self._nodes),
@@ -107,7 +110,10 @@ class PowerLoss(Fault):
 
 @dataclass
 class DamagedJournal(Fault):
-    """A node loses power, and a bit of the newest block of its journal changes. It must notice, and fetch what it lacks."""
+    """A fault that cuts a node's power, and flips a bit in its journal's newest block.
+
+    The node must detect the damage, and fetch the missing records.
+    """
 
     name: ClassVar[str] = "damage-journal"
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.DISKS})
@@ -118,7 +124,7 @@ class DamagedJournal(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), place=rng.random())
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         stage.target.pause(self._node)
@@ -128,12 +134,12 @@ class DamagedJournal(Fault):
         directory, replays = stage.target.data_dirs()[self._node], _replays(stage, (self._node,))
         (directory / DAMAGED).unlink(missing_ok=True)
         self._is_damaged = (directory / JOURNAL).exists() and damage_journal(directory / JOURNAL, self.place)
-        return Struck((self._node,), f"{self.victim}; {replays if self._is_damaged else 'no entry: nothing damaged'}")
+        return FaultImpact((self._node,), f"{self.victim}; {replays if self._is_damaged else 'no entry: nothing damaged'}")
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node)
         if self._is_damaged and not (stage.target.data_dirs()[self._node] / DAMAGED).exists():
-            raise Disorder(f"node {self._node} has not noticed the damage of its journal")
+            raise ClusterMisbehaved(f"node {self._node} has not noticed the damage of its journal")
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
 
 

@@ -1,4 +1,4 @@
-"""What every fault is."""
+"""The base class of all chaos faults, and the description of an injected fault."""
 
 import random
 from abc import ABC, abstractmethod
@@ -10,8 +10,8 @@ from tests.chaos.targets import Ability
 
 
 @dataclass(frozen=True, slots=True)
-class Struck:
-    """Whom a fault hit: the nodes whose partitions may stand still for its length; `detail` for the reader of the log."""
+class FaultImpact:
+    """The nodes that a fault affects, with a `detail` for the log. Their partitions may be unavailable during the fault."""
 
     victims: tuple[int, ...]
     detail: str = ""
@@ -22,10 +22,11 @@ class Struck:
 
 @dataclass
 class Fault(ABC):
-    """One fault with its parameters, drawn before the round begins. Made once: `begin`, `hold_s` seconds, `end`.
+    """The base class of chaos faults, whose random parameters are chosen before the round begins.
 
-    Both may raise TargetError, or Disorder when the cluster does not do what it must; after `end` every node that is not lost
-    runs again, though perhaps not ready yet.
+    Each instance is used once: `begin`, a wait of `hold_s` seconds, then `end`. Both methods may raise TargetError, or
+    ClusterMisbehaved if the cluster does not behave as required. After `end`, every node that is not lost runs again, but may not
+    be ready yet.
     """
 
     name: ClassVar[str]
@@ -36,10 +37,10 @@ class Fault(ABC):
     @classmethod
     @abstractmethod
     def draw(cls, rng: random.Random) -> Self:
-        """Draw all parameters."""
+        """Return an instance of the fault with random parameters."""
 
     @abstractmethod
-    def begin(self, stage: FaultContext) -> Struck: ...
+    def begin(self, stage: FaultContext) -> FaultImpact: ...
 
     @abstractmethod
     def end(self, stage: FaultContext) -> None: ...

@@ -1,18 +1,18 @@
-"""Links that fail: packets vanish, nobody is told. Clients reach every node all the time, except one that is isolated."""
+"""Network faults that silently drop packets. Clients can still reach every node, except an isolated one."""
 
 import random
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from tests.chaos.faults.fault import Fault, Struck
+from tests.chaos.faults.fault import Fault, FaultImpact
 from tests.chaos.stage import FaultContext, Victim
 from tests.chaos.targets import Ability, Links, TargetError
 
 
 @dataclass
-class Cut(Fault):
-    """A fault that drops what goes over some links, and heals them all."""
+class LinkFault(Fault):
+    """The base class of faults that drop packets on some links between nodes, and restore all links at the end."""
 
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.LINKS})
     victim: Victim
@@ -30,84 +30,86 @@ class Cut(Fault):
 
 
 @dataclass
-class CutOneWay(Cut):
-    """One link in one direction."""
+class CutOneWay(LinkFault):
+    """A fault that drops the packets from one node to another, in that direction only."""
 
     name: ClassVar[str] = "cut-one-way"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         node = stage.node_of(self.victim)
         peer = self._peer(stage, node)
         cut(stage, [(node, peer)])
-        return Struck((node, peer), f"no packet from the {self.victim} to {peer}")
+        return FaultImpact((node, peer), f"no packet from the {self.victim} to {peer}")
 
 
 @dataclass
-class CutBothWays(Cut):
-    """One link in both directions. Among three nodes that is a bridge: the third one sees both."""
+class CutBothWays(LinkFault):
+    """A fault that drops all packets between two nodes, while the third node still reaches both."""
 
     name: ClassVar[str] = "cut-both-ways"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         node = stage.node_of(self.victim)
         peer = self._peer(stage, node)
         cut(stage, [(node, peer), (peer, node)])
-        return Struck((node, peer), f"the {self.victim} and {peer} are apart")
+        return FaultImpact((node, peer), f"the {self.victim} and {peer} are apart")
 
 
 @dataclass
-class Bridge(Cut):
-    """The active controller sees only one of the others, which sees both."""
+class Bridge(LinkFault):
+    """A fault that disconnects the active controller from one node, while the third node still reaches both."""
 
     name: ClassVar[str] = "bridge"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         controller = stage.target.active_controller()
         far = self._peer(stage, controller)
         middle = next(node for node in stage.others(controller) if node != far)
         cut(stage, [(controller, far), (far, controller)])
-        return Struck((controller, far), f"controller {controller} sees {middle}, {middle} sees {far}, {controller} does not")
+        return FaultImpact(
+            (controller, far), f"controller {controller} sees {middle}, {middle} sees {far}, {controller} does not"
+        )
 
 
 @dataclass
-class Mute(Cut):
-    """A node hears the others and is not heard."""
+class DropOutgoing(LinkFault):
+    """A fault that drops all packets that one node sends to the other nodes."""
 
     name: ClassVar[str] = "mute"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         node = stage.node_of(self.victim)
         cut(stage, [(node, other) for other in stage.others(node)])
-        return Struck((node,), str(self.victim))
+        return FaultImpact((node,), str(self.victim))
 
 
 @dataclass
-class Deaf(Cut):
-    """A node is heard by the others and hears nothing."""
+class DropIncoming(LinkFault):
+    """A fault that drops all packets that the other nodes send to one node."""
 
     name: ClassVar[str] = "deaf"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         node = stage.node_of(self.victim)
         cut(stage, [(other, node) for other in stage.others(node)])
-        return Struck((node,), str(self.victim))
+        return FaultImpact((node,), str(self.victim))
 
 
 @dataclass
-class LeaderAlone(Cut):
-    """The busiest leader is apart from both others, and clients go on asking it: it must not commit alone."""
+class LeaderAlone(LinkFault):
+    """A fault that disconnects the busiest leader from the other nodes, but not from clients; it must not commit alone."""
 
     name: ClassVar[str] = "leader-alone"
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         node = stage.leader()
         cut(stage, [link for other in stage.others(node) for link in ((node, other), (other, node))])
-        return Struck((node,), "clients still reach it")
+        return FaultImpact((node,), "clients still reach it")
 
 
 @dataclass
 class Isolate(Fault):
-    """Off the network altogether: neither nodes nor clients reach it."""
+    """A fault that disconnects a node from all other nodes and from clients."""
 
     name: ClassVar[str] = "isolate"
     needs: ClassVar[frozenset[Ability]] = frozenset({Ability.ISOLATE})
@@ -117,10 +119,10 @@ class Isolate(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([rng.uniform(0.5, 3.0), rng.uniform(3.0, 14.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.isolate(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.rejoin(self._node)

@@ -1,4 +1,4 @@
-"""Leaderships and replicas that an operator moves with the commands, while clients use them."""
+"""Faults that move leaderships and replicas with the operator's commands while clients are active."""
 
 import random
 import subprocess
@@ -6,8 +6,8 @@ import sys
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Disorder, FaultContext, Victim
+from tests.chaos.faults.fault import Fault, FaultImpact
+from tests.chaos.stage import ClusterMisbehaved, FaultContext, Victim
 
 COMMAND_TIMEOUT_S = 60
 IN_SYNC_TIMEOUT_S = 30.0
@@ -15,7 +15,7 @@ IN_SYNC_TIMEOUT_S = 30.0
 
 @dataclass
 class Drain(Fault):
-    """A node is drained and undrained, up to three times in a row."""
+    """A fault that drains and undrains a node, up to three times in a row."""
 
     name: ClassVar[str] = "drain"
     victim: Victim
@@ -25,7 +25,7 @@ class Drain(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), times=rng.randint(1, 3))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         for _ in range(self.times - 1):
@@ -33,7 +33,7 @@ class Drain(Fault):
             self.end(stage)
         command(stage, "nodes", "drain", self._node)
         stage.wait_for(f"no leadership at the drained node {self._node}", lambda: self._leads_nothing(stage), IN_SYNC_TIMEOUT_S)
-        return Struck((self._node,), f"{self.times} times")
+        return FaultImpact((self._node,), f"{self.times} times")
 
     def end(self, stage: FaultContext) -> None:
         command(stage, "nodes", "undrain", self._node)
@@ -44,7 +44,7 @@ class Drain(Fault):
 
 @dataclass
 class Reassign(Fault):
-    """A node loses its replicas of one topic, and copies them again. With `kill`, it is killed when the copy has begun."""
+    """A fault that moves a topic's replicas off a node and back. With `kill`, the node is killed as it begins to copy."""
 
     name: ClassVar[str] = "reassign"
     victim: Victim
@@ -54,14 +54,14 @@ class Reassign(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0), victim=Victim.draw(rng), kill=rng.random() < 0.5)
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
         self._node = stage.node_of(self.victim)
         topics = sorted({place.topic for place in stage.places() if not place.topic.startswith("_")})
         self._topic = topics[self.victim.number % len(topics)]
         self._move(stage, stage.others(self._node), "--wait")
         self._wait_for_replicas(stage, stage.others(self._node))
-        return Struck((self._node,), f"{self._topic}{', then killed' if self.kill else ''}")
+        return FaultImpact((self._node,), f"{self._topic}{', then killed' if self.kill else ''}")
 
     def end(self, stage: FaultContext) -> None:
         self._move(stage, stage.target.nodes)
@@ -86,7 +86,7 @@ def command(stage: FaultContext, *words: object) -> None:
 
 
 def quorumlog(bootstrap: str, *words: object, stdin: str = "") -> str:
-    """Run the command, and return its output. Raises Disorder unless it succeeds."""
+    """Run a `quorumlog` command against the cluster, and return its output. Raises ClusterMisbehaved if it fails."""
     arguments = [*map(str, words), "--bootstrap-server", bootstrap, "--timeout", str(COMMAND_TIMEOUT_S)]
     program = [sys.executable, "-c", "from quorumlog.cli.main import main; main()"]
     try:
@@ -94,7 +94,9 @@ def quorumlog(bootstrap: str, *words: object, stdin: str = "") -> str:
             [*program, *arguments], input=stdin, capture_output=True, text=True, timeout=2 * COMMAND_TIMEOUT_S, check=False
         )
     except subprocess.TimeoutExpired:
-        raise Disorder(f"quorumlog {' '.join(arguments)} did not end") from None
+        raise ClusterMisbehaved(f"quorumlog {' '.join(arguments)} did not end") from None
     if done.returncode:
-        raise Disorder(f"quorumlog {' '.join(arguments)} ended with status {done.returncode}: {done.stdout}{done.stderr.strip()}")
+        raise ClusterMisbehaved(
+            f"quorumlog {' '.join(arguments)} ended with status {done.returncode}: {done.stdout}{done.stderr.strip()}"
+        )
     return done.stdout

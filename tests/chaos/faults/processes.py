@@ -1,17 +1,17 @@
-"""Processes that are killed, stand still, stop and start again."""
+"""Faults that kill, pause or restart node processes."""
 
 import random
 import time
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from tests.chaos.faults.fault import Fault, Struck
+from tests.chaos.faults.fault import Fault, FaultImpact
 from tests.chaos.stage import FaultContext, Victim
 
 
 @dataclass
 class Kill(Fault):
-    """SIGKILL of one node, started again after a while."""
+    """A fault that kills one node with SIGKILL, and restarts it later."""
 
     name: ClassVar[str] = "kill"
     victim: Victim
@@ -20,18 +20,18 @@ class Kill(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 4.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
 
 
 @dataclass
-class KillBoth(Fault):
-    """SIGKILL of the busiest leader and of the active controller, at once: mostly two nodes, and then no majority lives."""
+class KillLeaderAndController(Fault):
+    """A fault that kills the busiest leader and the active controller at once, which usually leaves no majority."""
 
     name: ClassVar[str] = "kill-both"
 
@@ -39,10 +39,10 @@ class KillBoth(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._nodes = tuple(sorted({stage.leader(), stage.target.active_controller()}))
         stage.target.kill(*self._nodes)
-        return Struck(self._nodes, "leader and controller")
+        return FaultImpact(self._nodes, "leader and controller")
 
     def end(self, stage: FaultContext) -> None:
         for node in self._nodes:
@@ -51,7 +51,7 @@ class KillBoth(Fault):
 
 @dataclass
 class KillAll(Fault):
-    """SIGKILL of every node at once."""
+    """A fault that kills all nodes at once with SIGKILL."""
 
     name: ClassVar[str] = "kill-all"
 
@@ -59,9 +59,9 @@ class KillAll(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         stage.target.kill(*stage.target.nodes)
-        return Struck(stage.target.nodes)
+        return FaultImpact(stage.target.nodes)
 
     def end(self, stage: FaultContext) -> None:
         for node in stage.living:
@@ -70,7 +70,7 @@ class KillAll(Fault):
 
 @dataclass
 class KillTwice(Fault):
-    """SIGKILL, a start until it is ready, and SIGKILL at once again."""
+    """A fault that kills a node, restarts it, and kills it again as soon as it is ready."""
 
     name: ClassVar[str] = "kill-twice"
     victim: Victim
@@ -79,12 +79,12 @@ class KillTwice(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         stage.target.start_node(self._node)
         stage.target.kill(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
@@ -92,7 +92,7 @@ class KillTwice(Fault):
 
 @dataclass
 class KillInStart(Fault):
-    """SIGKILL, and again while the node is starting: in the scan of its logs, in the replay of metadata, in its registration."""
+    """A fault that kills a node, and kills it again during startup: in log recovery, metadata replay or registration."""
 
     name: ClassVar[str] = "kill-in-start"
     victim: Victim
@@ -102,13 +102,13 @@ class KillInStart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), into_start_s=rng.uniform(0.1, 1.5))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.kill(self._node)
         stage.target.start_node(self._node, wait=False)
         time.sleep(self.into_start_s)
         stage.target.kill(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)
@@ -116,7 +116,7 @@ class KillInStart(Fault):
 
 @dataclass
 class Pause(Fault):
-    """SIGSTOP, and SIGCONT after a time around the session timeout: it wakes up believing what was true before."""
+    """A fault that suspends a node with SIGSTOP for about the session timeout, so that it resumes with stale state."""
 
     name: ClassVar[str] = "pause"
     victim: Victim
@@ -125,10 +125,10 @@ class Pause(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([rng.uniform(0.2, 2.5), rng.uniform(2.5, 12.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.pause(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.resume(self._node)
@@ -136,7 +136,7 @@ class Pause(Fault):
 
 @dataclass
 class Restart(Fault):
-    """A clean stop, which hands leadership over, and a start."""
+    """A fault that stops a node cleanly, so that it hands over its leaderships, and then restarts it."""
 
     name: ClassVar[str] = "restart"
     victim: Victim
@@ -145,10 +145,10 @@ class Restart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.choice([0.0, rng.uniform(0.0, 3.0)]), victim=Victim.draw(rng))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.node_of(self.victim)
         stage.target.stop_node(self._node)
-        return Struck((self._node,), str(self.victim))
+        return FaultImpact((self._node,), str(self.victim))
 
     def end(self, stage: FaultContext) -> None:
         stage.target.start_node(self._node, wait=False)

@@ -1,10 +1,10 @@
-"""What an operator does to every node in turn, and leadership that moves."""
+"""Faults that imitate rolling restarts, rolling upgrades and leadership rebalancing."""
 
 import random
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from tests.chaos.faults.fault import Fault, Struck
+from tests.chaos.faults.fault import Fault, FaultImpact
 from tests.chaos.stage import FaultContext
 
 IN_SYNC_TIMEOUT_S = 30.0
@@ -13,7 +13,7 @@ MOVE_TIMEOUT_S = 30.0
 
 @dataclass
 class RollingRestart(Fault):
-    """Every node is stopped cleanly and started, the next one as soon as the last is ready."""
+    """A fault that cleanly restarts each node in turn, as soon as the previous node is ready."""
 
     name: ClassVar[str] = "rolling-restart"
     first: int
@@ -22,19 +22,22 @@ class RollingRestart(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=0.0, first=rng.randrange(1 << 16))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         for node in in_turn(stage.living, self.first):
             stage.target.stop_node(node)
             stage.target.start_node(node)
-        return Struck(stage.living)
+        return FaultImpact(stage.living)
 
     def end(self, stage: FaultContext) -> None:
-        """Nothing is left to heal."""
+        """Do nothing, because `begin` has already restarted every node."""
 
 
 @dataclass
 class RollingUpgrade(Fault):
-    """As an upgrade is done, to the same version: each node waits until all replicas are in sync after the one before."""
+    """A fault that restarts each node in turn, as an upgrade does, after waiting until all replicas are in sync.
+
+    The version does not change.
+    """
 
     name: ClassVar[str] = "rolling-upgrade"
     first: int
@@ -43,21 +46,23 @@ class RollingUpgrade(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=0.0, first=rng.randrange(1 << 16))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         for node in in_turn(stage.living, self.first):
             stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
             stage.target.stop_node(node)
             stage.target.start_node(node)
-        return Struck(stage.living)
+        return FaultImpact(stage.living)
 
     def end(self, stage: FaultContext) -> None:
-        """Nothing is left to heal."""
+        """Do nothing, because `begin` has already restarted every node."""
 
 
 @dataclass
-class Move(Fault):
-    """Leadership goes away and comes back while nobody dies: the busiest leader hands over and stops, and once it has started
-    `leader_rebalance_interval_s` gives it back what it is preferred for."""
+class MoveLeadership(Fault):
+    """A fault that cleanly restarts the busiest leader, and waits until it leads its preferred partitions again.
+
+    The periodic rebalance (`leader_rebalance_interval_s`) moves the leaderships back.
+    """
 
     name: ClassVar[str] = "move"
 
@@ -65,21 +70,21 @@ class Move(Fault):
     def draw(cls, rng: random.Random) -> Self:
         return cls(hold_s=rng.uniform(0.0, 2.0))
 
-    def begin(self, stage: FaultContext) -> Struck:
+    def begin(self, stage: FaultContext) -> FaultImpact:
         self._node = stage.leader()
         led = sum(place.leader == self._node for place in stage.places())
         stage.target.stop_node(self._node)
         stage.target.start_node(self._node)
-        return Struck((self._node,), f"{led} partitions")
+        return FaultImpact((self._node,), f"{led} partitions")
 
     def end(self, stage: FaultContext) -> None:
-        stage.wait_for(f"leadership back at node {self._node}", lambda: self._leads_what_it_should(stage), MOVE_TIMEOUT_S)
+        stage.wait_for(f"leadership back at node {self._node}", lambda: self._leads_preferred_partitions(stage), MOVE_TIMEOUT_S)
 
-    def _leads_what_it_should(self, stage: FaultContext) -> bool:
+    def _leads_preferred_partitions(self, stage: FaultContext) -> bool:
         return all(place.leader == self._node for place in stage.places() if place.replicas[0] == self._node)
 
 
 def in_turn(nodes: tuple[int, ...], first: int) -> tuple[int, ...]:
-    """All of them, beginning with a drawn one."""
+    """Return the nodes rotated to start at index `first`, modulo their number."""
     start = first % len(nodes)
     return nodes[start:] + nodes[:start]

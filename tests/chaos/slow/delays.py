@@ -1,4 +1,4 @@
-"""Makes running nodes slow: their disks, their links to other nodes, or their whole process."""
+"""Helpers that slow down a running node's disk, its links to other nodes, or its entire process."""
 
 import os
 import shutil
@@ -19,10 +19,16 @@ STUTTER_STOPS_S, STUTTER_RUNS_S = 0.8, 0.05  # enough for the heartbeats
 
 
 class Delays:
-    """The delays of the nodes that were started with `node_command`. A node starts without any."""
+    """A controller of the artificial disk and network delays of nodes started with its `node_command`.
+
+    A node starts without any delay.
+    """
 
     def __init__(self, directory: Path) -> None:
-        """Keeps its files in a new `directory`, which the caller removes. Raises OSError if there is no C compiler."""
+        """Create `directory`, and compile the library that delays disk calls into it.
+
+        The caller removes the directory. Raises OSError if there is no C compiler.
+        """
         self._directory = directory
         directory.mkdir()
         library = directory / "disk.so"
@@ -30,14 +36,14 @@ class Delays:
         self.node_command = ("/usr/bin/env", f"LD_PRELOAD={library}", sys.executable, "-P", str(HERE / "node.py"), str(directory))
 
     def set(self, pid: int, *, sync_s: float = 0, read_s: float = 0, link_s: float = 0) -> None:
-        """Replace all delays of a node."""
+        """Set the fsync, read and link delays of the node with this process id; omitted delays become zero."""
         with (self._directory / str(pid)).open("r+b") as file:
             os.pwrite(file.fileno(), struct.pack("3d", sync_s, read_s, link_s), 0)
 
 
 @contextmanager
 def stuttering(pause: Callable[[], None], resume: Callable[[], None]) -> Iterator[None]:
-    """Within the block, a thread lets a node run only for a short time in each second."""
+    """Pause and resume a node repeatedly during the block, so that it runs only briefly in each second."""
     ended = threading.Event()
 
     def stutter() -> None:

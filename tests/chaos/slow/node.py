@@ -16,8 +16,8 @@ SYNC, READ, LINK = range(3)
 FILE_BYTES = 3 * ctypes.sizeof(ctypes.c_double)
 
 
-class Line:
-    """One direction of a connection. It makes calls after the link's delay, in their order."""
+class DelayLine:
+    """A queue for one direction of a connection, which runs callbacks in order after the link's delay."""
 
     def __init__(self, delays):
         self._delays = delays
@@ -65,13 +65,13 @@ class SlowTransport:
 
 
 def slow_link(link_class, delays):
-    """A class of connections between nodes that delays both directions. Only the handshakes of TCP and TLS are not delayed."""
+    """Return a subclass of `link_class` that delays traffic in both directions, except the TCP and TLS handshakes."""
     scratch = memoryview(bytearray(1 << 18))
 
     class SlowLink(link_class):
         def connection_made(self, transport):
-            self.incoming = Line(delays)
-            super().connection_made(SlowTransport(transport, Line(delays)))
+            self.incoming = DelayLine(delays)
+            super().connection_made(SlowTransport(transport, DelayLine(delays)))
 
         def connection_lost(self, error):
             self.incoming.call(super().connection_lost, error)

@@ -1,4 +1,4 @@
-"""The delays reach what they should, and nothing else."""
+"""Tests that the injected delays affect only fsyncs, uncached reads and links between nodes."""
 
 import asyncio
 import subprocess
@@ -53,7 +53,7 @@ def test_only_syncs_and_reads_of_missing_pages_are_slow(preload, tmp_path, call,
 
 
 class Echo:
-    """A protocol with a small buffer."""
+    """A buffered protocol that echoes the received bytes through a two-byte buffer."""
 
     def connection_made(self, transport) -> None:
         self.transport, self.buffer = transport, memoryview(bytearray(2))
@@ -65,7 +65,7 @@ class Echo:
         self.transport.write(self.buffer[:size])
 
 
-class Wire:
+class RecordingTransport:
     def __init__(self) -> None:
         self.data, self.at = b"", None
 
@@ -78,7 +78,7 @@ class Wire:
 
 def test_a_link_delays_both_directions_and_keeps_the_order_when_it_heals() -> None:
     async def main() -> None:
-        delays, wire, start = [0, 0, 1.0], Wire(), asyncio.get_running_loop().time()
+        delays, wire, start = [0, 0, 1.0], RecordingTransport(), asyncio.get_running_loop().time()
         link = slow_link(Echo, delays)()
         link.connection_made(wire)
 

@@ -1,4 +1,4 @@
-"""A voter whose syncs hang cannot learn that it was replaced. Clients must find the new leaders nevertheless."""
+"""Tests that clients find the new leader if the old one's fsyncs hang, so that it cannot learn of its replacement."""
 
 import pytest
 from confluent_kafka import Producer

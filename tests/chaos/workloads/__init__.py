@@ -1,4 +1,4 @@
-"""Work for a cluster under faults, by real client libraries, recorded so that the checker can judge it.
+"""Workloads that use real client libraries on a cluster under faults, and record a history for the checker.
 
     with HistoryWriter(path) as history:
         running = start(bootstrap, history=history, seed=7)

@@ -8,7 +8,7 @@ from quorumlog.chaos.load.values import seal
 
 
 class FakeLog:
-    """Two partitions that consumers read from."""
+    """An in-memory topic with two partitions, from which fake consumers read."""
 
     def __init__(self) -> None:
         self.records: dict[int, list[bytes]] = {0: [], 1: []}
@@ -42,17 +42,19 @@ class FakeConsumer:
         if self._log.failing > 0:
             self._log.failing -= 1
             raise ConnectionError("nobody is there")
-        found: dict[int, list[Read]] = {}
+        records: dict[int, list[Read]] = {}
         for partition, position in self._positions.items():
             values = self._log.records[partition][position : position + 7]
             if values:
-                found[partition] = [(position + index, None, value) for index, value in enumerate(values)]
+                records[partition] = [(position + index, None, value) for index, value in enumerate(values)]
                 self._positions[partition] += len(values)
-        return found
+        return records
 
     def ends(self, partitions: list[int], timeout_s: float) -> dict[int, int]:
-        told = self._log.ends_told
-        return {partition: len(self._log.records[partition]) for partition in partitions} if told is None else told
+        reported_ends = self._log.ends_told
+        return (
+            {partition: len(self._log.records[partition]) for partition in partitions} if reported_ends is None else reported_ends
+        )
 
     def close(self) -> None:
         pass

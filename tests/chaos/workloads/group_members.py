@@ -1,4 +1,4 @@
-"""Members of consumer groups, on librdkafka: each a thread, which leaves now and then and comes back as another member.
+"""Consumer group members on librdkafka, each in a thread that periodically leaves and rejoins as a new member.
 
     subscribe -> poll, process, commit what was processed, one commit at a time -> close -> ...
 
@@ -20,9 +20,9 @@ from .group_watch import GroupWatch
 POLL_S = 0.1
 RECORDS_MAX = 500
 COMMIT_EVERY_S = 0.5
-COMMIT_GIVEN_UP_S = 20.0  # nothing was heard of it
+COMMIT_GIVEN_UP_S = 20.0  # how long to wait for the response to a commit
 # An OffsetFetch that is refused as a whole (NOT_COORDINATOR) is never sent again by librdkafka 2.16, its issue 5586: the member
-# heartbeats on, reads nothing, and does not even give up what it shall. Only a fresh client helps.
+# heartbeats on, reads nothing, and does not even revoke its partitions. Only a fresh client helps.
 SILENT_S = 15.0
 LIVES_S = (6.0, 20.0)
 PAUSE_S = 0.3
@@ -30,8 +30,8 @@ ASK_EVERY_S = 0.5
 ASK_S = 3.0
 
 
-class Life:
-    """A member from its first join to its leaving. Used by one thread, which serves all callbacks as it polls."""
+class MemberSession:
+    """One consumer, from joining its group until leaving it. A single thread polls it and runs its callbacks."""
 
     def __init__(self, name: str, watch: GroupWatch, topic: str, settings: dict[str, object]) -> None:
         self._name = name
@@ -50,7 +50,7 @@ class Life:
         self._consumer.subscribe([topic], on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_revoke)
 
     def turn(self) -> None:
-        """Read for a moment, and commit when it is due."""
+        """Poll and process the available records, and commit their offsets if a commit is due."""
         # One by one: `consume` can revoke a partition and then return its records, whose commit would set the next owner back.
         for number in range(RECORDS_MAX):
             if (message := self._consumer.poll(0.0 if number else POLL_S)) is None or self._has_stale_records:
@@ -93,7 +93,10 @@ class Life:
             self._pending = None
 
     def _on_commit(self, error: KafkaError | None, places: list[TopicPartition]) -> None:
-        """One is under way at most, so it is that one. What failed may have been stored."""
+        """Record the pending commit as accepted if it succeeded.
+
+        At most one commit is in flight. A failed commit may still have been stored.
+        """
         pending, self._pending = self._pending, None
         if pending is None or error is not None or any(place.error is not None for place in places):
             return
@@ -109,7 +112,10 @@ class Life:
         self._watch.told(self._name, keys)
 
     def _on_revoke(self, _consumer: Consumer, places: list[TopicPartition]) -> None:
-        """Also when they are lost: another may have them for long."""
+        """Forget the state of revoked or lost partitions, and record that this member no longer owns them.
+
+        Another member may have owned a lost partition for a long time already.
+        """
         keys = _keys(places)
         # If librdkafka 2.16 is looking up the first offset of a partition when that is revoked, it fetches the partition anyway.
         # When the partition is assigned again, `poll` may return these records, whatever is committed. Only a fresh client helps.
@@ -126,7 +132,10 @@ def _keys(places: list[TopicPartition]) -> list[Key]:
 
 
 class GroupMember(threading.Thread):
-    """Owned by `Running`, which starts it and ends it with `finish`."""
+    """A thread that consumes as a group member, and periodically rejoins as a new member unless `stays` is set.
+
+    `Running` starts it, and ends it with `finish`.
+    """
 
     def __init__(
         self, place: int, watch: GroupWatch, topic: str, settings: dict[str, object], *, stays: bool, rng: random.Random
@@ -142,7 +151,7 @@ class GroupMember(threading.Thread):
         self._ending = threading.Event()
 
     def finish(self) -> None:
-        """Leave for good."""
+        """Signal the thread to leave the group and end."""
         self._ending.set()
 
     def run(self) -> None:
@@ -157,7 +166,7 @@ class GroupMember(threading.Thread):
 
     def _live(self, name: str) -> None:
         until = float("inf") if self._stays else time.monotonic() + self._rng.uniform(*LIVES_S)
-        life = Life(name, self._watch, self._topic, self._settings)
+        life = MemberSession(name, self._watch, self._topic, self._settings)
         try:
             while not (self._ending.is_set() or life.is_broken or time.monotonic() > until):
                 life.turn()
@@ -165,8 +174,8 @@ class GroupMember(threading.Thread):
             life.close()
 
 
-class Asker(threading.Thread):
-    """Somebody outside the group, who asks again and again what it has committed. Owned as a member is."""
+class CommittedOffsetPoller(threading.Thread):
+    """A thread that repeatedly fetches a group's committed offsets without joining it. `Running` starts and ends it."""
 
     def __init__(self, watch: GroupWatch, settings: dict[str, object]) -> None:
         super().__init__(name=f"asker of {watch.name}", daemon=True)
@@ -194,10 +203,10 @@ class Asker(threading.Thread):
         asked_at = self._watch.now()
         wanted = [TopicPartition(topic, number) for topic, number in self._watch.keys]
         try:
-            found = consumer.committed(wanted, timeout=ASK_S)
-        except KafkaException:  # nobody answers for now
+            committed = consumer.committed(wanted, timeout=ASK_S)
+        except KafkaException:  # the coordinator is unavailable
             return
-        for place in found:
+        for place in committed:
             if place.error is None:
                 offset = max(place.offset, -1)
-                self._watch.told_committed((place.topic, place.partition), place.metadata or "", offset, asked_at)
+                self._watch.on_offset_fetched((place.topic, place.partition), place.metadata or "", offset, asked_at)

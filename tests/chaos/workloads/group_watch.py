@@ -1,12 +1,12 @@
-"""What the members of one consumer group were given, read and committed, judged as they go on, as the simulator judges its own.
+"""Checks a consumer group's assignments, reads and commits during a run, by the same rules as the simulator.
 
-A member owns a partition from the callback that assigns it until the one that takes it away. An accepted commit shows that it
-still owned, when it sent it, all that it had. So two members own a partition at once if both have commits accepted after the
-second one was assigned it. (Generations are no client's to tell.) Every commit carries a token, by which it is known again.
+A member owns a partition from the assign callback until the revoke callback. An accepted commit proves that the member still
+owned all its partitions when it sent the commit. So two members own a partition at once if both have commits accepted after the
+second was assigned it. (Clients do not expose generations.) Each commit carries a token that identifies it.
 
-A commit that was answered late may have been sent twice: to a coordinator that was cut off, in whose connection it still is, and
-to the next one. When the network heals the first copy arrives, perhaps at a node that coordinates the group again, and sets it
-back: OffsetCommit has no sequence that would tell. So such a commit may be there again at any later time.
+A commit with a late response may have been sent twice: to a disconnected coordinator, and to its successor. When the network
+heals, the first copy can reach a node that is the coordinator again, and move the offset back, because OffsetCommit has no
+sequence number. So such a commit may reappear at any later time.
 """
 
 import threading
@@ -19,13 +19,13 @@ from tests.sim.invariants.groups import EVERYBODY, GroupBook, Key
 from tests.sim.invariants.sight import Violation
 
 COMPLAINTS_MAX = 20
-RESENT_AFTER_S = 1.5  # of its answer; one that nothing held up takes milliseconds
-LONG_AGO = -1.0  # nobody knows when a member asked for what it was assigned
+RESENT_AFTER_S = 1.5  # a slower commit may have been resent; a normal one takes milliseconds
+LONG_AGO = -1.0  # the time at which a member requested its assignment is unknown
 
 
 @dataclass(frozen=True, slots=True)
 class GroupCounts:
-    """`assigned`: how often a partition was given to somebody; `commits`: requests that were accepted."""
+    """The numbers of partition assignments, processed records and accepted commits in one consumer group."""
 
     assigned: int
     processed: int
@@ -33,7 +33,7 @@ class GroupCounts:
 
 
 class GroupWatch:
-    """Shared by the members of a group; any thread may use it."""
+    """A thread-safe checker to which the members of one consumer group report their assignments, reads and commits."""
 
     def __init__(self, name: str, topic: str, partitions: int, now: Callable[[], float]) -> None:
         self.name = name
@@ -57,24 +57,26 @@ class GroupWatch:
     # --- owning
 
     def told(self, member: str, keys: Iterable[Key]) -> None:
-        """It is assigned these too, and asks next where the group has been in them."""
+        """Record that the partitions were added to the member's assignment, before it fetches their committed offsets."""
         with self._lock:
             for key in keys:
                 self._assigned += 1
                 self._begins_from[member, key] = self._acknowledged.get(key, 0)
                 self._places.pop((member, key), None)
-                told = partial(self._book.on_told, member, [key], node_id=EVERYBODY, asked_at=LONG_AGO, now=self.now())
+                told = partial(
+                    self._book.on_partitions_granted, member, [key], node_id=EVERYBODY, asked_at=LONG_AGO, now=self.now()
+                )
                 self._judge(told)
 
     def given_up(self, member: str, keys: Iterable[Key] | None = None) -> None:
-        """None: it has nothing any more."""
+        """Record that the member no longer owns these partitions, or any partition if `keys` is None."""
         with self._lock:
             self._book.on_given_up(member, keys)
 
     # --- reading
 
     def processed(self, member: str, key: Key, records: Iterable[tuple[int, str]]) -> None:
-        """Offsets and names, in the order in which they came."""
+        """Record the (offset, name) pairs that the member read from a partition, and check that the offsets are consecutive."""
         with self._lock:
             for offset, name in records:
                 self._check_place(member, key, offset)
@@ -96,7 +98,7 @@ class GroupWatch:
     # --- committing
 
     def committing(self, token: str, offsets: Mapping[Key, int]) -> float:
-        """It is about to be sent; when that is."""
+        """Record that a commit is about to be sent, and return the current time."""
         with self._lock:
             now = self.now()
             for key, offset in offsets.items():
@@ -112,15 +114,15 @@ class GroupWatch:
                     self._resent.setdefault(key, {})[token] = offset
                 self._book.on_committed(key, token, generation=-1, asked_at=asked_at, now=self.now())
                 self._acknowledged[key] = max(self._acknowledged.get(key, 0), offset)
-            self._judge(lambda: self._book.on_shown(member, node_id=EVERYBODY, asked_at=asked_at))
+            self._judge(lambda: self._book.on_ownership_confirmed(member, node_id=EVERYBODY, asked_at=asked_at))
 
     def is_committed(self, key: Key) -> bool:
-        """Whether a commit of this partition was accepted."""
+        """Return whether the coordinator has accepted any commit for this partition."""
         with self._lock:
             return key in self._acknowledged
 
-    def told_committed(self, key: Key, token: str, offset: int, asked_at: float) -> None:
-        """What the coordinator says when it is asked; an empty token and -1 for nothing."""
+    def on_offset_fetched(self, key: Key, token: str, offset: int, asked_at: float) -> None:
+        """Check a committed offset that the coordinator has returned. An empty token and offset -1 mean no commit."""
         with self._lock:
             if token in self._resent.get(key, {}):
                 return
@@ -129,7 +131,7 @@ class GroupWatch:
     # --- the end
 
     def missing(self, ends: Mapping[Key, int]) -> str | None:
-        """What is not processed, or not committed."""
+        """Describe the first partition that is not processed and committed up to its end offset, or return None."""
         with self._lock:
             for key, end in ends.items():
                 if (done := self._book.processed_to.get(key, 0)) < end:
@@ -139,13 +141,13 @@ class GroupWatch:
         return None
 
     def finish(self) -> list[str]:
-        """All complaints."""
+        """Run the final checks, and return a message for each violation in the group."""
         with self._lock:
             self._judge(self._book.finish)
             return [f"group {self.name}: {complaint}" for complaint in self.complaints]
 
     def unprocessed(self, operations: Iterable[Operation]) -> list[str]:
-        """Acknowledged records of the history that no member has seen."""
+        """Return a failure message, in a list, if the history has acknowledged records that no member has processed."""
         keys = {_named(key) for key in self.keys}
         missed = [
             f"{step.value} of {step.key}"

@@ -1,4 +1,4 @@
-"""Consumer groups of both protocols, each on a topic that producers write to."""
+"""The chaos workload of consumer groups: one with the classic protocol, and one with the consumer protocol."""
 
 import random
 import time
@@ -11,7 +11,7 @@ from quorumlog.chaos.load.hanging import close
 from quorumlog.chaos.load.settings import CLASSIC, CONSUMER, member_settings
 from tests.sim.invariants.groups import Key
 
-from .group_members import Asker, GroupMember
+from .group_members import CommittedOffsetPoller, GroupMember
 from .group_watch import GroupWatch
 
 LOOK_EVERY_S = 0.1
@@ -20,7 +20,10 @@ ENDS_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class GroupKind:
-    """`protocol` as librdkafka has it; `reads` is one of `kinds.py`."""
+    """The definition of a workload group: librdkafka's group protocol, the topic kind that it reads, and its size.
+
+    `reads` names a kind in `kinds.py`.
+    """
 
     protocol: str
     reads: str
@@ -31,7 +34,10 @@ GROUPS = (GroupKind(CLASSIC, "unkeyed"), GroupKind(CONSUMER, "keyed"))
 
 
 class Group:
-    """Owned by `Running`. The first member stays, the others come and go; somebody outside asks what is committed."""
+    """A consumer group under test, with one permanent member, members that rejoin, and a poller of committed offsets.
+
+    `Running` owns it.
+    """
 
     def __init__(
         self, kind: GroupKind, topic: str, *, bootstrap: str, partitions: int, rng: random.Random, now: Callable[[], float]
@@ -44,10 +50,16 @@ class Group:
             GroupMember(place, self.watch, topic, self._settings, stays=place == 0, rng=random.Random(rng.getrandbits(64)))
             for place in range(kind.members)
         )
-        self.threads: list[GroupMember | Asker] = [*members, Asker(self.watch, member_settings(bootstrap, name, CLASSIC))]
+        self.threads: list[GroupMember | CommittedOffsetPoller] = [
+            *members,
+            CommittedOffsetPoller(self.watch, member_settings(bootstrap, name, CLASSIC)),
+        ]
 
     def read_to_the_end(self, deadline: float) -> list[str]:
-        """Wait, up to a moment of `time.monotonic`, until all there is is processed and committed; what is missing."""
+        """Wait until the group has processed and committed all records, and return failure messages if it does not.
+
+        `deadline` is a value of `time.monotonic`.
+        """
         missing: str | None = "the ends of its partitions are not known"
         ends: dict[Key, int] = {}
         while missing is not None and time.monotonic() < deadline:
@@ -61,7 +73,7 @@ class Group:
             thread.finish()
 
     def _ends(self) -> dict[Key, int]:
-        """Empty while nobody says it."""
+        """Return the end offset of each of the group's partitions, or an empty dictionary if a request fails."""
         consumer = Consumer(self._settings)
         try:
             return {key: consumer.get_watermark_offsets(TopicPartition(*key), timeout=ENDS_S)[1] for key in self.watch.keys}

@@ -1,4 +1,4 @@
-"""The kinds of workload: which clients send what to a topic, and which ones read it.
+"""The kinds of chaos workload, each of which defines the producers and readers of one topic.
 
 - `unkeyed`: acks=all, one attempt a record, nothing idempotent. A batch goes to several keys.
 - `idempotent`: acks=all, idempotent, as many attempts as it takes. One client has a process for each key, which nothing but the
@@ -38,7 +38,7 @@ class Kind:
 
 
 def _mixed(count: int) -> Sources:
-    """So many processes that send to every partition."""
+    """Return a factory of record sources for `count` processes that each send to every partition."""
     return lambda partitions, rng: [unkeyed(random.Random(rng.random()), range(partitions)) for _ in range(count)]
 
 
@@ -47,7 +47,7 @@ def _one_each(partitions: int, rng: random.Random) -> list[Iterator[Piece]]:
 
 
 def _share(first: int, count: int, of: int) -> Sources:
-    """Processes `first` to `first + count` of `of`, who share the keys among them."""
+    """Return a factory of record sources for `count` processes from index `first`, out of `of` that split the keys."""
 
     def sources(partitions: int, _rng: random.Random) -> list[Iterator[Piece]]:
         return [_keys_of(partitions, share, of) for share in range(first, first + count)]

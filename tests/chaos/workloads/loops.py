@@ -1,4 +1,4 @@
-"""An event loop that runs only while its thread waits for something."""
+"""A helper that runs a coroutine from synchronous code, on an event loop that is otherwise stopped."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -8,9 +8,9 @@ T = TypeVar("T")
 
 
 def run_bounded(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
-    """Raises what the work raises, and TimeoutError when it takes too long.
+    """Run a coroutine on `loop`, and return its result, or raise TimeoutError after `timeout_s`.
 
-    Nobody cancels the work from outside, yet aiokafka hands on the cancellation of a task of its own.
+    A cancellation also becomes a TimeoutError, because aiokafka leaks the cancellation of its own tasks.
     """
     try:
         return loop.run_until_complete(asyncio.wait_for(work, timeout_s))

@@ -1,4 +1,4 @@
-"""Consumers of kafka-python and aiokafka for the load."""
+"""Adapters that let the chaos workloads consume with kafka-python and aiokafka."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping
@@ -40,15 +40,15 @@ class KafkaPythonConsumer:
 
     def ends(self, partitions: list[int], timeout_s: float) -> dict[int, int]:
         places = [kafka.TopicPartition(self._topic, partition) for partition in partitions]
-        found = self._consumer.end_offsets(places, timeout_ms=int(timeout_s * 1000))
-        return {place.partition: end for place, end in found.items()}
+        end_offsets = self._consumer.end_offsets(places, timeout_ms=int(timeout_s * 1000))
+        return {place.partition: end for place, end in end_offsets.items()}
 
     def close(self) -> None:
         self._consumer.close(autocommit=False, timeout_ms=int(REQUEST_S * 1000))
 
 
 class AiokafkaConsumer:
-    """Its loop runs while it is polled."""
+    """A synchronous adapter for aiokafka's consumer, whose event loop runs only during method calls."""
 
     def __init__(self, bootstrap: str, topic: str, *, committed: bool = False) -> None:
         self._topic = topic
@@ -83,13 +83,13 @@ class AiokafkaConsumer:
             self._consumer.seek(aiokafka.TopicPartition(self._topic, partition), offset)
 
     def poll(self, timeout_s: float) -> dict[int, list[Read]]:
-        found = self._consumer.getmany(timeout_ms=int(timeout_s * 1000), max_records=RECORDS_MAX)
-        return _by_partition(self._run(found, timeout_s + REQUEST_S))
+        fetching = self._consumer.getmany(timeout_ms=int(timeout_s * 1000), max_records=RECORDS_MAX)
+        return _by_partition(self._run(fetching, timeout_s + REQUEST_S))
 
     def ends(self, partitions: list[int], timeout_s: float) -> dict[int, int]:
         places = [aiokafka.TopicPartition(self._topic, partition) for partition in partitions]
-        found = self._run(self._consumer.end_offsets(places), timeout_s)
-        return {place.partition: end for place, end in found.items()}
+        end_offsets = self._run(self._consumer.end_offsets(places), timeout_s)
+        return {place.partition: end for place, end in end_offsets.items()}
 
     def close(self) -> None:
         try:
@@ -103,7 +103,9 @@ class AiokafkaConsumer:
 
 def _by_partition(polled: Mapping[Any, list[Any]]) -> dict[int, list[Read]]:
     return {
-        place.partition: [(one.offset, one.key, one.value) for one in records] for place, records in polled.items() if records
+        place.partition: [(record.offset, record.key, record.value) for record in records]
+        for place, records in polled.items()
+        if records
     }
 
 

@@ -1,4 +1,4 @@
-"""Producers of kafka-python and aiokafka for the load.
+"""Adapters that let the chaos workloads produce with kafka-python and aiokafka.
 
 kafka-python obeys `retries=0`. aiokafka always retries, and is used with idempotence only.
 """
@@ -32,7 +32,10 @@ ANSWERS_MAX = 100  # taken from a queue before the thread looks at something els
 
 
 class KafkaPythonProducer:
-    """It answers from a thread of its own: answers wait in a queue for `poll`. They are at most as many as was sent."""
+    """An adapter for kafka-python's producer, which queues delivery results from the sender thread until `poll`.
+
+    The queue holds at most one result per sent record.
+    """
 
     def __init__(self, bootstrap: str, topic: str, *, idempotent: bool) -> None:
         self._topic = topic
@@ -88,7 +91,7 @@ class KafkaPythonProducer:
 
 
 class AiokafkaProducer:
-    """Its loop runs while it is polled."""
+    """A synchronous adapter for aiokafka's producer, whose event loop runs only during method calls."""
 
     def __init__(self, bootstrap: str, topic: str, *, idempotent: bool) -> None:
         assert idempotent, "aiokafka tries again in any case"

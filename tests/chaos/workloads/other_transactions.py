@@ -1,4 +1,4 @@
-"""The transactional producer of aiokafka for the load."""
+"""An adapter that lets the chaos workloads run transactions with aiokafka."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ CLOSE_S = 1.0
 
 
 class AiokafkaTransactions:
-    """Its loop runs while it is used."""
+    """A synchronous adapter for aiokafka's transactional producer, whose event loop runs only during method calls."""
 
     def __init__(self, bootstrap: str, topic: str, transactional_id: str, *, timeout_s: float) -> None:
         self._topic = topic
@@ -65,7 +65,10 @@ class AiokafkaTransactions:
             self._run(asyncio.wait(self._sent, timeout=CALL_S), 2 * CALL_S)
 
     def commit(self) -> Outcome:
-        """The library would commit what is left of a transaction of which a record failed."""
+        """Commit the transaction only if all its records were acknowledged, and return the outcome.
+
+        aiokafka itself would commit the remaining records after one has failed.
+        """
         if self._sent:
             self._run(asyncio.wait(self._sent, timeout=END_S), 2 * END_S)
         if any(not sent.done() or sent.cancelled() or sent.exception() is not None for sent in self._sent):
@@ -89,7 +92,7 @@ class AiokafkaTransactions:
         self._loop.close()
 
     async def _stop(self) -> None:
-        """Without the wait for what cannot be sent."""
+        """Cancel the producer's tasks, and close its connections without waiting for unsent records."""
         others = asyncio.all_tasks() - {asyncio.current_task()}
         for task in others:
             task.cancel()

@@ -20,7 +20,10 @@ VERDICTS = {"accept": 0.975, "release": 0.02, "reject": 0.005}
 
 
 class QueueMember(threading.Thread):
-    """Works until `finish`. After `life_s` it closes its client, possibly with unacknowledged records, and makes another."""
+    """A thread that consumes as a share group member until `finish`, and records its operations in a history.
+
+    After about `life_s` it replaces its client, possibly leaving records unacknowledged.
+    """
 
     def __init__(
         self,

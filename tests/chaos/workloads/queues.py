@@ -1,4 +1,4 @@
-"""Share groups with dead letters. The checker judges them by the history."""
+"""The chaos workload of share groups with dead-letter topics, which the checker verifies from the history."""
 
 import contextlib
 import random
@@ -25,7 +25,7 @@ STALL_S = 20.0  # a group that still advances gets more time: a quarter of the r
 
 
 class Queue:
-    """One group and its topic of dead letters, which the constructor creates."""
+    """A share group under test, with a dead-letter topic that the constructor creates."""
 
     def __init__(self, bootstrap: str, topic: str, record: Ledger, *, partitions: int, replicas: int, is_ordered: bool) -> None:
         group = f"{'ordered' if is_ordered else 'unordered'}-{topic}"
@@ -39,7 +39,7 @@ class Queue:
         configure_group(bootstrap, group, settings | ({"share.ordering": "key"} if is_ordered else {}))
 
     def add_members(self, rng: random.Random) -> None:
-        """One that stays and has the client's default settings, and one that comes and goes."""
+        """Add two members to the group: a permanent one with default settings, and one that periodically reconnects."""
         prepare()
         record = self._ledger
         for traits in ({"has_defaults": True}, {"life_s": LIFE_S}):
@@ -49,7 +49,10 @@ class Queue:
             )
 
     def read_to_the_end(self, deadline: float) -> list[str]:
-        """Wait until the group has no lag, up to a moment of `time.monotonic`, and read its dead letters. Returns complaints."""
+        """Wait until the share group has no lag, add its dead-letter records to the history, and return any failure messages.
+
+        `deadline` is a value of `time.monotonic`, and is extended while the lag shrinks.
+        """
         invoked, group, topic = self._ledger.now(), self.subscription.group, self.subscription.topic
         least = float("inf")
         while (lags := self.lags()) != [0] * self._partitions:
@@ -61,7 +64,9 @@ class Queue:
         keys, process = tuple(f"{topic}-{number}" for number in range(self._partitions)), self._ledger.new_process()
         self._ledger.write(Operation(process, "drained", invoked, self._ledger.now(), Outcome.OK, keys=keys, group=group))
         invoked, client = self._ledger.now(), Confluent(self.subscription.bootstrap)
-        letters = tuple(_named_by(one) for _, one in client.consume(self._letters, 0, client.ends(self._letters, 0)[1], 0))
+        letters = tuple(
+            _original_record(message) for _, message in client.consume(self._letters, 0, client.ends(self._letters, 0)[1], 0)
+        )
         self._ledger.write(Operation(process, "dead", invoked, self._ledger.now(), Outcome.OK, group=group, records=letters))
         return []
 
@@ -70,25 +75,29 @@ class Queue:
             thread.finish()
 
     def lags(self) -> list[int]:
-        """Of the partitions. Empty if no node responds as the coordinator."""
+        """Return the group's lag in each partition, or an empty list if no node responds as its coordinator."""
         topics = [{"topic_name": self.subscription.topic, "partitions": list(range(self._partitions))}]
         groups = [{"group_id": self.subscription.group, "topics": topics}]
         for address in self.subscription.bootstrap.split(","):
             with contextlib.suppress(OSError), RawConnection(address) as node:
-                (found,) = node.ask("describe_share_group_offsets", 1, groups=groups).groups
-                if not found.error_code:
-                    return [-1 if one.error_code else one.lag for topic in found.topics for one in topic.partitions]
+                (description,) = node.ask("describe_share_group_offsets", 1, groups=groups).groups
+                if not description.error_code:
+                    return [
+                        -1 if partition.error_code else partition.lag
+                        for topic in description.topics
+                        for partition in topic.partitions
+                    ]
         return []
 
 
-def _named_by(letter: Message) -> Queued:
+def _original_record(letter: Message) -> Queued:
     origin = {name.removeprefix("__dlq.errors."): value.decode() for name, value in letter.headers}
     key = f"{origin['topic']}-{origin['partition']}"
     return Queued(key, int(origin["offset"]), name_in(letter.key, letter.value), int(origin["delivery.count"]))
 
 
 def queue_counts(operations: Iterable[Operation]) -> dict[str, dict[str, int]]:
-    """For "ordered" and "unordered": the records in the ok operations of each kind."""
+    """Count the records in successful operations by operation kind, for the "ordered" and the "unordered" share group."""
     counts: dict[str, Counter[str]] = {}
     for operation in operations:
         if operation.group is not None and operation.records and operation.outcome is Outcome.OK:

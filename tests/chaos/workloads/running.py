@@ -1,4 +1,4 @@
-"""Starts the clients of a run, and ends them."""
+"""Creates the topics of a chaos run, and starts and stops its clients."""
 
 import functools
 import random
@@ -19,7 +19,7 @@ from quorumlog.checker.history import HistoryWriter, Operation
 from tests.support.events import create_topic
 from tests.support.waiting import wait_until
 
-from .group_members import Asker, GroupMember
+from .group_members import CommittedOffsetPoller, GroupMember
 from .group_watch import GroupCounts
 from .groups import GROUPS, Group, GroupKind
 from .kinds import KINDS, Kind
@@ -42,13 +42,13 @@ READERS = {
 }
 WORKLOADS = (*KINDS, TRANSACTIONAL)
 
-Client = Sender | Reader | GroupMember | Asker | Transactor | Mover | QueueMember
+Client = Sender | Reader | GroupMember | CommittedOffsetPoller | Transactor | Mover | QueueMember
 
 __all__ = ["KINDS", "WORKLOADS", "Running", "WorkloadError", "start"]
 
 
 class WorkloadError(Exception):
-    """A cluster that was healed did not answer, or could not be read to the end, or a client of ours broke; says which."""
+    """A workload failure: the healed cluster did not respond or could not be read to the end, or a test client crashed."""
 
 
 def start(
@@ -62,25 +62,25 @@ def start(
     groups: Sequence[GroupKind] = GROUPS,
     records_per_s: float = RECORDS_PER_S,
 ) -> "Running":
-    """Make a topic for each kind (all of WORKLOADS by default, of which `transactional` has two) on a healthy cluster and set its
-    clients to work, and groups on them.
+    """Create the topics of the given workload kinds on a healthy cluster, and start their clients and groups.
 
-    `seed` draws what is sent, how fast, and how readers wander; the topics' names are new each time. `records_per_s` is for
-    all kinds together. Raises TimeoutError if the topics are not led within 30 s, and what confluent-kafka raises if the
-    cluster refuses them.
+    `kinds` defaults to all of WORKLOADS. Each kind has one topic, except `transactional`, which has two. `seed` determines the
+    records, their timing and the readers' seeks; topic names are new each time. `records_per_s` is the total for all kinds.
+
+    Raises TimeoutError if a partition has no leader within 30 s, and confluent-kafka's error if the cluster refuses a topic.
     """
     names = kinds or WORKLOADS
-    mark = secrets.token_hex(3)
-    topics = {f"{name}-{mark}": KINDS[name] for name in names if name in KINDS}
-    transactional = {name: f"{name}-{mark}" for name in (TRANSACTIONAL, MOVED) if TRANSACTIONAL in names}
-    everything = [*topics, *transactional.values()]
-    for topic in everything:
+    suffix = secrets.token_hex(3)
+    topics = {f"{name}-{suffix}": KINDS[name] for name in names if name in KINDS}
+    transactional = {name: f"{name}-{suffix}" for name in (TRANSACTIONAL, MOVED) if TRANSACTIONAL in names}
+    all_topics = [*topics, *transactional.values()]
+    for topic in all_topics:
         config = {"min.insync.replicas": str(min(2, replication_factor)), "segment.bytes": str(SEGMENT_BYTES)}
         config |= {"retention.ms": "-1", "retention.bytes": "-1"}
         create_topic(bootstrap, topic, partitions=partitions, replicas=replication_factor, config=config)
-    _wait_led(bootstrap, everything, partitions)
+    _wait_led(bootstrap, all_topics, partitions)
     timed = [f"{topic}-{number}" for topic, kind in topics.items() if kind.is_timed for number in range(partitions)]
-    running = Running(Ledger(history, timed=timed), everything)
+    running = Running(Ledger(history, timed=timed), all_topics)
     for topic, kind in topics.items():
         running.add(kind, topic, bootstrap=bootstrap, partitions=partitions, seed=seed, records_per_s=records_per_s / len(topics))
     for group in groups:
@@ -99,14 +99,14 @@ def _wait_led(bootstrap: str, topics: list[str], partitions: int) -> None:
 
     def all_have_leaders() -> bool:
         known = admin.list_topics(timeout=LED_WITHIN_S).topics
-        leaders = [one.leader for topic in topics if topic in known for one in known[topic].partitions.values()]
+        leaders = [partition.leader for topic in topics if topic in known for partition in known[topic].partitions.values()]
         return len(leaders) == partitions * len(topics) and min(leaders) >= 0
 
     wait_until(all_have_leaders, f"all partitions of {topics} have a leader", timeout_s=LED_WITHIN_S, raises=TimeoutError)
 
 
 class Running:
-    """Clients at work. Owned by who called `start`, and ended by `finish`."""
+    """The running clients of a chaos workload. The caller of `start` must end them with `finish`."""
 
     def __init__(self, record: Ledger, topics: list[str]) -> None:
         self.topics = topics
@@ -118,7 +118,7 @@ class Running:
         self._transactions: TransactionalWork | None = None
 
     def add(self, kind: Kind, topic: str, *, bootstrap: str, partitions: int, seed: int, records_per_s: float) -> None:
-        """One kind's clients, which `begin` starts."""
+        """Create the producers and readers of one workload kind; `begin` starts them."""
         sources = [
             sending.sources(partitions, random.Random(f"{seed} {kind.name} {index}"))
             for index, sending in enumerate(kind.sending)
@@ -150,19 +150,19 @@ class Running:
             )
 
     def add_group(self, kind: GroupKind, topic: str, *, bootstrap: str, partitions: int, seed: int) -> None:
-        """One group's members, which `begin` starts."""
+        """Create the members of a consumer group that reads the topic; `begin` starts them."""
         rng = random.Random(f"{seed} {kind.protocol} group")
         self._groups.append(Group(kind, topic, bootstrap=bootstrap, partitions=partitions, rng=rng, now=self._ledger.now))
 
     def add_queues(self, topic: str, *, bootstrap: str, partitions: int, replicas: int, seed: int) -> None:
-        """Two share groups, whose members `begin` starts."""
+        """Create an ordered and an unordered share group that read the topic; `begin` starts their members."""
         for is_ordered in (False, True):
             queue = Queue(bootstrap, topic, self._ledger, partitions=partitions, replicas=replicas, is_ordered=is_ordered)
             queue.add_members(random.Random(f"{seed} queue {is_ordered}"))
             self._queues.append(queue)
 
     def add_transactions(self, topics: dict[str, str], *, bootstrap: str, partitions: int, seed: int) -> None:
-        """Writers and movers, which `begin` starts, and readers of both topics."""
+        """Create the clients that write, copy and read the two transactional topics; `begin` starts them."""
         work = TransactionalWork(
             topics, self._ledger, bootstrap=bootstrap, partitions=partitions, seed=seed, writers=WRITERS, readers=READERS
         )
@@ -175,35 +175,34 @@ class Running:
 
     @property
     def started(self) -> float:
-        """`time.monotonic` at the zero of the history's times."""
+        """The value of `time.monotonic` that corresponds to time 0 in the history."""
         return self._ledger.started
 
     @property
     def counts(self) -> Counts:
-        """Of all operations that have ended."""
+        """The numbers of records sent, acknowledged, failed and read in the operations completed so far."""
         return self._ledger.counts
 
     @property
     def acks(self) -> Marks:
-        """When records were acknowledged, in the history's time: of each key of the timed kinds (`kinds.py`)."""
+        """The acknowledgment times, on the history's clock, for each partition of the timed workloads (`kinds.py`)."""
         return self._ledger.acks
 
     @property
     def reads(self) -> Marks:
-        """When records were read, of the same keys."""
+        """The times at which records were read, for each partition of the timed workloads."""
         return self._ledger.reads
 
     @property
     def waits(self) -> Waits:
-        """How long sends took, of the same keys."""
+        """The send latencies for each partition of the timed workloads."""
         return self._ledger.waits
 
     def finish(self, timeout_s: float) -> None:
-        """Send no more, wait for every answer, then let each reader start over and read to the end of what there is, and each
-        group go on to that end.
+        """Stop sending, wait for all responses, and let the readers reread all records and the groups reach the log end.
 
-        Takes `timeout_s` and a few seconds for the clients to close at most. Raises WorkloadError; the history is as complete as
-        can be even then.
+        Takes at most `timeout_s`, plus a few seconds to close the clients. Raises WorkloadError, but leaves the history as
+        complete as possible even then.
         """
         now = time.monotonic()
         sent_by, read_by = now + timeout_s * SENDING_SHARE, now + timeout_s
@@ -221,21 +220,22 @@ class Running:
             group.leave()
         complaints += join([thread for group in self._all_groups for thread in group.threads], read_by + CLOSE_S)
         complaints += [complaint for group in self._groups for complaint in group.watch.finish()]
-        complaints += [f"{one.name}: {one.unanswered} records had no answer" for one in self._senders if one.unanswered]
-        complaints += [f"{one.name}: behind the end by {one.missing}" for one in self._readers if one.missing]
-        complaints += [f"{one.name}: {one.fallen}" for one in self._readers if one.fallen]
+        complaints += [
+            f"{client.name}: {client.unanswered} records had no answer" for client in self._senders if client.unanswered
+        ]
+        complaints += [f"{client.name}: behind the end by {client.missing}" for client in self._readers if client.missing]
+        complaints += [f"{client.name}: {client.fallen}" for client in self._readers if client.fallen]
         if complaints:
             raise WorkloadError("; ".join(complaints))
 
     def unprocessed(self, operations: Sequence[Operation]) -> list[str]:
-        """Records of the history that were acknowledged, and that a group which reads them never processed; and those that were
-        not moved exactly once."""
+        """Return failure messages for acknowledged records that a group never processed, or that were not copied exactly once."""
         unprocessed = [complaint for group in self._groups for complaint in group.watch.unprocessed(operations)]
         return unprocessed + (self._transactions.unmoved(operations) if self._transactions is not None else [])
 
     @property
     def group_counts(self) -> dict[str, GroupCounts]:
-        """By protocol."""
+        """Each consumer group's counts of assignments, processed records and commits, by group protocol."""
         return {group.protocol: group.watch.counts for group in self._groups}
 
     @property

@@ -1,4 +1,4 @@
-"""librdkafka's share consumer, in this process or in one of its own.
+"""Wrappers that run librdkafka's share consumer in this process or in a child process.
 
 librdkafka 2.16 fails an assertion if a request fails after its share session was cleared, as by `close`. That is a crash of the
 client: its acknowledgments have an unknown outcome, and the member makes a new one.
@@ -44,14 +44,14 @@ class ShareClient:
         return [self._queued(message) for message in self._messages]
 
     def acknowledge(self, verdicts: list[str]) -> dict[str, Outcome]:
-        """Send one verdict for each record of the last poll, and return the outcomes by key."""
+        """Accept, release or reject each record of the last poll as `verdicts` says, and return the outcome by partition."""
         with _unusable_after_errors():
             for message, verdict in zip(self._messages, verdicts, strict=True):
                 self._consumer.acknowledge(message, AcknowledgeType[verdict.upper()])
             return _outcomes(self._consumer.commit_sync(COMMIT_S))
 
     def close(self) -> list[str]:
-        """Leave the group, and return the calls that this process has abandoned."""
+        """Leave the group, and return the names of the hung client calls that this process has abandoned."""
         hanging.close(self._consumer)
         return hanging.abandoned
 
@@ -64,7 +64,7 @@ class ShareClient:
 
 
 class IsolatedShareClient(IsolatedClient):
-    """A `ShareClient` in a process of its own."""
+    """A proxy for a `ShareClient` in a child process, so that a crash of librdkafka does not end the test."""
 
     def __init__(self, connect: Callable[[], ShareClient]) -> None:
         super().__init__(connect, ASSERTION)
@@ -90,7 +90,7 @@ def _unusable_after_errors() -> Iterator[None]:
 
 
 def _outcomes(results: Mapping) -> dict[str, Outcome]:
-    """By key. Only a lost lock proves that an acknowledgment had no effect."""
+    """Convert acknowledgment results to outcomes by partition name. Only a lost lock counts as a definite failure."""
     known = {None: Outcome.OK, KafkaError.INVALID_RECORD_STATE: Outcome.FAIL}
     codes = {f"{place.topic}-{place.partition}": error and error.args[0].code() for place, error in results.items()}
     return {key: known.get(code, Outcome.UNKNOWN) for key, code in codes.items()}

@@ -1,4 +1,4 @@
-"""A member of the chaos test's groups must not itself break what the watch demands of the cluster."""
+"""Tests that the workload's own group members do not cause violations that would be blamed on the cluster."""
 
 import time
 from collections import deque
@@ -12,7 +12,10 @@ from tests.chaos.workloads.group_watch import GroupWatch
 
 
 class QueuedConsumer:
-    """Like librdkafka, it has records and rebalances in one queue, and `consume` runs callbacks before it returns its batch."""
+    """A fake consumer that, like librdkafka, has one queue for records and rebalance callbacks.
+
+    `consume` runs the callbacks before it returns its batch.
+    """
 
     def __init__(self):
         self.queue = deque()
@@ -44,7 +47,7 @@ def test_a_partition_that_is_revoked_behind_its_records_is_not_committed(monkeyp
     consumer = QueuedConsumer()
     monkeypatch.setattr(group_members, "Consumer", lambda _settings: consumer)
     monkeypatch.setattr(group_members, "name_in", lambda _key, _value: "name")
-    life = group_members.Life("a", GroupWatch("g", "t", 2, time.monotonic), "t", {})
+    life = group_members.MemberSession("a", GroupWatch("g", "t", 2, time.monotonic), "t", {})
     consumer.on_assign(consumer, [TopicPartition("t", 0), TopicPartition("t", 1)])
     consumer.queue += [record(0, 0), record(1, 0), record(1, 1), lambda: consumer.on_revoke(consumer, [TopicPartition("t", 1)])]
     life.turn()
@@ -53,7 +56,10 @@ def test_a_partition_that_is_revoked_behind_its_records_is_not_committed(monkeyp
 
 @pytest.mark.parametrize("first_assignment", ["looks up the first offset", "reads a record", "has a committed offset"])
 def test_only_a_client_that_may_have_fetched_a_revoked_partition_is_replaced(monkeypatch, first_assignment):
-    """In the other cases, a record before the committed offset is the fault of the cluster."""
+    """A member replaces its client only if a partition was revoked during the lookup of its first offset.
+
+    In the other cases, a record below the committed offset is reported as a violation by the cluster.
+    """
     consumer, watch, places = QueuedConsumer(), GroupWatch("g", "t", 1, time.monotonic), [TopicPartition("t", 0)]
     monkeypatch.setattr(group_members, "Consumer", lambda _settings: consumer)
     monkeypatch.setattr(group_members, "name_in", lambda _key, _value: "name")
@@ -66,7 +72,7 @@ def test_only_a_client_that_may_have_fetched_a_revoked_partition_is_replaced(mon
 
     if first_assignment == "has a committed offset":
         another_member_commits("b", 0)
-    life = group_members.Life("a", watch, "t", {})
+    life = group_members.MemberSession("a", watch, "t", {})
     consumer.on_assign(consumer, places)
     consumer.queue += [record(0, 0)] * (first_assignment == "reads a record") + [lambda: consumer.on_revoke(consumer, places)]
     life.turn()

@@ -1,4 +1,4 @@
-"""Each complaint of a group's watch has a course of events that brings it about, and one beside it that does not."""
+"""Tests that `GroupWatch` reports each kind of violation, and accepts similar sequences that are valid."""
 
 import pytest
 
@@ -15,7 +15,7 @@ class Clock:
     now = 0.0
 
     def __call__(self) -> float:
-        """Later at each look."""
+        """Advance the clock by one second, and return the new time."""
         self.now += 1.0
         return self.now
 
@@ -34,8 +34,8 @@ def commit(watch: GroupWatch, member: str, token: str, offset: int) -> None:
     watch.committed(member, token, {KEY: offset}, asked_at)
 
 
-def test_one_after_the_other_is_well(watch: GroupWatch) -> None:
-    """A partition changes hands, the next one begins where the first has committed, and reads some of it again."""
+def test_a_clean_handover_of_a_partition_is_accepted(watch: GroupWatch) -> None:
+    """A partition's new owner may start at the previous owner's committed offset, and reread uncommitted records."""
     watch.told("a", [KEY])
     read(watch, "a", 0, 1, 2)
     commit(watch, "a", "a.1", 2)
@@ -43,13 +43,16 @@ def test_one_after_the_other_is_well(watch: GroupWatch) -> None:
     watch.told("b", [KEY])
     read(watch, "b", 2, 3)
     commit(watch, "b", "b.1", 4)
-    watch.told_committed(KEY, "b.1", 4, watch.now())
+    watch.on_offset_fetched(KEY, "b.1", 4, watch.now())
     assert watch.missing({KEY: 4}) is None
     assert watch.finish() == []
 
 
-def test_two_owners_at_once(watch: GroupWatch) -> None:
-    """Both have commits accepted after the second was told. One that was silent since may have been thrown out."""
+def test_two_simultaneous_owners_are_reported(watch: GroupWatch) -> None:
+    """Two owners of a partition are reported only if both have commits accepted after the second assignment.
+
+    A member that has not committed since may have been removed from the group.
+    """
     for member in ("a", "b"):
         watch.told(member, [KEY])
     read(watch, "a", 0)
@@ -60,7 +63,7 @@ def test_two_owners_at_once(watch: GroupWatch) -> None:
     assert "one-owner-at-a-time" in watch.finish()[0]
 
 
-def test_a_beginning_before_what_was_committed(watch: GroupWatch) -> None:
+def test_starting_below_the_committed_offset_is_reported(watch: GroupWatch) -> None:
     watch.told("a", [KEY])
     read(watch, "a", 0, 1)
     commit(watch, "a", "a.1", 2)
@@ -70,41 +73,41 @@ def test_a_beginning_before_what_was_committed(watch: GroupWatch) -> None:
     assert watch.finish() == ["group g: b begins at offset 0 of t-0, of which 2 was committed before"]
 
 
-def test_a_beginning_beyond_what_was_processed(watch: GroupWatch) -> None:
+def test_starting_beyond_the_processed_records_is_reported(watch: GroupWatch) -> None:
     watch.told("a", [KEY])
     read(watch, "a", 3)
     assert watch.finish() == ["group g: a begins at offset 3 of t-0, of which all was processed below 0 only"]
 
 
 @pytest.mark.parametrize("offset", [0, 1, 3])
-def test_a_record_that_does_not_come_next(watch: GroupWatch, offset: int) -> None:
-    """Skipped, or read again with nothing between."""
+def test_a_skipped_or_repeated_offset_is_reported(watch: GroupWatch, offset: int) -> None:
+    """A member that skips or repeats an offset without a new assignment is reported."""
     watch.told("a", [KEY])
     read(watch, "a", 0, 1, offset)
     assert watch.finish() == [f"group g: a reads offset {offset} of t-0 where 2 comes next"]
 
 
-def test_a_commit_beyond_what_was_processed(watch: GroupWatch) -> None:
+def test_a_commit_beyond_the_processed_records_is_reported(watch: GroupWatch) -> None:
     watch.told("a", [KEY])
     read(watch, "a", 0)
     commit(watch, "a", "a.1", 2)
     assert "nothing-is-skipped" in watch.finish()[0]
 
 
-def test_a_forgotten_commit(watch: GroupWatch) -> None:
-    """Who asks after the answer is told of an older one, or of none."""
+def test_a_lost_commit_is_reported(watch: GroupWatch) -> None:
+    """A violation is reported if an offset fetch after an accepted commit returns an older commit, or none."""
     watch.told("a", [KEY])
     read(watch, "a", 0, 1)
     commit(watch, "a", "a.1", 1)
     commit(watch, "a", "a.2", 2)
-    watch.told_committed(KEY, "a.1", 1, watch.now())
+    watch.on_offset_fetched(KEY, "a.1", 1, watch.now())
     assert "commits-stay" in watch.complaints[0]
-    watch.told_committed(KEY, "", -1, watch.now())
+    watch.on_offset_fetched(KEY, "", -1, watch.now())
     assert "commits-stay" in watch.complaints[1]
 
 
 def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
-    """Its first copy lay in a connection that was cut."""
+    """A slow commit may reappear after a newer one, because its first copy may have been stuck in a broken connection."""
     watch.told("a", [KEY])
     read(watch, "a", 0, 1, 2)
     asked_at = watch.committing("a.1", {KEY: 1})
@@ -112,23 +115,23 @@ def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
     watch.now()
     watch.committed("a", "a.1", {KEY: 1}, asked_at)
     commit(watch, "a", "a.2", 3)
-    watch.told_committed(KEY, "a.1", 1, watch.now())
+    watch.on_offset_fetched(KEY, "a.1", 1, watch.now())
     watch.given_up("a")
     watch.told("b", [KEY])
     read(watch, "b", 1)
     assert watch.finish() == []
 
 
-def test_what_is_missing_at_the_end(watch: GroupWatch) -> None:
-    """First what is not processed, then what is not committed."""
+def test_missing_reports_unprocessed_before_uncommitted_offsets(watch: GroupWatch) -> None:
+    """`missing` reports a partition's unprocessed records first, and otherwise its uncommitted ones."""
     watch.told("a", [KEY, OTHER])
     read(watch, "a", 0, 1)
     assert watch.missing({KEY: 3, OTHER: 0}) == "t-0 is processed to offset 2 of 3"
     assert watch.missing({KEY: 2, OTHER: 0}) == "t-0 is committed to offset 0 of 2"
 
 
-def test_an_acknowledged_record_that_nobody_processed(watch: GroupWatch) -> None:
-    """What was not acknowledged, or is another group's, need not be."""
+def test_an_acknowledged_record_that_no_member_processed_is_reported(watch: GroupWatch) -> None:
+    """An unprocessed record is reported only if it was acknowledged and belongs to the group's topic."""
     watch.told("a", [KEY])
     read(watch, "a", 0)
     sends = [("t-0", "v0", Outcome.OK), ("t-0", "v1", Outcome.OK), ("t-0", "v2", Outcome.UNKNOWN), ("u-0", "v3", Outcome.OK)]

@@ -1,4 +1,4 @@
-"""A call that does not return is abandoned and counted, and what it says later changes nothing."""
+"""Tests that a client call that hangs is abandoned after a timeout, and is counted."""
 
 import threading
 from collections.abc import Iterator
@@ -19,14 +19,14 @@ def abandoned(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 @pytest.fixture
 def released() -> Iterator[threading.Event]:
-    """Lets every call return that waits for it; set at the end, so that no thread outlives the test."""
+    """An event on which hanging calls wait; it is set at teardown so that no thread outlives the test."""
     event = threading.Event()
     yield event
     event.set()
 
 
-def test_a_call_that_returns_is_as_if_made_here(abandoned: list[str]) -> None:
-    """Its result, and what it raises."""
+def test_a_call_that_returns_in_time_passes_on_its_result_or_error(abandoned: list[str]) -> None:
+    """`returned_within` passes on the result or the exception of a call that finishes in time."""
     assert returned_within(5.0, "count", lambda: 7) == 7
     with pytest.raises(ZeroDivisionError):
         returned_within(5.0, "divide", lambda: 1 // 0)
@@ -34,16 +34,16 @@ def test_a_call_that_returns_is_as_if_made_here(abandoned: list[str]) -> None:
 
 
 def test_a_call_that_hangs_is_abandoned(abandoned: list[str], released: threading.Event) -> None:
-    """The caller goes on after the timeout, and the result of the round names the call."""
+    """A call that hangs raises TimeoutError in the caller, and is recorded by name as abandoned."""
     with pytest.raises(TimeoutError):
         returned_within(0.02, "wait", released.wait)
     assert abandoned == ["wait"]
 
 
-def test_a_consumer_that_does_not_close_holds_nobody_up(
+def test_a_hanging_close_is_abandoned_without_an_error(
     abandoned: list[str], released: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Closing raises nothing, as its callers have nothing else to try."""
+    """A consumer's `close` that hangs is abandoned without an exception, because the caller could do nothing about it."""
     monkeypatch.setattr(hanging, "CLOSE_S", 0.02)
     consumer: Any = type("Consumer", (), {"close": lambda _self: released.wait()})()
     close(consumer)

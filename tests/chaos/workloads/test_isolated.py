@@ -1,4 +1,4 @@
-"""librdkafka's known assertion is a crash of one client. Any other end of the client's process is a failure."""
+"""Tests that a client process may crash on librdkafka's known assertion, while any other exit fails the run."""
 
 import ctypes
 import functools
@@ -21,7 +21,7 @@ from tests.chaos.workloads import queue_members, share_clients
 
 
 def fail_assertion(expression):
-    """As `assert` does in C."""
+    """Abort the process with the message of a failed C `assert` on `expression`."""
     ctypes.CDLL(None)["__assert_fail"](expression.encode(), b"rdkafka_txnmgr.c", 1, b"handle_response")
 
 
@@ -30,7 +30,7 @@ def refuse():
 
 
 class Client:
-    """Calls `trouble` in the method of this name."""
+    """A fake transactional client whose method named `method` calls `trouble` instead."""
 
     def __init__(self, method=None, trouble=None):
         if method is not None:
@@ -89,7 +89,7 @@ def test_after_the_known_assertion_the_outcome_is_unknown_and_a_new_client_conti
         (os.chdir, ASSERTION, "(?s)status 1: .*FileNotFoundError"),
     ],
 )
-def test_any_other_end_is_a_failure(trouble, argument, said):
+def test_any_other_exit_of_the_client_process_is_a_failure(trouble, argument, said):
     with pytest.raises(Died, match=said):
         isolate("commit", trouble, argument).commit()
     assert not isolated.crashed
@@ -101,7 +101,7 @@ def test_a_client_that_cannot_start_is_unusable():
 
 
 def test_a_client_that_hangs_with_offsets_is_killed(monkeypatch):
-    """librdkafka ignores the timeout of the call."""
+    """A client that hangs in `send_offsets_to_transaction` is killed, because librdkafka ignores that call's timeout."""
     monkeypatch.setattr(isolated, "HANGS_S", 0.0)
     with pytest.raises(Unusable):
         isolate("commit_offsets", signal.pause).commit_offsets([], b"")
@@ -109,7 +109,7 @@ def test_a_client_that_hangs_with_offsets_is_killed(monkeypatch):
 
 
 class CrashingShareClient:
-    """Fails librdkafka's known assertion in the method of this name."""
+    """A fake share consumer that aborts with librdkafka's known assertion in the method named `method`."""
 
     def __init__(self, method, *_):
         setattr(self, method, lambda *_: fail_assertion(share_clients.ASSERTION))

@@ -1,4 +1,4 @@
-"""What readers saw of both topics says whether each record was moved exactly once."""
+"""Tests of the check that each record was copied from the source topic to the target topic exactly once."""
 
 import pytest
 

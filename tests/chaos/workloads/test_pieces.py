@@ -1,4 +1,4 @@
-"""What is sent goes where every client puts it, and each key has one process."""
+"""Tests that generated records follow the clients' partitioner, and that only one process sends each key."""
 
 import functools
 import gzip
@@ -22,7 +22,7 @@ def no_real_events(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_keys_go_where_clients_put_them() -> None:
-    """Before an answer, or without one, the history must name the partition."""
+    """`partition_of` matches the default partitioner, so the history can name a partition without a response."""
     everywhere = list(range(PARTITIONS))
     for key in (b"key-%d" % number for number in range(200)):
         assert partition_of(key, PARTITIONS) == DefaultPartitioner()(key, everywhere, everywhere)
@@ -34,7 +34,7 @@ def is_of_share(share: int, key: bytes) -> bool:
 
 @pytest.mark.usefixtures("no_real_events")
 def test_each_key_has_one_process() -> None:
-    """And each process has keys in more than one partition."""
+    """No two producer processes share a key, and each process sends to more than one partition."""
     keys: list[set[bytes]] = []
     for share in range(4):
         sent = list(itertools.islice(keyed(PARTITIONS, functools.partial(is_of_share, share)), 300))
@@ -43,8 +43,8 @@ def test_each_key_has_one_process() -> None:
     assert len(set[bytes]().union(*keys)) == sum(len(some) for some in keys)
 
 
-def test_real_order_lines_over_and_over(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two lines, one of them without a customer, again and again."""
+def test_real_order_lines_are_repeated_endlessly(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The order lines of a file are sent in a loop, and a line without a customer gets a placeholder key."""
     with gzip.open(tmp_path / "lines.csv.gz", "wt") as file:
         file.write("CustomerID,Quantity\n17850,6\n,2\n")
     monkeypatch.setenv(REAL_EVENTS, str(tmp_path / "lines.csv.gz"))
@@ -53,8 +53,8 @@ def test_real_order_lines_over_and_over(tmp_path: Path, monkeypatch: pytest.Monk
     assert sent[0].body == b'{"CustomerID": "17850", "Quantity": "6"}'
 
 
-def test_the_seed_draws_what_is_sent() -> None:
-    """The same again with the same seed; only to the partitions that were named."""
+def test_the_seed_determines_the_unkeyed_records() -> None:
+    """The same seed generates the same unkeyed records, and only for the given partitions."""
     first, again, other = (list(itertools.islice(unkeyed(random.Random(seed), [2, 5]), 50)) for seed in (1, 1, 2))
     assert first == again != other
     assert {piece.partition for piece in first} == {2, 5}

@@ -1,4 +1,4 @@
-"""A reader's history is true whatever its client does, and its last read covers everything or says what is missing."""
+"""Tests that a workload reader records an accurate history despite client errors, and reports an incomplete last read."""
 
 import random
 import time
@@ -17,6 +17,8 @@ from tests.support.waiting import wait_until
 
 
 class ReaderHarness:
+    """A harness that runs one workload `Reader` on a fake log, and records its history."""
+
     def __init__(self, path: Path, *, wanders: bool = False) -> None:
         self._path = path
         self.log = FakeLog()
@@ -27,7 +29,7 @@ class ReaderHarness:
         )
 
     def read_until(self, condition: Callable[[], bool], change: Callable[[], None], *, finish_s: float = 10.0) -> list[Operation]:
-        """The history of a reader that reads until the condition is true, sees the change, and then reads everything again."""
+        """Run the reader until `condition` is true, call `change`, let the reader reread the log, and return its history."""
         self.reader.start()
         wait_until(condition, timeout_s=30, pause_s=0.001)
         change()
@@ -54,7 +56,7 @@ def nothing() -> None:
 
 
 def test_everything_is_read_and_then_read_again(tmp_path: Path) -> None:
-    """First as it comes, then from the beginning to the end, which one empty poll proves."""
+    """A reader follows the log, then rereads it from the start, and records an empty poll to prove it reached the end."""
     stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(50)
     operations = stage.read_until(lambda: stage.read_count == 100, nothing)
@@ -67,8 +69,8 @@ def test_everything_is_read_and_then_read_again(tmp_path: Path) -> None:
     assert (stage.reader.missing, stage.reader.fallen, stage.reader.failure) == ({}, {}, None)
 
 
-def test_a_client_that_fails_is_replaced_where_it_stood(tmp_path: Path) -> None:
-    """Nothing is skipped or read twice, and the checker is not told of a move, so that it would notice."""
+def test_a_failed_client_is_replaced_at_the_same_position(tmp_path: Path) -> None:
+    """A replacement client continues at the failed client's position, without recording a seek that could hide a skip."""
     stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(50)
     stage.log.failing = 3
@@ -78,8 +80,8 @@ def test_a_client_that_fails_is_replaced_where_it_stood(tmp_path: Path) -> None:
     assert values_in(before_last, "orders-0") == [(offset, f"p0-{offset}") for offset in range(50)]
 
 
-def test_wandering_goes_back_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Records are read again only behind a seek that names their key."""
+def test_a_reader_records_each_backward_seek(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A randomly seeking reader rereads a partition's records only after it has recorded a seek on that partition."""
     monkeypatch.setattr(readers, "WANDER_S", (0.005, 0.02))
     stage = ReaderHarness(tmp_path / "history", wanders=True)
     stage.log.grow(50)
@@ -95,8 +97,8 @@ def test_wandering_goes_back_and_says_so(tmp_path: Path, monkeypatch: pytest.Mon
             positions[step.key] = step.records[-1][0] + 1
 
 
-def test_a_reader_whose_client_failed_just_before_it_wandered_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It has no client to move then: the next one begins where it wanted to go."""
+def test_a_reader_survives_a_client_failure_just_before_a_seek(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A reader keeps running if a random seek is due while it has no client, because the last one has just failed."""
     monkeypatch.setattr(readers, "WANDER_S", (0.0, 0.0))
     stage = ReaderHarness(tmp_path / "history", wanders=True)
     stage.log.grow(50)
@@ -105,7 +107,7 @@ def test_a_reader_whose_client_failed_just_before_it_wandered_goes_on(tmp_path: 
     assert stage.reader.failure is None
 
 
-def test_an_end_that_cannot_be_reached_is_told(tmp_path: Path) -> None:
+def test_an_unreachable_end_offset_is_reported(tmp_path: Path) -> None:
     stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(10)
     stage.log.ends_told = {0: 10, 1: 12}
@@ -119,15 +121,15 @@ def test_an_end_that_cannot_be_reached_is_told(tmp_path: Path) -> None:
     assert operations[-1].steps != ()
 
 
-def test_an_end_that_fell_is_told(tmp_path: Path) -> None:
-    """The checker could not know: all that is lost was read before."""
+def test_an_end_offset_that_decreased_is_reported(tmp_path: Path) -> None:
+    """The reader reports a log that ends below what it has already read, which the history checker cannot detect."""
     stage = ReaderHarness(tmp_path / "history")
     stage.log.grow(10)
     stage.read_until(lambda: stage.read_count == 20, stage.log.lose_one)
     assert stage.reader.fallen == {"orders-0": "ends at offset 9, was read to 10"}
 
 
-def test_a_cluster_that_does_not_tell_its_ends(tmp_path: Path) -> None:
+def test_the_reader_times_out_if_it_gets_no_end_offsets(tmp_path: Path) -> None:
     stage = ReaderHarness(tmp_path / "history")
     stage.log.ends_told = {}
     stage.read_until(lambda: True, nothing, finish_s=0.1)
@@ -135,8 +137,8 @@ def test_a_cluster_that_does_not_tell_its_ends(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("key", [None, b"key"])
-def test_damaged_records_get_another_name(key: bytes | None) -> None:
-    """Whichever byte is another, of the name, of the body or of the key."""
+def test_a_changed_record_is_recognised_as_damaged(key: bytes | None) -> None:
+    """`name_in` marks a record as damaged if its key or any byte of its value has changed."""
     value = seal("p1-7", key, b"some body")
     assert name_in(key, value) == "p1-7"
     for position in range(len(value)):

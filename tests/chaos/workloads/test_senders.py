@@ -1,4 +1,4 @@
-"""A sender's history is true whatever its client does: answer, refuse, fall silent, break, or answer too late."""
+"""Tests that a workload sender records an accurate history whether its client succeeds, fails or never responds."""
 
 import random
 import time
@@ -22,7 +22,7 @@ Script = Callable[[int], Answer | None]
 
 
 class FakeProducer:
-    """Answers within `poll`, as its script says."""
+    """A fake producer that delivers each record's scripted result during `poll`."""
 
     def __init__(self, script: Script) -> None:
         self._script = script
@@ -48,7 +48,10 @@ class FakeProducer:
 
 
 class SenderHarness:
-    """Clients of one sender with two processes, each with a script; a sender that runs out of clients cannot connect."""
+    """A harness that runs a `Sender` with two processes, and gives it one fake producer per script.
+
+    Connecting fails once the scripts are used up.
+    """
 
     def __init__(self, path: Path, *scripts: Script) -> None:
         self._path = path
@@ -74,7 +77,7 @@ class SenderHarness:
         return self.clients[-1]
 
     def run_until(self, condition: Callable[[], bool], *, finish_s: float = 10.0) -> list[Operation]:
-        """The history of a run that ends when the condition is true."""
+        """Run the sender until `condition` is true, stop it, and return its history."""
         self.sender.start()
         wait_until(condition, timeout_s=30, pause_s=0.001)
         self.sender.finish(time.monotonic() + finish_s)
@@ -99,8 +102,8 @@ def sends_of(operations: list[Operation]) -> list[tuple[Outcome, Send]]:
     return [(operation.outcome, step) for operation in operations for step in operation.steps if isinstance(step, Send)]
 
 
-def test_each_record_is_told_with_its_outcome(tmp_path: Path) -> None:
-    """Of a batch with several outcomes each record keeps its own, in the order of sending."""
+def test_each_record_is_recorded_with_its_own_outcome(tmp_path: Path) -> None:
+    """The history has each record's own outcome, even if the outcomes within a batch differ."""
     answers = [Answer(Outcome.OK, 0, 5), Answer(Outcome.UNKNOWN), Answer(Outcome.FAIL)]
     stage = SenderHarness(tmp_path / "history", lambda number: answers[number % 3])
     operations = stage.run_until(lambda: stage.record.counts.sent > 100)
@@ -112,23 +115,26 @@ def test_each_record_is_told_with_its_outcome(tmp_path: Path) -> None:
     assert all(operation.completed is not None for operation in operations)
 
 
-def test_the_partition_of_an_answer_is_the_one_that_counts(tmp_path: Path) -> None:
+def test_the_history_uses_the_partition_from_the_response(tmp_path: Path) -> None:
     stage = SenderHarness(tmp_path / "history", lambda number: Answer(Outcome.OK, 3, number))
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert {step.key for _, step in sends_of(operations)} == {"orders-3"}
     assert stage.record.acks.keys() == ["orders-3"]
 
 
-def test_only_timed_keys_are_timed(tmp_path: Path) -> None:
-    """Where processes wait for several keys at once, the silence of one tells nothing about it."""
+def test_acknowledgment_times_are_kept_only_for_timed_partitions(tmp_path: Path) -> None:
+    """Acknowledgment times are recorded only for partitions that are marked as timed.
+
+    If a process waits for several partitions at once, a gap in one of them proves nothing.
+    """
     stage = SenderHarness(tmp_path / "history", stored)
     stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert stage.record.acks.keys() == []
 
 
 @pytest.mark.parametrize("answer", [Answer(Outcome.UNKNOWN, is_fatal=True), Answer(Outcome.FAIL)])
-def test_a_client_that_is_of_no_use_is_replaced(tmp_path: Path, answer: Answer) -> None:
-    """At once after a fatal error, after a few batches that brought nothing otherwise; and the next one goes on."""
+def test_a_client_that_keeps_failing_is_replaced(tmp_path: Path, answer: Answer) -> None:
+    """The sender continues with a new client after a fatal error, or after several batches that all failed."""
     stage = SenderHarness(tmp_path / "history", lambda _: answer, stored)
     stage.run_until(lambda: stage.record.counts.acknowledged > 0)
     assert len(stage.clients) == 2
@@ -136,7 +142,7 @@ def test_a_client_that_is_of_no_use_is_replaced(tmp_path: Path, answer: Answer) 
 
 
 def test_a_silent_client_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What it did not answer is unknown and never completes; other processes and another client take over."""
+    """If a client never responds, its records get an unknown outcome, and a new client with new process ids takes over."""
     monkeypatch.setattr(senders, "OVERDUE_S", 0.05)
     stage = SenderHarness(tmp_path / "history", lambda _: None, stored)
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 0)
@@ -148,8 +154,8 @@ def test_a_silent_client_is_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert heard.isdisjoint({operation.process for operation in silent})
 
 
-def test_the_end_does_not_wait_for_ever(tmp_path: Path) -> None:
-    """Of a batch that is half answered at the end, the half that is known is kept."""
+def test_finish_does_not_wait_for_missing_responses_beyond_its_deadline(tmp_path: Path) -> None:
+    """If the sender stops with a partly acknowledged batch, the history keeps the known outcomes, and the rest are unknown."""
     stage = SenderHarness(tmp_path / "history", lambda number: stored(number) if number == 0 else None)
     operations = stage.run_until(lambda: bool(stage.clients and len(stage.clients[0].values) > 2), finish_s=0.0)
     assert [outcome for outcome, _ in sends_of(operations)].count(Outcome.OK) == 1
@@ -157,7 +163,7 @@ def test_the_end_does_not_wait_for_ever(tmp_path: Path) -> None:
 
 
 def test_a_client_that_blocks_gets_smaller_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise each record of a batch could cost the time that a client waits for metadata."""
+    """The sender ends a batch early if sends block, because each record could otherwise wait for a metadata timeout."""
     monkeypatch.setattr(senders, "HANDOVER_S", 0.0)
     stage = SenderHarness(tmp_path / "history", stored)
     operations = stage.run_until(lambda: stage.record.counts.acknowledged > 10)
@@ -165,8 +171,8 @@ def test_a_client_that_blocks_gets_smaller_batches(tmp_path: Path, monkeypatch: 
     assert stage.record.counts.sent == len(stage.clients[0].values)
 
 
-def test_nobody_to_connect_to(tmp_path: Path) -> None:
-    """Nothing is sent, and the end comes all the same."""
+def test_a_sender_that_cannot_connect_still_finishes(tmp_path: Path) -> None:
+    """A sender that cannot connect sends nothing, and still stops when requested."""
     stage = SenderHarness(tmp_path / "history")
     assert stage.run_until(lambda: True) == []
 
@@ -186,8 +192,8 @@ def test_only_a_refusal_before_the_append_is_a_failure(code: int, idempotent: bo
     assert outcome_of(code, idempotent=idempotent) is outcome
 
 
-def test_silences() -> None:
-    """The longest time without an acknowledgment between two moments, up to either of them."""
+def test_silence_is_the_longest_gap_between_acknowledgments() -> None:
+    """`Marks.silence` returns the longest gap between acknowledgments in an interval, including gaps at its edges."""
     marks = Marks()
     for now in (1.0, 1.01, 3.0, 7.0):
         marks.add("orders-0", now)
@@ -198,8 +204,8 @@ def test_silences() -> None:
     assert marks.silence("orders-1", 0.0, 2.0) == 2.0
 
 
-def test_an_operation_is_true_of_each_of_its_records(tmp_path: Path) -> None:
-    """Records in a row with one outcome are told together."""
+def test_a_batch_is_split_into_operations_by_outcome(tmp_path: Path) -> None:
+    """Consecutive records with the same outcome are written to the history as one operation."""
     outcomes = [Outcome.OK, Outcome.OK, Outcome.UNKNOWN, Outcome.OK]
     with HistoryWriter(tmp_path / "history") as history:
         Ledger(history).sent(4, 1.0, 2.0, [Sent(Send("orders-0", f"v{index}"), one) for index, one in enumerate(outcomes)])

@@ -1,4 +1,4 @@
-"""What librdkafka says of a transaction, and what the history may make of it."""
+"""Tests of how librdkafka's transaction errors are mapped to outcomes in the history."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +18,7 @@ FENCED = KafkaException(KafkaError(KafkaError._FENCED, "another has the id", Tru
 
 
 class FakeProducer:
-    """`ends`: what comes of each call that asks a coordinator, in turn; then all is well."""
+    """A fake transactional producer whose coordinator calls raise the errors in `ends` in turn, and then succeed."""
 
     ends: list[BaseException | None]
     record_error: KafkaError | None = None
@@ -52,7 +52,7 @@ class FakeProducer:
 
 @pytest.fixture
 def client(monkeypatch: pytest.MonkeyPatch) -> ConfluentTransactions:
-    """In a transaction, for which the coordinator had to be asked once."""
+    """A `ConfluentTransactions` on a fake producer, with an open transaction and one coordinator call so far."""
     monkeypatch.setattr(confluent_kafka, "Producer", FakeProducer)
     monkeypatch.setattr(FakeProducer, "ends", [], raising=False)
     monkeypatch.setattr(transacting, "END_S", 5.0)
@@ -77,7 +77,7 @@ def sent(client: ConfluentTransactions) -> list[Answer]:
         pytest.param([SystemError("an exception was set")], Outcome.UNKNOWN, id="a fatal error while callbacks are served"),
     ],
 )
-def test_what_becomes_of_a_commit(
+def test_a_commit_is_retried_and_has_an_unknown_outcome_after_other_errors(
     client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch, ends: list[BaseException], outcome: Outcome
 ) -> None:
     monkeypatch.setattr(FakeProducer, "ends", list(ends))
@@ -86,10 +86,13 @@ def test_what_becomes_of_a_commit(
 
 
 @pytest.mark.parametrize("how", ["refused", "failed"])
-def test_a_commit_is_not_asked_for_where_a_record_is_missing(
+def test_no_commit_is_requested_after_a_record_has_failed(
     client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch, how: str
 ) -> None:
-    """Refused at once, the client does not know of it; failed later, it would refuse the commit itself."""
+    """A transaction with a refused or failed record fails without a commit request.
+
+    librdkafka does not track a record that `produce` refused. After a failed delivery it would refuse the commit itself.
+    """
     monkeypatch.setattr(FakeProducer, "refuses", BufferError() if how == "refused" else None)
     monkeypatch.setattr(FakeProducer, "record_error", KafkaError(KafkaError._MSG_TIMED_OUT))
     assert [answer.outcome for answer in sent(client)] == [Outcome.FAIL]
@@ -97,7 +100,9 @@ def test_a_commit_is_not_asked_for_where_a_record_is_missing(
     assert client._producer.asked == 1  # type: ignore[attr-defined]
 
 
-def test_the_next_transaction_knows_nothing_of_that(client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_record_does_not_affect_the_next_transaction(
+    client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with monkeypatch.context() as failing:
         failing.setattr(FakeProducer, "refuses", BufferError())
         sent(client)
@@ -107,8 +112,10 @@ def test_the_next_transaction_knows_nothing_of_that(client: ConfluentTransaction
     assert client.commit() is Outcome.OK
 
 
-def test_offsets_that_are_refused_leave_an_abort(client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those that nobody answers for do not even leave that."""
+def test_refused_offsets_allow_an_abort_but_a_timeout_makes_the_client_unusable(
+    client: ConfluentTransactions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`commit_offsets` returns False for an abortable error, and raises Unusable on a timeout."""
     monkeypatch.setattr(transacting, "OFFSETS_S", 0.0)
     monkeypatch.setattr(FakeProducer, "ends", [None, ABORTABLE, RETRIABLE])
     assert client.commit_offsets([], None)
@@ -117,7 +124,7 @@ def test_offsets_that_are_refused_leave_an_abort(client: ConfluentTransactions, 
         client.commit_offsets([], None)
 
 
-def test_an_instance_that_cannot_begin_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_that_cannot_initialise_transactions_is_unusable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(confluent_kafka, "Producer", FakeProducer)
     monkeypatch.setattr(FakeProducer, "ends", [FENCED], raising=False)
     with pytest.raises(Unusable, match="writer"):

@@ -1,4 +1,4 @@
-"""The history of transactional writers is true whatever becomes of their clients."""
+"""Tests that transactional writers record an accurate history when their clients commit, abort, fail or are fenced."""
 
 import random
 import time
@@ -18,8 +18,8 @@ from tests.support.waiting import wait_until
 from .fake_log import FakeConsumer, FakeLog
 
 
-class FakeId:
-    """A transactional id: who connects last has it. `commits` is what becomes of commits of who has it, in turn."""
+class FakeTransactionalId:
+    """A fake transactional id that belongs to the newest client, whose commits cycle through the outcomes in `commits`."""
 
     def __init__(self, *commits: Outcome) -> None:
         self._commits = commits or (Outcome.OK,)
@@ -41,7 +41,7 @@ class FakeId:
 
 
 class FakeClient:
-    def __init__(self, owner: FakeId) -> None:
+    def __init__(self, owner: FakeTransactionalId) -> None:
         self._owner = owner
         self.commits = self.aborts = self.begun = self.left = 0
         self.fails_records = False
@@ -69,7 +69,7 @@ class FakeClient:
 
 
 def history_of(
-    owner: FakeId,
+    owner: FakeTransactionalId,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     ends: str,
@@ -78,7 +78,7 @@ def history_of(
     log: FakeLog | None = None,
     failure: str = "",
 ) -> list[Operation]:
-    """Of so many transactions that are all to end in one way."""
+    """Run a writer for at least `count` transactions that all end as `ends` says, and return their operations."""
     monkeypatch.setattr(transactors, "ENDS", (ends,))
     monkeypatch.setattr(transactors, "PAUSE_S", 0.001)
     path = tmp_path / "history"
@@ -108,9 +108,9 @@ def outcomes(operations: list[Operation]) -> set[Outcome]:
     return {operation.outcome for operation in operations}
 
 
-def test_what_commits_is_told_with_its_offsets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Over one partition or several, each value once, the commit asked for within the operation; one client does all."""
-    owner = FakeId()
+def test_committed_transactions_are_recorded_with_their_offsets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Committed transactions are recorded with unique values, their offsets and the commit time, and reuse one client."""
+    owner = FakeTransactionalId()
     operations = history_of(owner, tmp_path, monkeypatch, "commit")
     sends = [step for operation in operations for step in operation.steps if isinstance(step, Send)]
     assert outcomes(operations) == {Outcome.OK}
@@ -121,42 +121,45 @@ def test_what_commits_is_told_with_its_offsets(tmp_path: Path, monkeypatch: pyte
     assert len(owner.instances) == 1
 
 
-def test_an_abort_has_failed_and_its_client_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody ever asked for the commit."""
-    owner = FakeId()
+def test_an_aborted_transaction_is_recorded_as_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An aborted transaction is recorded as failed, without a commit time, and its client is reused."""
+    owner = FakeTransactionalId()
     operations = history_of(owner, tmp_path, monkeypatch, "abort")
     assert outcomes(operations) == {Outcome.FAIL}
     assert all(operation.ending is None for operation in operations)
     assert (len(owner.instances), owner.instances[0].commits) == (1, 0)
 
 
-def test_one_that_is_left_has_failed_and_another_instance_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """One more at the end, so that nothing stays open."""
-    owner = FakeId()
+def test_an_abandoned_transaction_fails_and_a_new_client_continues(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An abandoned transaction is recorded as failed, and a new client always follows so that none stays open."""
+    owner = FakeTransactionalId()
     operations = history_of(owner, tmp_path, monkeypatch, "leave")
     assert outcomes(operations) == {Outcome.FAIL}
     assert len(owner.instances) == len(operations) + 1
     assert all(instance.left == 1 and instance.commits == instance.aborts == 0 for instance in owner.instances)
 
 
-def test_who_was_shut_out_before_the_commit_has_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It asks all the same; the usurper begins the next transaction."""
-    owner = FakeId()
+def test_a_transaction_fenced_before_its_commit_is_recorded_as_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A fenced client still requests its commit, the transaction is recorded as failed, and the new client continues."""
+    owner = FakeTransactionalId()
     operations = history_of(owner, tmp_path, monkeypatch, "usurp")
     assert outcomes(operations) == {Outcome.FAIL}
     assert all(instance.commits == 1 for instance in owner.instances[:-1])
 
 
 def test_a_successful_commit_of_a_fenced_producer_never_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its records are aborted reads for the checker. If they never appear, the failure of the thread remains."""
-    owner = FakeId()
+    """If a fenced producer's commit succeeds, the transaction is recorded as failed, and the writer reports an error.
+
+    The checker then sees its records as aborted reads. The error covers the case that they are never read.
+    """
+    owner = FakeTransactionalId()
     monkeypatch.setattr(owner, "outcome_of", lambda _client: Outcome.OK)
     assert outcomes(history_of(owner, tmp_path, monkeypatch, "usurp", failure="fenced producer")) == {Outcome.FAIL}
 
 
-def test_nobody_commits_where_no_usurper_could_be_made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Perhaps it has shut the first one out, perhaps not."""
-    owner = FakeId()
+def test_no_commit_is_requested_if_the_fencing_client_could_not_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If the client that should fence a writer cannot start, the writer does not commit, since it may or may not be fenced."""
+    owner = FakeTransactionalId()
     connect = owner.connect
 
     def connect_now_and_then() -> FakeClient:
@@ -170,36 +173,36 @@ def test_nobody_commits_where_no_usurper_could_be_made(tmp_path: Path, monkeypat
     assert all(instance.commits == 0 for instance in owner.instances)
 
 
-def test_an_unknown_end_brings_another_instance(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Which shuts out the one that may still be committing."""
-    owner = FakeId(Outcome.OK, Outcome.UNKNOWN)
+def test_an_unknown_commit_outcome_causes_a_new_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a commit with an unknown outcome, the writer creates a new client, which fences the old one."""
+    owner = FakeTransactionalId(Outcome.OK, Outcome.UNKNOWN)
     operations = history_of(owner, tmp_path, monkeypatch, "commit")
     assert outcomes(operations) == {Outcome.OK, Outcome.UNKNOWN}
     unknown = sum(operation.outcome is Outcome.UNKNOWN for operation in operations)
     assert len(owner.instances) - unknown in (0, 1)
 
 
-def test_what_a_record_failed_in_is_aborted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same client goes on."""
-    owner = FakeId(Outcome.OK, Outcome.FAIL)
+def test_a_transaction_with_a_failed_record_is_aborted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The writer aborts a transaction in which a record has failed, and keeps using the same client."""
+    owner = FakeTransactionalId(Outcome.OK, Outcome.FAIL)
     operations = history_of(owner, tmp_path, monkeypatch, "commit")
     failed = sum(operation.outcome is Outcome.FAIL for operation in operations)
     assert failed > 0
     assert (len(owner.instances), owner.instances[0].aborts) == (1, failed)
 
 
-def test_a_cluster_that_does_not_answer_is_asked_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    owner = FakeId()
+def test_the_writer_retries_until_it_can_connect(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    owner = FakeTransactionalId()
     owner.refuses = 5
     assert outcomes(history_of(owner, tmp_path, monkeypatch, "commit")) == {Outcome.OK}
 
 
-def test_what_was_read_within_is_part_of_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """From where the last read ended, also by another client of the same process."""
+def test_polls_within_a_transaction_are_recorded_as_its_steps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each transaction records its polls, which continue from the previous position even if the consumer was replaced."""
     log = FakeLog()
     log.grow(60)
     log.failing = 2
-    operations = history_of(FakeId(), tmp_path, monkeypatch, "commit", count=80, log=log)
+    operations = history_of(FakeTransactionalId(), tmp_path, monkeypatch, "commit", count=80, log=log)
     polls = [step for operation in operations for step in operation.steps if isinstance(step, Poll)]
     read = [record for poll in polls if poll.key == "orders-1" for record in poll.records]
     assert read == [(offset, f"p1-{offset}") for offset in range(60)]

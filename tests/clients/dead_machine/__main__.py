@@ -1,4 +1,4 @@
-"""Tries each client against a dead machine. Exits with 1 if a client that gets refresh hints is harmed by them, or not freed."""
+"""Test each client against a dead machine. Exits with 1 if a client with refresh hints is harmed or recovers too slowly."""
 
 import argparse
 import math
@@ -16,8 +16,8 @@ from tests.chaos.local_target import LocalTarget
 from tests.clients.access import Access
 from tests.clients.catalogue import CLIENTS, ONLY_TAILING
 from tests.clients.dead_machine import hinting_all
-from tests.clients.dead_machine.scene import DEAD, FEED, Scene
-from tests.clients.dead_machine.trials import Consuming, Producing, Transacting
+from tests.clients.dead_machine.scene import DEAD, FEED, DeadMachineCluster
+from tests.clients.dead_machine.trials import ConsumerTrial, ProducerTrial, TransactionTrial
 from tests.clients.driver import REPOSITORY, Client
 from tests.clients.matrix import write_tables
 from tests.clients.stage import WAIT_S
@@ -33,7 +33,7 @@ FREED_WITHIN_S = 12  # a fifth of that timeout
 
 
 class Case(NamedTuple):
-    """One row of the table."""
+    """One client and workload to test against a dead machine, which is one row of the results table."""
 
     client: str
     title: str
@@ -42,28 +42,31 @@ class Case(NamedTuple):
 
 
 CONFLUENT = "confluent-kafka"
-NEW_PROTOCOL = partial(Consuming, settings={"group.protocol": "consumer"})
+NEW_PROTOCOL = partial(ConsumerTrial, settings={"group.protocol": "consumer"})
 PIPELINED = {"linger.ms": 0, "batch.num.messages": 1}
 CONSUMERS = [
-    *(Case(name, "consumer", Consuming, name in (CONFLUENT, "java", "kcat")) for name in [*CLIENTS, "kcat"]),
+    *(Case(name, "consumer", ConsumerTrial, name in (CONFLUENT, "java", "kcat")) for name in [*CLIENTS, "kcat"]),
     *(Case(name, "consumer, KIP-848", NEW_PROTOCOL, True) for name in (CONFLUENT, "java")),
-    *(Case(name, "consumer", partial(Consuming, partitions=3, patient=True)) for name in ONLY_TAILING),
+    *(Case(name, "consumer", partial(ConsumerTrial, partitions=3, patient=True)) for name in ONLY_TAILING),
 ]
 PRODUCERS = [
-    Case(CONFLUENT, "producer", partial(Producing, settings={}), True),
-    Case(CONFLUENT, "producer, pipelined", partial(Producing, pause_ms=10, settings=PIPELINED), True),
-    Case(CONFLUENT, "producer, `retries=0`", partial(Producing, settings={"retries": 0}), True),
+    Case(CONFLUENT, "producer", partial(ProducerTrial, settings={}), True),
+    Case(CONFLUENT, "producer, pipelined", partial(ProducerTrial, pause_ms=10, settings=PIPELINED), True),
+    Case(CONFLUENT, "producer, `retries=0`", partial(ProducerTrial, settings={"retries": 0}), True),
     Case(
-        CONFLUENT, "idempotent producer", partial(Producing, pause_ms=10, settings=PIPELINED | {"enable.idempotence": True}), True
+        CONFLUENT,
+        "idempotent producer",
+        partial(ProducerTrial, pause_ms=10, settings=PIPELINED | {"enable.idempotence": True}),
+        True,
     ),
-    Case(CONFLUENT, "one long transaction", partial(Producing, is_transactional=True), True),
-    *(Case(name, "idempotent producer", Producing) for name in CLIENTS if name != CONFLUENT),
-    *(Case(name, "transactions", Transacting, name == CONFLUENT) for name in CLIENTS),
+    Case(CONFLUENT, "one long transaction", partial(ProducerTrial, is_transactional=True), True),
+    *(Case(name, "idempotent producer", ProducerTrial) for name in CLIENTS if name != CONFLUENT),
+    *(Case(name, "transactions", TransactionTrial, name == CONFLUENT) for name in CLIENTS),
 ]
 
 
 def run(mode, names, copies):
-    """Let one machine of a new cluster die. Return the versions of the clients, and the worst result of each case."""
+    """Isolate one node of a new cluster under load, and return the clients' versions and each case's worst result."""
     command = (sys.executable, "-P", hinting_all.__file__) if mode == "all" else NODE_COMMAND
     settings = SETTINGS | ({"refresh_hints": "false"} if mode == "off" else {})
     with ExitStack() as stack:
@@ -74,28 +77,30 @@ def run(mode, names, copies):
         commands = {name: PROGRAMS[name](Access(target.bootstrap)) for name in names}
         target.start()
         clients = {name: stack.enter_context(closing(Client(name, commands[name], logs / name))) for name in names}
-        scene = Scene(target)
-        stack.enter_context(scene.feeding())
+        cluster = DeadMachineCluster(target)
+        stack.enter_context(cluster.feeding())
         trials = {}
         for cases in (CONSUMERS * copies, PRODUCERS):
-            started = {case.start(scene, clients[case.client]): case for case in cases if case.client in names}
+            started = {case.start(cluster, clients[case.client]): case for case in cases if case.client in names}
             for trial, case in started.items():
                 wait_until(trial.is_running, f"{case.client}, {case.title}: it has begun", timeout_s=WAIT_S)
             trials |= started
-        assert scene.leaders(FEED)[DEAD] == scene.victim, "the leaders have moved before the failure: this machine is too busy"
-        target.isolate(scene.victim)
-        struck_at = time.monotonic()
-        while time.monotonic() < struck_at + WATCHED_S and not all(trial.is_done(struck_at) for trial in trials):
+        assert cluster.leaders(FEED)[DEAD] == cluster.victim, (
+            "the leaders have moved before the failure: this machine is too busy"
+        )
+        target.isolate(cluster.victim)
+        isolated_at = time.monotonic()
+        while time.monotonic() < isolated_at + WATCHED_S and not all(trial.is_done(isolated_at) for trial in trials):
             time.sleep(1)
         results = {}
         for trial, case in trials.items():
-            result = trial.result(struck_at)
+            result = trial.result(isolated_at)
             results[case] = result.worst(results.get(case, result))
         return {name: client.version for name, client in clients.items()}, results
 
 
 def cell(result):
-    """Return the pause of the victim's partition, that of the others in brackets, and the kinds of harm."""
+    """Format a result as a table cell: the dead node's partition's pause, the other partitions' pause, and any harm."""
 
     def seconds(pause_s):
         return "–" if pause_s is None else "stops" if math.isinf(pause_s) else f"{pause_s:.1f}"

@@ -1,4 +1,4 @@
-"""A node that sends refresh hints to every client library, to find out what they do to those that normally get none."""
+"""A node program that sends refresh hints to all client libraries, to measure the effect on those normally excluded."""
 
 from quorumlog.node.__main__ import main
 from quorumlog.node.refresh_hints import plan

@@ -1,4 +1,4 @@
-"""kcat as a client program that has only `tail`. It stands for an old version of librdkafka."""
+"""A client program that consumes with kcat, to represent an old librdkafka. It supports only the `tail` operation."""
 
 import subprocess
 import threading

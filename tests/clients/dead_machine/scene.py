@@ -1,4 +1,4 @@
-"""The cluster of one run: its victim, its topics, and what its coordinators and logs contain."""
+"""The cluster of a dead-machine test, with helpers that create topics and inspect groups and logs."""
 
 import itertools
 import threading
@@ -21,8 +21,11 @@ INTERNAL_TOPICS = {GROUP: "__consumer_offsets", TRANSACTION: "__transaction_stat
 GENERATIONS_MAX = 100
 
 
-class Scene:
-    """Three running nodes. The active controller coordinates all groups and transactions, and is never the victim."""
+class DeadMachineCluster:
+    """A running three-node cluster with one node, `victim`, chosen to fail.
+
+    The active controller coordinates all groups and transactions, and is never the victim.
+    """
 
     def __init__(self, target):
         self.controller = target.active_controller()
@@ -36,7 +39,7 @@ class Scene:
             return node.ask(api, version, **body)
 
     def create_topic(self, name=None):
-        """Create a topic whose records have the time of their append, and return its name."""
+        """Create a LogAppendTime topic in which each node leads one partition, and return its name."""
         name = name or f"topic-{next(self._numbers)}"
         replicas = [{"partition_index": at, "broker_ids": self._leaders[at:] + self._leaders[:at]} for at in PARTITIONS]
         topic = {"name": name, "num_partitions": -1, "replication_factor": -1, "assignments": replicas}
@@ -62,7 +65,7 @@ class Scene:
         return next(name for name in names if leaders[java_hash(name) % len(leaders)] == self.controller)
 
     def generation(self, group):
-        """Return the epoch or the generation of a group with one member. None if there is none, or it is rebalancing."""
+        """Return the epoch or generation of a single-member group, or None if the group is missing or rebalancing."""
         (described,) = self.ask("consumer_group_describe", 0, group_ids=[group]).groups
         if not described.error_code:
             return described.group_epoch
@@ -74,12 +77,12 @@ class Scene:
         return None
 
     def has_records(self, topic):
-        """Whether the partition that the controller leads has a few records."""
+        """Return whether the topic has at least three records in the partition that the controller leads."""
         wanted = [{"name": topic, "partitions": [{"partition_index": HEALTHY[0], "timestamp": -1}]}]
         return self.ask("list_offsets", 1, replica_id=-1, topics=wanted).topics[0].partitions[0].offset >= 3
 
     def stored(self, topic):
-        """Return the number and the append time (by `time.monotonic`) of each committed record, by partition."""
+        """Return each committed record's integer value and append time (on `time.monotonic`), by partition."""
         settings = {"bootstrap.servers": self.address, "group.id": "unused", "enable.auto.commit": False}
         consumer = Consumer(settings | {"enable.partition.eof": True, "fetch.wait.max.ms": 20})
         consumer.assign([TopicPartition(topic, partition, 0) for partition in PARTITIONS])
@@ -99,7 +102,10 @@ class Scene:
 
     @contextmanager
     def feeding(self):
-        """Write to FEED with a producer that needs no hints, because it refreshes its metadata all the time."""
+        """Write records to the topic FEED in the background during the block.
+
+        The producer refreshes its metadata constantly, so it needs no hints.
+        """
         self.create_topic(FEED)
         settings = {"client.software.name": FEEDER, "topic.metadata.refresh.interval.ms": 100, "metadata.max.age.ms": 600_000}
         producer = Producer(settings | {"bootstrap.servers": self.address, "log_level": 0})

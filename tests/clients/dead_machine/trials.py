@@ -1,4 +1,4 @@
-"""What each client does while the machine dies, and what counts as harm."""
+"""The consumer, producer and transaction workloads of the dead-machine test, and the checks of their results."""
 
 import itertools
 import threading
@@ -17,20 +17,20 @@ LATE_RECORDS_S = 15.0  # what a client has received before the failure may reach
 
 @dataclass(frozen=True)
 class Result:
-    """The longest pauses of one trial in seconds, and what else has gone wrong."""
+    """A client's longest pauses after the machine failure, in seconds, and any harm such as errors or duplicates."""
 
     dead_s: float | None  # of the victim's partition; None: it was not used, infinite: it did not continue
     healthy_s: float
     harms: list[str]
 
     def worst(self, other):
-        """Combine the results of two trials of one case."""
+        """Combine two results into one with the longer pauses and the harms of both."""
         dead_s = None if self.dead_s is None else max(self.dead_s, other.dead_s)
         return Result(dead_s, max(self.healthy_s, other.healthy_s), sorted({*self.harms, *other.harms}))
 
 
 def longest_pause(times, struck_at, late_s=LATE_APPENDS_S):
-    """Return the longest time without a record since the failure; infinite if the records have ended with it."""
+    """Return the longest gap between records after the failure at `struck_at`, or infinity if records never resumed."""
     later = [at for at in times if at > struck_at]
     if not later or later[-1] < struck_at + late_s:
         return float("inf")
@@ -38,14 +38,14 @@ def longest_pause(times, struck_at, late_s=LATE_APPENDS_S):
 
 
 def differences(numbers, expected):
-    """Return how the numbers in a partition differ from the ascending ones that it should have."""
+    """Return which of "duplicates", "reordered" and "missing" apply to `numbers`, compared with `expected`."""
     unique = list(dict.fromkeys(numbers))
     checks = {"duplicates": unique != numbers, "reordered": unique != sorted(unique), "missing": set(expected) - set(numbers)}
     return [name for name, has_failed in checks.items() if has_failed]
 
 
-class Consuming:
-    """A consumer with its library's defaults reads all partitions, in a group of its own if its program uses groups."""
+class ConsumerTrial:
+    """A trial in which a consumer with default settings reads all partitions, in its own group if it uses groups."""
 
     def __init__(self, scene, client, **how):
         self._scene = scene
@@ -77,8 +77,8 @@ class Consuming:
         return [at for (index, _), at in zip(self._member.places, self._member.received_at, strict=False) if index == partition]
 
 
-class Producing:
-    """A producer sends numbers to the partitions in turn. It is idempotent, unless it has `settings`."""
+class ProducerTrial:
+    """A trial in which a producer sends numbered records round-robin, with idempotence unless `settings` are given."""
 
     def __init__(self, scene, client, pause_ms=50, is_transactional=False, **how):
         self._scene = scene
@@ -109,8 +109,8 @@ class Producing:
         return Result(pauses[DEAD], max(pauses[partition] for partition in HEALTHY), harms)
 
 
-class Transacting:
-    """A producer commits one transaction after another, on the healthy partitions. None may fail."""
+class TransactionTrial:
+    """A trial in which a producer commits consecutive transactions on the healthy partitions, all of which must succeed."""
 
     def __init__(self, scene, client):
         self._scene = scene

@@ -1,4 +1,6 @@
-"""`python -m tests.clients.jobs.long_job`: with each client, a job of 12 minutes runs exactly once beside an idle worker.
+"""Checks that a 12-minute job runs exactly once with each queue client, although a second worker is idle.
+
+Run it with `python -m tests.clients.jobs.long_job`.
 
 In the middle, the leader of our clients' queues is killed. confluent-kafka's queue has another leader, because that client
 drops its acknowledgment after a failover.
@@ -30,7 +32,10 @@ PATIENCE_S = 180
 @click.command()
 @click.option("--minutes", default=12.0, show_default=True, help="The length of the job.")
 def main(minutes: float) -> None:
-    """The status is 1 unless each job began once, ended once and was accepted, and all workers are still members."""
+    """Run one long job with each queue client, and kill a leader halfway through.
+
+    The status is 1 unless each job began once, ended once and was accepted, and all workers are still members.
+    """
     shutil.rmtree(KEPT, ignore_errors=True)
     KEPT.mkdir(parents=True)
     seconds = minutes * 60
@@ -62,7 +67,7 @@ def main(minutes: float) -> None:
 
 
 def _create_queues(cluster: LocalCluster) -> int:
-    """Create the queues, and return the node that leads all but confluent-kafka's."""
+    """Create the queues, and return the node to kill, which leads every queue except that of confluent-kafka."""
     for queue in QUEUES:
         cluster.create_queue(queue, has_delays=queue == "celery")
         _journal_of(queue).touch()

@@ -1,4 +1,7 @@
-"""The workers of `long_job`: `python -m tests.clients.jobs.long_workers QUEUE SERVERS`. A queue is named after its client."""
+"""The worker programs for the `long_job` test, one for each queue client.
+
+Usage: `python -m tests.clients.jobs.long_workers QUEUE SERVERS`. Each queue is named after its client.
+"""
 
 import asyncio
 import json
@@ -46,7 +49,7 @@ def work_with_asyncio(servers: str) -> None:
 
 
 def work_with_confluent(servers: str) -> None:
-    """Run the manual's own code, with another name for the queue."""
+    """Run the confluent-kafka worker from docs/reference/queues.md on the queue "confluent"."""
     [code] = [block for block in blocks("docs/reference/queues.md", "python") if "ShareConsumer" in block]
     names: dict = {}
     exec(code.replace('"images"', '"confluent"'), names)

@@ -1,4 +1,4 @@
-"""A worker's process, with the children of its pool."""
+"""A helper that runs a worker process, and kills it together with its child processes."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""A Celery application that imports nothing of quorumlog, with real workers."""
+"""Tests that a Celery application with real workers needs only a broker URL, and no import of quorumlog."""
 
 import pytest
 from celery import Celery, group

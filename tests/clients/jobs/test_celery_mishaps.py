@@ -1,4 +1,4 @@
-"""The transport when its topics are deleted or limited, or the cluster is down."""
+"""Tests of the Celery transport with deleted topics, tenant limits, and cluster outages."""
 
 from concurrent.futures import ThreadPoolExecutor
 

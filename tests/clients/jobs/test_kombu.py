@@ -1,4 +1,4 @@
-"""The transport as kombu and a sending Celery application use it."""
+"""Tests of the quorumlog transport for kombu, used directly and by a Celery application that sends tasks."""
 
 import threading
 
@@ -37,7 +37,7 @@ def test_a_url_has_hosts_a_login_a_prefix_and_properties():
 
 
 @pytest.mark.parametrize(("pattern", "matched"), [("a.#", "a a.b a.b.c"), ("a.*", "a.b"), ("#.c", "a.b.c"), ("a", "a")])
-def test_patterns_of_a_topic_exchange(pattern, matched):
+def test_topic_exchange_patterns_match_the_expected_routing_keys(pattern, matched):
     assert list(filter(Binding("x", "topic", pattern, "q").matches, ["a", "a.b", "a.b.c", "ab"])) == matched.split()
 
 

@@ -1,4 +1,4 @@
-"""`jobs.Sender`, `jobs.Worker` and their asyncio twins, against a cluster in memory."""
+"""Tests of `jobs.Sender`, `jobs.Worker` and their asyncio versions, on an in-memory cluster."""
 
 import asyncio
 import os
@@ -38,8 +38,8 @@ def fill(cluster, name, values, **options):
             sender.send(name, value)
 
 
-class Gate:
-    """A handler whose jobs wait until the test opens it."""
+class BlockingHandler:
+    """A job handler that records each started job, and blocks until the test sets the event `opened`."""
 
     def __init__(self):
         self.started, self.opened = queue.SimpleQueue(), threading.Event()
@@ -53,7 +53,7 @@ class Gate:
 
 
 def test_a_worker_takes_jobs_of_two_queues_only_for_free_slots(cluster, admin, name):
-    names, gate = [name, f"{name}b"], Gate()
+    names, gate = [name, f"{name}b"], BlockingHandler()
     for each in names:
         fill(cluster, each, range(5))
     with working(cluster, dict.fromkeys(names, gate), concurrency=3):
@@ -141,7 +141,7 @@ def test_the_test_kit_runs_a_queue_until_it_is_empty(cluster, name):
     assert cluster.run_queue(name).dead == 1
 
 
-def test_mistakes_are_refused(cluster, admin, name):
+def test_a_missing_queue_or_an_invalid_handler_or_delay_is_refused(cluster, admin, name):
     admin.topics.create(name)
     with pytest.raises(NotFound, match=f"queues create {name}"):
         jobs.Worker(cluster.bootstrap_servers, {name: print}).run()
@@ -158,7 +158,7 @@ def test_mistakes_are_refused(cluster, admin, name):
 
 @pytest.mark.slow
 def test_running_jobs_outlast_their_timeout_and_their_leader():
-    gate, rival = Gate(), Gate()
+    gate, rival = BlockingHandler(), BlockingHandler()
     rival.opened.set()
     with Cluster(nodes=3, settings={"group_share_min_record_lock_duration_ms": "1000"}) as cluster:
         fill(cluster, "long", range(2), job_timeout_ms=5_000, backoff_ms=0)

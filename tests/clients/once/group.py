@@ -1,4 +1,4 @@
-"""A consumer group, a database and their faults on drawn schedules, for the real `Consumer`.
+"""A simulation of a consumer group and a database with random faults, which runs the real exactly-once `Consumer`.
 
 Members are paused after they have fetched records, and continue when others own their partitions. The database fails before and
 after its commits. Processes crash at each of these places.
@@ -22,7 +22,7 @@ QUIET_STEPS = 400
 
 
 class Crash(BaseException):
-    """The process ends here."""
+    """An exception that simulates the crash of a consumer's process."""
 
 
 class Record:
@@ -49,7 +49,7 @@ class Record:
 
 
 class Database:
-    """One SQLite connection for all processes. `begin` is all that a store needs."""
+    """An in-memory SQLite database, shared by all simulated processes, whose transactions can fail at random."""
 
     def __init__(self, rng: random.Random) -> None:
         self.connection = sqlite3.connect(":memory:")
@@ -76,9 +76,9 @@ class Database:
 
 
 class Client:
-    """confluent-kafka's consumer, as far as `Consumer` uses it."""
+    """A fake of the parts of confluent-kafka's consumer that `once.Consumer` uses."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: "ExactlyOnceSimulation") -> None:
         self.world = world
         self.positions: dict[int, int] = {}
         self.paused: set[int] = set()  # as in librdkafka, a pause outlasts the assignment
@@ -95,20 +95,20 @@ class Client:
             if callback == self.on_revoke:
                 for partition in partitions:
                     self.positions.pop(partition, None)
-        found: list[Record] = []
+        batch: list[Record] = []
         for partition in sorted(self.positions.keys() - self.paused):
-            records = [one for one in self.world.log[partition] if one.offset() >= self.positions[partition]][
-                : count - len(found)
+            records = [record for record in self.world.log[partition] if record.offset() >= self.positions[partition]][
+                : count - len(batch)
             ]
             if records:
                 self.positions[partition] = records[-1].offset() + 1
             end, log = self.world.ends[partition], self.world.log[partition]
-            if len(found + records) < count and (not log or log[-1].offset() < self.positions[partition] < end):
+            if len(batch + records) < count and (not log or log[-1].offset() < self.positions[partition] < end):
                 records.append(Record(partition, end, "", KafkaError(KafkaError._PARTITION_EOF)))
                 self.positions[partition] = end
-            found += records
+            batch += records
         self.world.interrupt()
-        return found
+        return batch
 
     def incremental_assign(self, partitions: Sequence[TopicPartition]) -> None:
         for one in partitions:
@@ -132,8 +132,11 @@ class Client:
     def close(self) -> None: ...
 
 
-class World:
-    """`now` is the time of all processes. `interrupt` lets others work between the fetch of a member and its transaction."""
+class ExactlyOnceSimulation:
+    """A seeded simulation of three exactly-once consumers that share a topic, a database and a clock.
+
+    `interrupt` lets other members run between one member's fetch and its transaction.
+    """
 
     def __init__(self, seed: int, *, by_event_id: bool = False) -> None:
         self.rng = random.Random(seed)
@@ -165,7 +168,7 @@ class World:
         self.rebalance()
 
     def rebalance(self) -> None:
-        """Each partition gets a drawn owner. The former ones learn it when they consume again."""
+        """Assign each partition to a random member. A former owner learns of the change only at its next `consume`."""
         for partition in range(PARTITIONS):
             _, owner = self.rng.choice(self.members)
             before = self.owners.get(partition)
@@ -177,7 +180,7 @@ class World:
             self.owners[partition] = owner
 
     def produce(self) -> None:
-        """Offsets have gaps, as after compaction and transactions. Some events are produced again."""
+        """Append a record to a random partition, sometimes after an offset gap or with a repeated event id."""
         partition = self.rng.randrange(PARTITIONS)
         log, offset = self.log[partition], self.ends[partition] + self.rng.choice([0, 0, 2])
         is_repeated = bool(log) and self.rng.random() < 0.1
@@ -222,11 +225,11 @@ class World:
                 break
 
     def effects(self) -> list[tuple[int, int, str]]:
-        with closing(self.database.connection.execute("SELECT part, record, event_id FROM effects ORDER BY rowid")) as found:
-            return found.fetchall()
+        with closing(self.database.connection.execute("SELECT part, record, event_id FROM effects ORDER BY rowid")) as cursor:
+            return cursor.fetchall()
 
     def anomalies(self) -> set[str]:
-        """What is wrong at the end."""
+        """Return which of "behind", "lost", "twice" and "out of order" describe the database, compared with the log."""
         effects = self.effects()
         places = [(partition, offset) for partition, offset, _ in effects]
         expected = [(one.partition(), one.offset(), one.event_id) for log in self.log for one in log]
@@ -250,10 +253,10 @@ def handle(connection: sqlite3.Connection, records: Sequence[Any]) -> None:
     connection.executemany("INSERT INTO effects VALUES (?, ?, ?)", rows)
 
 
-class Kafka:
-    """confluent_kafka, as far as `Consumer` uses it."""
+class FakeKafkaModule:
+    """A stand-in for the confluent_kafka module that creates simulated consumers."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: ExactlyOnceSimulation) -> None:
         self._world = world
 
     def Consumer(self, _settings: object) -> Client:  # noqa: N802
@@ -261,7 +264,10 @@ class Kafka:
 
 
 class Histories:
-    """A cluster that loses no records. Like a new leader, it lets a consumer read the last markers again."""
+    """A fake of the position checks for a cluster that never loses records.
+
+    Like a new leader, it lets a consumer read the last transaction markers again.
+    """
 
     def __init__(self, _settings: object) -> None: ...
 
@@ -273,13 +279,13 @@ class Histories:
 
 
 @contextmanager
-def worlds() -> Iterator[Callable[..., World]]:
-    """While it is open, consumers belong to the world that was created last."""
+def simulation_factory() -> Iterator[Callable[..., ExactlyOnceSimulation]]:
+    """Yield a function that creates a simulation, and patches the consumer module to use the newest one."""
     with pytest.MonkeyPatch.context() as patch:
 
-        def create(seed: int, **how: Any) -> World:
-            world = World.__new__(World)
-            patch.setattr(consumer_module, "confluent_kafka", Kafka(world))
+        def create(seed: int, **how: Any) -> ExactlyOnceSimulation:
+            world = ExactlyOnceSimulation.__new__(ExactlyOnceSimulation)
+            patch.setattr(consumer_module, "confluent_kafka", FakeKafkaModule(world))
             patch.setattr(consumer_module, "time", world)
             patch.setattr(consumer_module, "Histories", Histories)
             patch.setattr(base, "time", world)

@@ -1,4 +1,4 @@
-"""Wrong arguments of the consumers are refused before anything is stored."""
+"""Tests that the exactly-once consumers refuse invalid arguments before they store anything."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The exactly-once consumer and the outbox with Django's ORM, and the examples of docs/features/django.md."""
+"""Tests of the exactly-once consumer and the outbox with Django's ORM, including the examples in the manual."""
 
 import asyncio
 import re
@@ -35,7 +35,7 @@ def cluster():
 
 @pytest.fixture(scope="session")
 def model(tmp_path_factory):
-    """A process can configure Django only once."""
+    """A Django model `Invoice` with its table. The scope is the session, because Django can be configured only once."""
     folder = tmp_path_factory.mktemp("django")
     databases = {alias: {"ENGINE": "django.db.backends.sqlite3", "NAME": str(folder / alias)} for alias in ("default", "other")}
     databases["postgres"] = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": POSTGRES_USER}
@@ -142,7 +142,7 @@ def test_a_missing_table_is_not_retried(invoices):
     assert not is_transient(raised.value)
 
 
-def test_the_page(cluster, invoices):
+def test_the_examples_of_the_django_page_work(cluster, invoices):
     page = {"Invoice": invoices.model}
     exec("".join(re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)), page)
     page["consume"](cluster.bootstrap_servers, SimpleNamespace(is_set=invoices.exists))

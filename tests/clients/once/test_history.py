@@ -1,4 +1,4 @@
-"""Consumers continue on a mirror, and stop where the cluster has lost records that they have processed."""
+"""Tests that exactly-once consumers continue on a mirror, and stop if the cluster has lost records that they processed."""
 
 import asyncio
 import sqlite3
@@ -17,7 +17,7 @@ from quorumlog.clients.histories import outcomes_of
 from quorumlog.clients.once.async_settings import servers_of
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.admin.secured_cluster import ALICE, secured
-from tests.support.losing import Fragile, fail_over, promote, restored, send, transact
+from tests.support.losing import LossyTopic, fail_over, promote, restored, send, transact
 from tests.tiering.shop import QUICK, TIERED
 
 __all__ = ["secured"]
@@ -33,7 +33,7 @@ INSERT INTO quorumlog_offsets VALUES ('billing', 'orders', 0, 1, 7);
 
 
 class Service:
-    """A consumer of the topic `orders`, and its database."""
+    """A test application with an exactly-once consumer of the topic `orders`, and a SQLite database for its offsets."""
 
     def __init__(self, path, kind):
         self.path, self.kind, self.may_create, self.seen = path, kind, True, []
@@ -151,7 +151,7 @@ def test_a_restore_that_lost_records_is_noticed(service):
 @pytest.mark.slow
 def test_a_running_consumer_notices_only_an_unclean_election(service):
     with Cluster(nodes=3) as cluster:
-        topic = Fragile(cluster, "orders")
+        topic = LossyTopic(cluster, "orders")
         with service.running(cluster):
             send(cluster, "orders", "a")
             service.until("a")

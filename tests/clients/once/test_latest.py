@@ -1,4 +1,4 @@
-"""`start="latest"` skips what a topic had at the first start, and nothing of the partitions that are added later."""
+"""Tests that `start="latest"` skips the records present at the first start, but none in partitions added later."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Offsets and event ids in Redis."""
+"""Tests of storing an exactly-once consumer's offsets and event ids in Redis."""
 
 import subprocess
 from collections.abc import Iterator
@@ -65,7 +65,7 @@ def test_a_former_owner_in_its_transaction_is_refused(client: Any) -> None:
     assert client.get("late") is None
 
 
-def test_a_topic_is_begun_once(client: Any) -> None:
+def test_the_start_offsets_of_a_topic_are_stored_only_once(client: Any) -> None:
     store = store_for(client, timedelta(days=1))
     store.begin_topic("late", "orders", lambda: {0: 5, 1: 6})
     store.begin_topic("late", "orders", lambda: {0: 7, 1: 8, 2: 9})

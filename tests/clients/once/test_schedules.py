@@ -1,4 +1,4 @@
-"""Exactly once and in order on drawn schedules: crashes, failures of the database, rebalances, former owners that continue."""
+"""Tests that records take effect exactly once and in order under random crashes, database failures and rebalances."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -8,20 +8,20 @@ import pytest
 
 from quorumlog.clients.once import Fenced, tables
 from quorumlog.clients.once.ownership import Claim, Ownership
-from tests.clients.once.group import World, worlds
+from tests.clients.once.group import ExactlyOnceSimulation, simulation_factory
 from tests.sorting import slow_except
 
 SEEDS = 40
 
 
 @pytest.fixture
-def world_of() -> Iterator[Callable[..., World]]:
-    with worlds() as create:
+def world_of() -> Iterator[Callable[..., ExactlyOnceSimulation]]:
+    with simulation_factory() as create:
         yield create
 
 
 @pytest.mark.parametrize("by_event_id", slow_except([True], [False, True]))
-def test_each_record_takes_effect_once_and_in_order(world_of: Callable[..., World], by_event_id: bool) -> None:
+def test_each_record_takes_effect_once_and_in_order(world_of: Callable[..., ExactlyOnceSimulation], by_event_id: bool) -> None:
     effects = 0
     for seed in range(SEEDS):
         world = world_of(seed, by_event_id=by_event_id)
@@ -31,7 +31,7 @@ def test_each_record_takes_effect_once_and_in_order(world_of: Callable[..., Worl
     assert effects > 20 * SEEDS
 
 
-def test_a_move_takes_effect_without_a_new_record(world_of: Callable[..., World]) -> None:
+def test_a_move_takes_effect_without_a_new_record(world_of: Callable[..., ExactlyOnceSimulation]) -> None:
     world = world_of(0)
     world.run()
     with world.database.begin() as connection:
@@ -47,7 +47,7 @@ def without_fencing(target: Any, name: str, claim: Claim, next_offset: int) -> N
 
 
 def with_the_current_epoch(target: Any, name: str, claim: Claim, next_offset: int) -> None:
-    """As if the row had no epoch."""
+    """Advance the offset with the stored owner epoch instead of the claim's, a planted bug that defeats fencing."""
     epoch, _ = target.execute(
         "SELECT owner_epoch, next_offset FROM quorumlog_offsets WHERE partition_ = ?", claim.partition[1:]
     ).fetchone()
@@ -67,7 +67,7 @@ real_advance = tables.advance
     [(without_fencing, "twice"), (with_the_current_epoch, "twice"), (in_its_own_transaction, "lost")],
 )
 def test_planted_bugs_are_found(
-    world_of: Callable[..., World], monkeypatch: pytest.MonkeyPatch, planted: Callable[..., None], anomaly: str
+    world_of: Callable[..., ExactlyOnceSimulation], monkeypatch: pytest.MonkeyPatch, planted: Callable[..., None], anomaly: str
 ) -> None:
     monkeypatch.setattr(tables, "advance", planted)
     monkeypatch.setattr(tables, "check_advanced", lambda *_: None)  # it would notice the first of them
@@ -79,7 +79,7 @@ def test_planted_bugs_are_found(
     pytest.fail(f"{SEEDS} seeds do not find it")
 
 
-def test_pauses_grow_until_records_are_processed() -> None:
+def test_the_backoff_grows_until_records_are_processed() -> None:
     ownership, partition = Ownership(), ("orders", 0)
     now = 0.0
     for pause_s in (0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 10.0, 10.0):

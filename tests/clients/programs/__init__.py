@@ -1,4 +1,6 @@
-"""One small program a client. It is started with the bootstrap servers and, as JSON, its own settings for TLS and SASL.
+"""Small programs, one per client library, that perform the operations that the matrix scenarios request.
+
+Each is started with the bootstrap servers, and its TLS and SASL settings as JSON.
 
 It speaks JSON lines on its standard input and output:
 

@@ -1,4 +1,4 @@
-"""aiokafka: `python -m tests.clients.programs.python_aiokafka BOOTSTRAP SETTINGS`."""
+"""The client matrix's program for aiokafka: `python -m tests.clients.programs.python_aiokafka BOOTSTRAP SETTINGS`."""
 
 import asyncio
 import json
@@ -21,7 +21,7 @@ ASSIGNORS = {"range": RangePartitionAssignor, "sticky": StickyPartitionAssignor}
 
 
 class AiokafkaConsumer:
-    """Runs its own loop for as long as it is polled; heartbeats go on within a poll."""
+    """A synchronous wrapper of aiokafka's consumer, whose event loop and heartbeats run only during method calls."""
 
     def __init__(self, settings: dict[str, Any], topics: Sequence[str]) -> None:
         self._loop = asyncio.new_event_loop()
@@ -39,9 +39,9 @@ class AiokafkaConsumer:
     def poll(self) -> list[tuple[int, Message]]:
         polled = self._run(self._consumer.getmany(timeout_ms=100))
         return [
-            (one.offset, Message(one.value, one.key, tuple(one.headers), one.timestamp, one.partition))
+            (record.offset, Message(record.value, record.key, tuple(record.headers), record.timestamp, record.partition))
             for records in polled.values()
-            for one in records
+            for record in records
         ]
 
     def assignment(self) -> list[tuple[str, int]]:
@@ -63,11 +63,11 @@ class AiokafkaConsumer:
 
 
 class AiokafkaTransactor:
-    """Runs its own loop while it is asked something."""
+    """A synchronous wrapper of aiokafka's transactional producer, whose event loop runs only during method calls."""
 
     def __init__(self, where: dict[str, Any], transactional_id: str) -> None:
         self._loop = asyncio.new_event_loop()
-        self._producer = self._told(self._started(where, transactional_id))
+        self._producer = self._translate_errors(self._started(where, transactional_id))
 
     @staticmethod
     async def _started(where: dict[str, Any], transactional_id: str) -> aiokafka.AIOKafkaProducer:
@@ -76,21 +76,23 @@ class AiokafkaTransactor:
         return producer
 
     def begin(self) -> None:
-        self._told(self._producer.begin_transaction())
+        self._translate_errors(self._producer.begin_transaction())
 
     def send(self, topic: str, message: Message) -> None:
-        self._told(self._producer.send_and_wait(topic, message.value, message.key, partition=message.partition))
+        self._translate_errors(self._producer.send_and_wait(topic, message.value, message.key, partition=message.partition))
 
     def send_offset(self, group: str, topic: str, partition: int, offset: int) -> None:
-        self._told(self._producer.send_offsets_to_transaction({aiokafka.TopicPartition(topic, partition): offset}, group))
+        self._translate_errors(
+            self._producer.send_offsets_to_transaction({aiokafka.TopicPartition(topic, partition): offset}, group)
+        )
 
     def end(self, *, commit: bool) -> None:
-        self._told(self._producer.commit_transaction() if commit else self._producer.abort_transaction())
+        self._translate_errors(self._producer.commit_transaction() if commit else self._producer.abort_transaction())
 
-    def _told(self, work: Any) -> Any:
+    def _translate_errors(self, work: Any) -> Any:
         try:
             return self._loop.run_until_complete(work)
-        except aiokafka.errors.ProducerFenced as error:  # of the library's own: it has no number
+        except aiokafka.errors.ProducerFenced as error:  # aiokafka's own exception, without an error code
             raise Refused(PRODUCER_FENCED, str(error)) from error
         except aiokafka.errors.KafkaError as error:
             raise Refused(error.errno, str(error)) from error
@@ -138,22 +140,22 @@ class AiokafkaProgram(Program):
                 for number in range(count):
                     futures.append(await producer.send(topic, b"%d" % number, partition=number % partitions))
                     await asyncio.sleep(pause_ms / 1000)
-                return [[one.partition, one.offset] for one in await asyncio.gather(*futures)]
+                return [[metadata.partition, metadata.offset] for metadata in await asyncio.gather(*futures)]
 
         return asyncio.run(run())
 
     def configs(self, type: str, name: str) -> dict[str, str]:  # noqa: A002
         if type == "group":
             raise Unsupported("aiokafka has no configs of a group")
-        asked = ConfigResource(ConfigResourceType[type.upper()], name)
-        (answer,) = self._admin(lambda admin: admin.describe_configs([asked]))
-        ((code, message, _, _, entries),) = answer.resources
+        resource = ConfigResource(ConfigResourceType[type.upper()], name)
+        (response,) = self._admin(lambda admin: admin.describe_configs([resource]))
+        ((code, message, _, _, entries),) = response.resources
         if code:
             raise Refused(code, message)
         return {entry[0]: entry[1] for entry in entries}
 
     def groups(self) -> list[str]:
-        return [found[0] for found in self._admin(lambda admin: admin.list_consumer_groups())]
+        return [listing[0] for listing in self._admin(lambda admin: admin.list_consumer_groups())]
 
     def group(self, group: str) -> tuple[str, int]:
         (answer,) = self._admin(lambda admin: admin.describe_consumer_groups([group]))
@@ -163,12 +165,12 @@ class AiokafkaProgram(Program):
         return state.lower(), len(members)
 
     def group_offsets(self, group: str) -> list[tuple[str, int, int, str]]:
-        found = self._admin(lambda admin: admin.list_consumer_group_offsets(group))
-        return [(place.topic, place.partition, held.offset, held.metadata) for place, held in found.items()]
+        offsets = self._admin(lambda admin: admin.list_consumer_group_offsets(group))
+        return [(place.topic, place.partition, commit.offset, commit.metadata) for place, commit in offsets.items()]
 
     def replicas(self, topic: str, partition: int) -> tuple[list[int], list[int], int]:
-        (found,) = self._admin(lambda admin: admin.describe_topics([topic]))
-        place = next(each for each in found["partitions"] if each["partition"] == partition)
+        (described,) = self._admin(lambda admin: admin.describe_topics([topic]))
+        place = next(each for each in described["partitions"] if each["partition"] == partition)
         return place["replicas"], place["isr"], place["leader"]
 
     def _admin(self, action: Callable[[Any], Any]) -> Any:

@@ -1,4 +1,7 @@
-"""confluent-kafka (librdkafka): `python -m tests.clients.programs.python_confluent BOOTSTRAP SETTINGS`."""
+"""The client matrix's program for confluent-kafka (librdkafka).
+
+Usage: `python -m tests.clients.programs.python_confluent BOOTSTRAP SETTINGS`.
+"""
 
 import json
 import sys
@@ -25,16 +28,16 @@ class ConfluentConsumer:
         self._consumer.subscribe(list(topics))
 
     def poll(self) -> list[tuple[int, Message]]:
-        found = []
-        for one in self._consumer.consume(500, 0.1):
-            if (error := one.error()) is not None:
+        records = []
+        for message in self._consumer.consume(500, 0.1):
+            if (error := message.error()) is not None:
                 if error.fatal() or self._is_strict:
                     raise confluent_kafka.KafkaException(error)
-                continue  # librdkafka tells of what it goes on from
-            headers: Any = tuple(one.headers() or ())
-            partition, offset = place_of(one)
-            found.append((offset, Message(one.value(), one.key(), headers, one.timestamp()[1], partition)))
-        return found
+                continue  # librdkafka also reports errors from which it recovers
+            headers: Any = tuple(message.headers() or ())
+            partition, offset = place_of(message)
+            records.append((offset, Message(message.value(), message.key(), headers, message.timestamp()[1], partition)))
+        return records
 
     def assignment(self) -> list[tuple[str, int]]:
         return [(place.topic, place.partition) for place in self._consumer.assignment()]
@@ -54,7 +57,7 @@ class ConfluentConsumer:
 
 
 class ConfluentWorker:
-    """A member of a share group."""
+    """A share group member that uses confluent-kafka's `ShareConsumer`."""
 
     def __init__(self, settings: dict[str, Any], topic: str) -> None:
         self.consumer = confluent_kafka.ShareConsumer(settings)
@@ -63,16 +66,16 @@ class ConfluentWorker:
 
     def poll(self) -> list[tuple[str | None, int | None]]:
         self._polled = list(self.consumer.poll(0.2))
-        for one in self._polled:
-            if (error := one.error()) is not None:
+        for message in self._polled:
+            if (error := message.error()) is not None:
                 raise Refused(error.code(), error.str())
-        return [(text_of(one.value()), one.delivery_count()) for one in self._polled]
+        return [(text_of(message.value()), message.delivery_count()) for message in self._polled]
 
     def acknowledge(self, verdicts: Sequence[str]) -> list[int]:
         if "renew" in verdicts:
             raise Unsupported("confluent-kafka cannot renew a lock")
-        for one, verdict in zip(self._polled, verdicts, strict=False):
-            self.consumer.acknowledge(one, confluent_kafka.AcknowledgeType[verdict.upper()])
+        for message, verdict in zip(self._polled, verdicts, strict=False):
+            self.consumer.acknowledge(message, confluent_kafka.AcknowledgeType[verdict.upper()])
         return [error.args[0].code() for error in self.consumer.commit_sync(TIMEOUT_S).values() if error is not None]
 
 
@@ -80,32 +83,34 @@ class ConfluentTransactor:
     def __init__(self, settings: dict[str, Any], transactional_id: str) -> None:
         self._settings = settings
         self._producer = confluent_kafka.Producer(settings | {"transactional.id": transactional_id})
-        self._told(lambda: self._producer.init_transactions(TIMEOUT_S))
+        self._translate_errors(lambda: self._producer.init_transactions(TIMEOUT_S))
 
     def begin(self) -> None:
-        self._told(self._producer.begin_transaction)
+        self._translate_errors(self._producer.begin_transaction)
 
     def send(self, topic: str, message: Message) -> None:
-        self._told(lambda: self._producer.produce(topic, message.value, message.key, message.partition))
+        self._translate_errors(lambda: self._producer.produce(topic, message.value, message.key, message.partition))
         self._producer.flush(TIMEOUT_S)
 
     def send_offset(self, group: str, topic: str, partition: int, offset: int) -> None:
         member = confluent_kafka.Consumer(self._settings | {"group.id": group})
         places = [TopicPartition(topic, partition, offset)]
-        self._told(lambda: self._producer.send_offsets_to_transaction(places, member.consumer_group_metadata(), TIMEOUT_S))
+        self._translate_errors(
+            lambda: self._producer.send_offsets_to_transaction(places, member.consumer_group_metadata(), TIMEOUT_S)
+        )
         member.close()
 
     def end(self, *, commit: bool) -> None:
         end = self._producer.commit_transaction if commit else self._producer.abort_transaction
-        self._told(lambda: end(TIMEOUT_S))
+        self._translate_errors(lambda: end(TIMEOUT_S))
 
     @staticmethod
-    def _told(action: Callable[[], Any]) -> None:
+    def _translate_errors(action: Callable[[], Any]) -> None:
         try:
             action()
         except confluent_kafka.KafkaException as error:
             code = error.args[0].code()
-            # librdkafka has a number of its own for it
+            # librdkafka has its own error code for a fenced producer
             raise Refused(PRODUCER_FENCED if code == KafkaError._FENCED else code, error.args[0].str()) from error
 
 
@@ -179,8 +184,8 @@ class ConfluentProgram(Program):
 
     def configs(self, type: str, name: str) -> dict[str, str]:  # noqa: A002
         resource = ConfigResource(TYPES[type], name)
-        found = self._done(self._admin.describe_configs([resource])[resource])
-        return {key: entry.value for key, entry in found.items()}
+        entries = self._done(self._admin.describe_configs([resource])[resource])
+        return {key: entry.value for key, entry in entries.items()}
 
     def set_config(self, type: str, name: str, key: str, value: str) -> None:  # noqa: A002
         change = ConfigEntry(key, value, incremental_operation=confluent_kafka.admin.AlterConfigOpType.SET)
@@ -191,17 +196,17 @@ class ConfluentProgram(Program):
         return [listing.group_id for listing in self._done(self._admin.list_consumer_groups()).valid]
 
     def group(self, group: str) -> tuple[str, int]:
-        found = self._done(self._admin.describe_consumer_groups([group])[group])
-        return found.state.name.lower().replace("_", "-"), len(found.members)
+        described = self._done(self._admin.describe_consumer_groups([group])[group])
+        return described.state.name.lower().replace("_", "-"), len(described.members)
 
     def group_offsets(self, group: str) -> list[tuple[str, int, int, str]]:
-        asked = [ConsumerGroupTopicPartitions(group)]
-        found = self._done(self._admin.list_consumer_group_offsets(asked)[group]).topic_partitions
-        return [(place.topic, place.partition, place.offset, place.metadata or "") for place in found]
+        request = [ConsumerGroupTopicPartitions(group)]
+        offsets = self._done(self._admin.list_consumer_group_offsets(request)[group]).topic_partitions
+        return [(place.topic, place.partition, place.offset, place.metadata or "") for place in offsets]
 
     def set_group_offset(self, group: str, topic: str, partition: int, offset: int) -> None:
-        asked = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition, offset)])
-        self._each(self._done(self._admin.alter_consumer_group_offsets([asked])[group]).topic_partitions)
+        request = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition, offset)])
+        self._raise_first_error(self._done(self._admin.alter_consumer_group_offsets([request])[group]).topic_partitions)
 
     def forget_group_offset(self, group: str, topic: str, partition: int) -> None:
         raise Unsupported("confluent-kafka has no call to delete offsets")
@@ -210,20 +215,20 @@ class ConfluentProgram(Program):
         self._done(self._admin.delete_consumer_groups([group])[group])
 
     def replicas(self, topic: str, partition: int) -> tuple[list[int], list[int], int]:
-        found = self._admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions[partition]
-        return found.replicas, found.isrs, found.leader
+        metadata = self._admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions[partition]
+        return metadata.replicas, metadata.isrs, metadata.leader
 
     def reassign(self, topic: str, partition: int, replicas: list[int]) -> None:
         raise Unsupported("confluent-kafka has no call to reassign partitions")
 
     def elect_leader(self, topic: str, partition: int) -> None:
-        asked = TopicPartition(topic, partition)
-        error = self._done(self._admin.elect_leaders(confluent_kafka.ElectionType.PREFERRED, [asked]))[asked]
+        topic_partition = TopicPartition(topic, partition)
+        error = self._done(self._admin.elect_leaders(confluent_kafka.ElectionType.PREFERRED, [topic_partition]))[topic_partition]
         if error is not None:
             raise Refused(error.code(), error.str())
 
     @staticmethod
-    def _each(places: Sequence[TopicPartition]) -> None:
+    def _raise_first_error(places: Sequence[TopicPartition]) -> None:
         for place in places:
             if place.error is not None:
                 raise Refused(place.error.code(), place.error.str())

@@ -1,4 +1,4 @@
-"""confluent-kafka 2.0: the program of `python_confluent`, with the calls that this version has."""
+"""The client matrix's program for confluent-kafka 2.0, limited to the calls that this version has."""
 
 import json
 import sys
@@ -18,7 +18,7 @@ class OldConfluentProgram(ConfluentProgram):
         super().join(member, **how)
 
     def set_config(self, type, name, key, value):  # noqa: A002 (the driver passes it as `type`)
-        """Use AlterConfigs, which replaces all settings of the resource."""
+        """Set one config with the legacy AlterConfigs request, which replaces all settings of the resource."""
         if type == "group":
             raise Unsupported("this version has no settings of groups")
         resource = ConfigResource(TYPES[type], name, set_config={key: value})

@@ -1,4 +1,4 @@
-"""kafka-python: `python -m tests.clients.programs.python_kafka BOOTSTRAP SETTINGS`."""
+"""The client matrix's program for kafka-python: `python -m tests.clients.programs.python_kafka BOOTSTRAP SETTINGS`."""
 
 import itertools
 import json
@@ -37,9 +37,9 @@ class KafkaPythonConsumer:
                 raise
             return []
         return [
-            (one.offset, Message(one.value, one.key, tuple(one.headers), one.timestamp, one.partition))
+            (record.offset, Message(record.value, record.key, tuple(record.headers), record.timestamp, record.partition))
             for records in polled.values()
-            for one in records
+            for record in records
         ]
 
     def assignment(self) -> list[tuple[str, int]]:
@@ -59,23 +59,25 @@ class KafkaPythonConsumer:
 class KafkaPythonTransactor:
     def __init__(self, where: dict[str, Any], transactional_id: str) -> None:
         self._producer = kafka.KafkaProducer(**where, transactional_id=transactional_id)
-        self._told(self._producer.init_transactions)
+        self._translate_errors(self._producer.init_transactions)
 
     def begin(self) -> None:
-        self._told(self._producer.begin_transaction)
+        self._translate_errors(self._producer.begin_transaction)
 
     def send(self, topic: str, message: Message) -> None:
-        self._told(lambda: self._producer.send(topic, message.value, message.key, partition=message.partition).get(TIMEOUT_S))
+        self._translate_errors(
+            lambda: self._producer.send(topic, message.value, message.key, partition=message.partition).get(TIMEOUT_S)
+        )
 
     def send_offset(self, group: str, topic: str, partition: int, offset: int) -> None:
         offsets = {kafka.TopicPartition(topic, partition): OffsetAndMetadata(offset, "", -1)}
-        self._told(lambda: self._producer.send_offsets_to_transaction(offsets, group))
+        self._translate_errors(lambda: self._producer.send_offsets_to_transaction(offsets, group))
 
     def end(self, *, commit: bool) -> None:
-        self._told(self._producer.commit_transaction if commit else self._producer.abort_transaction)
+        self._translate_errors(self._producer.commit_transaction if commit else self._producer.abort_transaction)
 
     @staticmethod
-    def _told(action: Callable[[], Any]) -> None:
+    def _translate_errors(action: Callable[[], Any]) -> None:
         try:
             action()
         except kafka.errors.KafkaError as error:
@@ -124,21 +126,21 @@ class KafkaPythonProgram(Program):
         for number in range(count):
             futures.append(producer.send(topic, b"%d" % number, partition=number % partitions))
             time.sleep(pause_ms / 1000)
-        found = [future.get(60) for future in futures]
+        results = [future.get(60) for future in futures]
         producer.close()
-        return [[one.partition, one.offset] for one in found]
+        return [[metadata.partition, metadata.offset] for metadata in results]
 
     def configs(self, type: str, name: str) -> dict[str, str]:  # noqa: A002
-        found = self._checked(lambda: self._admin.describe_configs([self._resource(type, name)], config_filter="all"))
-        ((_, resources),) = found.items()
+        described = self._checked(lambda: self._admin.describe_configs([self._resource(type, name)], config_filter="all"))
+        ((_, resources),) = described.items()
         return {key: entry["value"] for key, entry in resources[name].items()}
 
     def set_config(self, type: str, name: str, key: str, value: str) -> None:  # noqa: A002
         resource = self._resource(type, name, {key: value})
         ((_, resources),) = self._checked(lambda: self._admin.alter_configs([resource], raise_on_unknown=False)).items()
-        told = resources[name]
-        if told != "OK":
-            raise Refused(int(told.removeprefix("[Error ").partition("]")[0]), told)
+        status = resources[name]
+        if status != "OK":
+            raise Refused(int(status.removeprefix("[Error ").partition("]")[0]), status)
 
     def _resource(self, kind: str, name: str, changes: dict[str, str] | None = None) -> Any:
         if TYPES[kind] is None:
@@ -146,47 +148,47 @@ class KafkaPythonProgram(Program):
         return kafka.admin.ConfigResource(TYPES[kind], name, changes)
 
     def groups(self) -> list[str]:
-        return [found["group_id"] for found in self._checked(self._admin.list_groups)]
+        return [listing["group_id"] for listing in self._checked(self._admin.list_groups)]
 
     def group(self, group: str) -> tuple[str, int]:
-        found = self._checked(lambda: self._admin.describe_groups([group]))[group]
-        return found["group_state"].lower(), len(found["members"])
+        described = self._checked(lambda: self._admin.describe_groups([group]))[group]
+        return described["group_state"].lower(), len(described["members"])
 
     def group_offsets(self, group: str) -> list[tuple[str, int, int, str]]:
-        found = self._checked(lambda: self._admin.list_group_offsets(group))[group]
-        return [(place.topic, place.partition, held.offset, held.metadata) for place, held in found.items()]
+        offsets = self._checked(lambda: self._admin.list_group_offsets(group))[group]
+        return [(place.topic, place.partition, commit.offset, commit.metadata) for place, commit in offsets.items()]
 
     def set_group_offset(self, group: str, topic: str, partition: int, offset: int) -> None:
-        asked = {kafka.TopicPartition(topic, partition): OffsetAndMetadata(offset, "", -1)}
-        self._each(self._checked(lambda: self._admin.alter_group_offsets(group, asked)))
+        offsets = {kafka.TopicPartition(topic, partition): OffsetAndMetadata(offset, "", -1)}
+        self._raise_first_error(self._checked(lambda: self._admin.alter_group_offsets(group, offsets)))
 
     def forget_group_offset(self, group: str, topic: str, partition: int) -> None:
-        asked = [kafka.TopicPartition(topic, partition)]
-        self._each(self._checked(lambda: self._admin.delete_group_offsets(group, asked)))
+        partitions = [kafka.TopicPartition(topic, partition)]
+        self._raise_first_error(self._checked(lambda: self._admin.delete_group_offsets(group, partitions)))
 
     def delete_group(self, group: str) -> None:
-        told = self._checked(lambda: self._admin.delete_groups([group]))[group]  # "OK" or the name of an error
-        if told != "OK":
-            raise Refused(getattr(kafka.errors, told).errno, told)
+        status = self._checked(lambda: self._admin.delete_groups([group]))[group]  # "OK" or the name of an error
+        if status != "OK":
+            raise Refused(getattr(kafka.errors, status).errno, status)
 
     def replicas(self, topic: str, partition: int) -> tuple[list[int], list[int], int]:
-        (found,) = self._checked(lambda: self._admin.describe_topics([topic]))
-        place = next(each for each in found["partitions"] if each["partition_index"] == partition)
+        (described,) = self._checked(lambda: self._admin.describe_topics([topic]))
+        place = next(each for each in described["partitions"] if each["partition_index"] == partition)
         return place["replica_nodes"], place["isr_nodes"], place["leader_id"]
 
     def reassign(self, topic: str, partition: int, replicas: list[int]) -> None:
-        asked = {kafka.TopicPartition(topic, partition): replicas}
-        self._each(self._checked(lambda: self._admin.alter_partition_reassignments(asked)))
+        assignment = {kafka.TopicPartition(topic, partition): replicas}
+        self._raise_first_error(self._checked(lambda: self._admin.alter_partition_reassignments(assignment)))
 
     def elect_leader(self, topic: str, partition: int) -> None:
-        asked = {topic: [partition]}
-        answer = self._checked(lambda: self._admin.elect_leaders(0, asked, raise_errors=False))
-        code = answer.replica_election_results[0].partition_result[0].error_code
+        partitions = {topic: [partition]}
+        response = self._checked(lambda: self._admin.elect_leaders(0, partitions, raise_errors=False))
+        code = response.replica_election_results[0].partition_result[0].error_code
         if code:
             raise Refused(code, f"electing a leader of {topic}-{partition}")
 
     @staticmethod
-    def _each(errors: dict[Any, Any]) -> None:
+    def _raise_first_error(errors: dict[Any, Any]) -> None:
         for error in errors.values():
             if error is not None and getattr(error, "errno", None):
                 raise Refused(error.errno, str(error))

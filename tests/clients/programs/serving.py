@@ -1,4 +1,4 @@
-"""What the Python programs share: the JSON lines, and members that poll in a thread of their own."""
+"""Shared code of the Python client programs: the JSON line protocol, and group members that poll in threads."""
 
 import base64
 import json
@@ -18,7 +18,7 @@ _writing = threading.Lock()
 
 
 class Unsupported(Exception):
-    """The client cannot do it, whatever the cluster can."""
+    """The error for an operation that the client library does not support, regardless of the cluster."""
 
 
 def say(message: dict[str, Any]) -> None:
@@ -54,10 +54,10 @@ def message_of(record: Record) -> Message:
 
 
 class Consumer(Protocol):
-    """A consumer in a group, of some library."""
+    """The interface that each client library's adapter implements for a consumer in a group."""
 
     def poll(self) -> Sequence[tuple[int, Message]]:
-        """For a second at most."""
+        """Wait up to one second for records, and return each with its offset."""
         ...
 
     def assignment(self) -> Sequence[tuple[str, int]]: ...
@@ -67,12 +67,12 @@ class Consumer(Protocol):
 
 
 class Transactor(Protocol):
-    """A transactional producer of some library, which has shut out whoever had its id before."""
+    """The interface of a client library's transactional producer, which has fenced earlier producers with the same id."""
 
     def begin(self) -> None: ...
 
     def send(self, topic: str, message: Message) -> None:
-        """Not acknowledged before the transaction ends."""
+        """Send a record in the open transaction. It counts as stored only once the transaction commits."""
         ...
 
     def send_offset(self, group: str, topic: str, partition: int, offset: int) -> None: ...
@@ -80,7 +80,10 @@ class Transactor(Protocol):
 
 
 class Member:
-    """Polls until it leaves; commits and seeks between two polls, because consumers belong to one thread."""
+    """A group member that polls in its own thread, and reports its assignments and records to the driver.
+
+    Commits and seeks run in that thread between polls, because consumers are not thread-safe.
+    """
 
     def __init__(self, name: str, make: Callable[[], Consumer]) -> None:
         self._name = name
@@ -110,13 +113,13 @@ class Member:
             say({"member": self._name, "event": "error", "text": f"{type(error).__name__}: {error}"})
 
     def _poll(self, consumer: Consumer) -> None:
-        had: list[tuple[str, int]] | None = None
+        previous: list[tuple[str, int]] | None = None
         while not self._left.is_set():
             records = consumer.poll()
-            has = sorted(consumer.assignment())
-            if has != had:
-                say({"member": self._name, "event": "assigned", "partitions": has})
-                had = has
+            assigned = sorted(consumer.assignment())
+            if assigned != previous:
+                say({"member": self._name, "event": "assigned", "partitions": assigned})
+                previous = assigned
             if records:
                 say({"member": self._name, "event": "records", "records": [record_of(*record) for record in records]})
             while not self._orders.empty():
@@ -132,7 +135,10 @@ class Member:
 
 
 class Program:
-    """The operations that a Library has, and groups. A subclass adds what its library can; what it lacks is not supported."""
+    """The base class of the Python client programs, with one method for each operation that the driver can request.
+
+    Subclasses add library-specific operations. A missing method is reported as unsupported.
+    """
 
     library: Library
 
@@ -142,11 +148,14 @@ class Program:
         self._begun: set[str] = set()
 
     def consumer(self, group: str, topics: Sequence[str], **how: Any) -> Consumer:
-        """A new member: protocol, assignor, instance, session_ms."""
+        """Create a consumer in the group. `how` may set `protocol`, `assignor`, `instance` and `session_ms`."""
         raise NotImplementedError
 
     def default_consumer(self, name: str, topic: str, bootstrap: str, isolation: str) -> Consumer:
-        """It begins at the earliest offset, and raises each error. `name` is its group and its client id."""
+        """Create a consumer with the library's defaults that starts at the earliest offset, and raises every error.
+
+        `name` is both its group id and its client id.
+        """
         raise NotImplementedError
 
     def make_transactor(self, transactional_id: str) -> Transactor:
@@ -156,8 +165,8 @@ class Program:
         return self.library.produce(topic, [message_of(record) for record in records], **how)
 
     def read(self, topic: str, partition: int, steps: Sequence[tuple[int | str, int]]) -> Any:
-        found = [self.library.consume(topic, start, count, partition) for start, count in steps]
-        return [[record_of(*record) for record in step] for step in found]
+        records_by_step = [self.library.consume(topic, start, count, partition) for start, count in steps]
+        return [[record_of(*record) for record in step] for step in records_by_step]
 
     def offset(self, topic: str, partition: int, at: int | str) -> int | None:
         if isinstance(at, int):
@@ -216,12 +225,12 @@ class Program:
 
 
 def serve(version: str, program: Program) -> None:
-    """Answer until the input ends."""
+    """Handle JSON requests from standard input concurrently, and exit the process when the input ends."""
     say({"ready": version})
     pool = ThreadPoolExecutor(32)
     for line in sys.stdin:
         pool.submit(_answer, program, json.loads(line))
-    os._exit(0)  # nobody listens any more: what is under way need not end
+    os._exit(0)  # the driver is gone, so do not wait for running operations
 
 
 def _answer(program: Program, request: dict[str, Any]) -> None:

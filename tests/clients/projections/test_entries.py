@@ -1,4 +1,4 @@
-"""The entries of a view, in memory and on disk, compared with a dictionary."""
+"""Tests of the in-memory and on-disk stores of a view's entries, compared with a dictionary."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -44,7 +44,7 @@ def test_entries_are_a_dictionary(create: Callable[[Path], Entries], tmp_path_fa
     check()
 
 
-def test_the_next_start_continues(tmp_path: Path) -> None:
+def test_entries_on_disk_survive_a_restart_and_an_unfinished_rebuild(tmp_path: Path) -> None:
     path = tmp_path / "file"
     entries = open_entries(path, "customers")
     entries.topic_id, entries.complete_ms = "T1", 17
@@ -82,7 +82,7 @@ def test_memory_is_bounded() -> None:
 
 
 def test_old_entries_are_outdated() -> None:
-    """Compaction could have removed tombstones that they have not seen."""
+    """A view's entries are outdated if the topic id has changed, or if compaction may have removed unread tombstones."""
     entries = MemoryEntries(2**20)
     entries.topic_id, entries.complete_ms = "T1", now_ms() - 3_000_000
     assert not is_outdated(entries, TopicInfo("T1", 7_000_000))
@@ -94,7 +94,7 @@ def test_old_entries_are_outdated() -> None:
 
 
 class BusyTopic:
-    """Somebody always writes: its ends are never those that a view has reached."""
+    """A fake topic whose end offset grows at each lookup, so that a view never catches up with it."""
 
     end = 0
 
@@ -106,7 +106,7 @@ class BusyTopic:
         return TopicEnds(now_ms(), {0: self.end})
 
     def add(self, spans: object) -> None:
-        """As the view's reader, which gets the partitions of the topic."""
+        """Ignore the added partitions; this method lets the fake topic also stand in for the view's reader."""
 
 
 def test_a_busy_topic_does_not_outdate_its_view() -> None:

@@ -1,4 +1,4 @@
-"""A view on disk continues only if its topic still has the records that it has read."""
+"""Tests that an on-disk view continues only if its topic still has the records that the view has read."""
 
 import json
 import logging
@@ -9,7 +9,7 @@ import pytest
 
 from quorumlog.clients.projections import View
 from quorumlog.testing import Cluster
-from tests.support.losing import Fragile, fail_over, send, transact
+from tests.support.losing import LossyTopic, fail_over, send, transact
 
 ONLY_FOR_LIBRDKAFKA = {"ssl.crl.location": "unused"}
 
@@ -25,7 +25,7 @@ def test_a_view_is_reloaded_after_a_truncation(tmp_path):
         return [keys_of(cluster, tmp_path / "a"), keys_of(cluster, tmp_path / "b", **ONLY_FOR_LIBRDKAFKA)]
 
     with Cluster(nodes=3) as cluster:
-        topic = Fragile(cluster, "prices")
+        topic = LossyTopic(cluster, "prices")
         transact(cluster, "prices", "kept")
         topic.stop_follower()
         transact(cluster, "prices", "lost")

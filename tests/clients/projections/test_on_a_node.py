@@ -1,4 +1,4 @@
-"""Consumers, views and projections with a real node. The examples of their pages run here, too."""
+"""Tests of exactly-once consumers, views and projections against a node, including the manual's examples."""
 
 import asyncio
 import json
@@ -26,7 +26,7 @@ DATABASE_URL = '"postgresql+psycopg://shop:secret@localhost/shop"'
 
 
 class Until:
-    """Ends an example when something is true."""
+    """A stand-in for a stop event whose `is_set` calls the given condition, used to end the manual's examples."""
 
     def __init__(self, is_true: Callable[[], bool]) -> None:
         self.is_set = is_true
@@ -61,7 +61,7 @@ def invoices(engine: Engine) -> int:
 
 
 def examples(page: str, settings: dict[str, Any], engine: Engine, replaced: dict[str, str]) -> list[str]:
-    """The blocks of a feature's page and then of its reference, for this cluster and this database."""
+    """Return the Python examples of a feature page and its reference page, adapted to the test's cluster and database."""
     pages = "".join((DOCS / folder / page).read_text() for folder in ("features", "reference"))
     blocks = re.findall(r"^```python\n(.*?)^```", pages, re.MULTILINE | re.DOTALL)
     url = str(engine.url)
@@ -75,7 +75,7 @@ def examples(page: str, settings: dict[str, Any], engine: Engine, replaced: dict
     return blocks
 
 
-def test_the_examples_of_consumers(settings: dict[str, Any], engine: Engine) -> None:
+def test_the_manuals_examples_of_consumers_work(settings: dict[str, Any], engine: Engine) -> None:
     replaced = {"consumer.run(bill)": "consumer.run(bill, stop)", "consumer.run(bill_async)": "consumer.run(bill_async, stop)"}
     names: dict[str, Any] = {"stop": Until(lambda: invoices(engine) >= ORDERS)}
     consumer, with_asyncio, again, event = examples("once.md", settings, engine, replaced)
@@ -93,7 +93,9 @@ def test_the_examples_of_consumers(settings: dict[str, Any], engine: Engine) -> 
     assert invoices(engine) == 1
 
 
-def test_the_examples_of_projections(settings: dict[str, Any], engine: Engine, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_manuals_examples_of_projections_work(
+    settings: dict[str, Any], engine: Engine, capsys: pytest.CaptureFixture[str]
+) -> None:
     replaced = {"on_progress=bar)": "on_progress=bar, until_live=True)"}
     names: dict[str, Any] = {}
     first_view, projection, reading, own_writes, versions = examples("projections.md", settings, engine, replaced)
@@ -112,7 +114,7 @@ def test_the_examples_of_projections(settings: dict[str, Any], engine: Engine, c
 
 @pytest.mark.slow
 def test_a_view_follows_its_topic(settings: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Through deletions, transactions, new partitions and restarts, in memory and on disk."""
+    """In-memory and on-disk views stay correct through tombstones, aborted transactions, added partitions and reopening."""
     monkeypatch.setattr(view, "REFRESH_S", 0.2)
     topic, path = "prices", tmp_path / "prices.db"
     create_topic(settings["bootstrap.servers"], topic, partitions=1, replicas=1, config={"cleanup.policy": "compact"})
@@ -173,7 +175,7 @@ class Writer:
         self._producer = Producer(settings)
 
     def write(self, key: str, value: bytes | None, partition: int = 0) -> tuple[int, int]:
-        """Returns the place of the record."""
+        """Produce one record, and return its partition and offset."""
         places: list[Any] = []
         self._producer.produce(
             self._topic,
@@ -197,7 +199,7 @@ class Writer:
 
 @pytest.mark.parametrize("assignor", ["range", "cooperative-sticky"])
 def test_records_that_are_gone_are_an_error(settings: dict[str, Any], engine: Engine, assignor: str) -> None:
-    """They are not skipped silently. After `move_to`, the same consumer continues."""
+    """A stored offset outside the log raises GapError instead of skipping records; after `move_to` the consumer continues."""
     topic, seen = f"gone-{assignor}", list[object]()
     create_topic(settings["bootstrap.servers"], topic, partitions=2, replicas=1, config={})
     writer = Writer(settings, topic)

@@ -1,4 +1,4 @@
-"""Records that fail as planned, services that handle them, and whether each record has exactly the fate that was planned."""
+"""A harness that sends records with planned failures to retrying services, and checks each record's final outcome."""
 
 import json
 import subprocess
@@ -24,11 +24,11 @@ PartitionOffset = tuple[int, int]
 
 
 def read_all(servers: str, topic: str) -> Iterator[Message]:
-    """The committed records up to the present end; none if the topic does not exist."""
+    """Yield the topic's committed records up to its current end, or nothing if the topic does not exist."""
     settings = {"bootstrap.servers": servers, "group.id": "reads-all", "enable.partition.eof": True, "log_level": 0}
     with closing(Consumer(settings)) as consumer:
-        found = consumer.list_topics(timeout=TIMEOUT_S).topics.get(topic)
-        remaining = set(found.partitions) if found else set()
+        metadata = consumer.list_topics(timeout=TIMEOUT_S).topics.get(topic)
+        remaining = set(metadata.partitions) if metadata else set()
         consumer.assign([TopicPartition(topic, number, 0) for number in remaining])
         while remaining:
             message = consumer.poll(TIMEOUT_S)
@@ -40,8 +40,8 @@ def read_all(servers: str, topic: str) -> Iterator[Message]:
 
 
 @dataclass(slots=True)
-class Trial:
-    """A topic of planned records, and the processes of a service."""
+class RetryTrial:
+    """A test run of a retrying service: its processes, and the planned outcome of each record in its source topic."""
 
     servers: str
     source: str
@@ -51,7 +51,10 @@ class Trial:
     ended: int = 0
 
     def produce(self, rng: Random, count: int, *, keys: int, special: Mapping[int, str]) -> None:
-        """`special` are plans of the service, by the number of the record."""
+        """Produce `count` records, each with a random number of planned failures.
+
+        `special` overrides the plan by record index, with KILLS or TOO_LARGE.
+        """
         producer = Producer({"bootstrap.servers": self.servers, "acks": "all"})
         for number in range(count):
             plan = special.get(number) or rng.choice(PLANS)
@@ -67,7 +70,7 @@ class Trial:
         return self
 
     def __exit__(self, *_error: object) -> None:
-        """No process is left, also after a failure."""
+        """Kill all service processes, even if the test has failed."""
         for name in self.processes:
             self.kill(name)
 
@@ -81,34 +84,34 @@ class Trial:
         self.processes[name].wait()
 
     def stop(self) -> list[int]:
-        """The exit status of each process."""
+        """Terminate all service processes, and return their exit statuses."""
         for process in self.processes.values():
             process.terminate()
         return [process.wait(TIMEOUT_S) for process in self.processes.values()]
 
     def done(self) -> list[tuple[bytes | None, PartitionOffset]]:
-        """Key and place of each record that was handled, in this order."""
-        found = []
+        """Return the key, source partition and source offset of each successfully handled record, in output order."""
+        handled = []
         for message in read_all(self.servers, self.target):
             partition, offset = map(int, (message.value() or b"").split())
             key = message.key()
-            found.append((key if isinstance(key, bytes) else None, (partition, offset)))
-        return found
+            handled.append((key if isinstance(key, bytes) else None, (partition, offset)))
+        return handled
 
     def dead(self) -> list[PartitionOffset]:
-        found = []
+        origins = []
         for message in read_all(self.servers, dead_letter_topic(GROUP, self.source)):
             headers: Any = message.headers()
             places = dict(headers)
-            found.append((int(places["__connect.errors.partition"]), int(places["__connect.errors.offset"])))
-        return found
+            origins.append((int(places["__connect.errors.partition"]), int(places["__connect.errors.offset"])))
+        return origins
 
     def is_finished(self) -> bool:
         time.sleep(LOOK_S)
         return len(self.done()) + len(self.dead()) >= len(self.plans)
 
     def problems(self) -> list[str]:
-        """Records that are lost, that have a second fate or the wrong one, and keys whose order is not kept."""
+        """Return a message for each record that was lost, duplicated or given the wrong outcome, and each reordered key."""
         done, dead = self.done(), self.dead()
         expected_dead = {place for place, plan in self.plans.items() if plan not in range(len(DELAYS) + 1)}
         counts = Counter(place for _, place in done)

@@ -1,4 +1,4 @@
-"""A service that a test kills: its records say how often they fail. Each one that is done is a record of another topic.
+"""A retrying service for kill tests, which fails each record as often as its value says, then writes it to a target topic.
 
 python -m tests.clients.retries.service BOOTSTRAP_SERVERS SOURCE_TOPIC TARGET_TOPIC [INSTANCE]
 """

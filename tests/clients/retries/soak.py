@@ -1,4 +1,4 @@
-"""Kills services and nodes for some minutes while records are tried again, and judges the fate of each record.
+"""A soak test that kills services and nodes while records are retried, and checks the outcome of each record.
 
 python -m tests.clients.retries.soak --seconds 120 --seed 7
 """
@@ -9,7 +9,7 @@ import time
 from random import Random
 
 from quorumlog.testing import LocalCluster
-from tests.clients.retries.judging import Trial
+from tests.clients.retries.judging import RetryTrial
 from tests.clients.retries.service import KILLS, TOO_LARGE
 from tests.support.events import create_topic
 
@@ -18,12 +18,12 @@ FINISH_S = 600.0
 
 
 def soak(seconds: float, seed: int, count: int) -> bool:
-    """Whether each record has the fate that was planned."""
+    """Kill services and nodes for `seconds`, and return whether all `count` records got their planned outcome."""
     rng = Random(seed)
     with LocalCluster(nodes=3, ready_timeout_s=300) as cluster:
         for topic in ("orders", "done"):
             create_topic(cluster.bootstrap_servers, topic, partitions=3)
-        with Trial(cluster.bootstrap_servers, "orders", "done") as trial:
+        with RetryTrial(cluster.bootstrap_servers, "orders", "done") as trial:
             trial.produce(rng, count, keys=count // 20, special={count // 2: KILLS, count // 3: TOO_LARGE})
             for name in NAMES:
                 trial.start(name, is_static=False)

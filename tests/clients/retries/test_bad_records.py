@@ -1,4 +1,4 @@
-"""Records that are hard to move, on a real node: they are kept, and the next record is handled."""
+"""Tests that oversized and unreadable records reach the dead-letter topic, and do not block later records."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""What a worker needs of librdkafka, with a real node."""
+"""Tests of the librdkafka behaviour that the retry worker relies on, against a running node."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -33,7 +33,7 @@ def cluster(servers: str) -> Iterator[KafkaCluster]:
 
 
 def test_a_paused_partition_is_read_again_after_a_rebalance(cluster: KafkaCluster, servers: str) -> None:
-    """librdkafka keeps a pause when a partition is unassigned and assigned again."""
+    """A paused partition is read again after it is reassigned, although librdkafka keeps a pause across assignments."""
     producer = Producer({"bootstrap.servers": servers})
     producer.produce("billing.orders.retry.1", b"due")
     assert producer.flush(30) == 0
@@ -45,7 +45,10 @@ def test_a_paused_partition_is_read_again_after_a_rebalance(cluster: KafkaCluste
 
 
 def test_a_record_for_a_missing_topic_is_refused(cluster: KafkaCluster) -> None:
-    """By default, librdkafka waits for the topic for longer than a transaction may last."""
+    """An output for a missing topic is reported as refused.
+
+    By default, librdkafka would wait for the topic for longer than the transaction timeout.
+    """
     outputs = [Output("misspelled", None, None, b"", ())]
     refused = wait_until(
         lambda: cluster.commit(outputs, {Spot(*LANE, 0): GroupOffset(0)}), timeout_s=45, pause_s=0, retry_on=Unready

@@ -1,4 +1,4 @@
-"""The interface of retries: functions, coroutine functions, and how a handler ends."""
+"""Tests of the public API of `retries.Handler`: plain and coroutine functions, argument checks, and stopping."""
 
 import asyncio
 import datetime
@@ -11,13 +11,13 @@ from quorumlog.clients import retries
 from quorumlog.clients.retries import handler
 from quorumlog.clients.retries.handler import Delay, seconds
 from quorumlog.clients.retries.worker import RetryWorker
-from tests.clients.retries.world import GROUP, SOURCE, Member, World
+from tests.clients.retries.world import GROUP, SOURCE, Member, RetrySimulation
 
 
 @pytest.fixture
-def world(monkeypatch: pytest.MonkeyPatch) -> World:
-    """The cluster that handlers use."""
-    world = World(partitions=1)
+def world(monkeypatch: pytest.MonkeyPatch) -> RetrySimulation:
+    """A simulated single-partition cluster, to which every `retries.Handler` in the test connects."""
+    world = RetrySimulation(partitions=1)
 
     class Connected(Member):
         def start(self, worker: RetryWorker) -> None:
@@ -30,8 +30,8 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return world
 
 
-def test_a_handler_runs_until_it_is_stopped(world: World) -> None:
-    """The offset behind the last record is committed, without a note about a crash."""
+def test_a_handler_runs_until_it_is_stopped(world: RetrySimulation) -> None:
+    """A stopped handler commits the offset after its last handled record, with no crash marker in the metadata."""
     billing = retries.Handler(GROUP)
 
     @billing.on(SOURCE)
@@ -46,8 +46,8 @@ def test_a_handler_runs_until_it_is_stopped(world: World) -> None:
     assert position == (2, "")
 
 
-def test_coroutine_functions_run_in_the_event_loop_of_the_service(world: World) -> None:
-    """A task that is cancelled ends after its record."""
+def test_coroutine_functions_run_in_the_event_loop_of_the_service(world: RetrySimulation) -> None:
+    """`serve` runs a coroutine function in the caller's event loop, and finishes the current record if cancelled."""
     billing, handled = retries.Handler(GROUP), list[int]()
     world.produce(b"a")
     world.produce(b"a")
@@ -71,8 +71,8 @@ def test_coroutine_functions_run_in_the_event_loop_of_the_service(world: World) 
     assert handled == [0]
 
 
-def test_what_cannot_work_is_refused(world: World) -> None:
-    """At once, and not with the first record."""
+def test_a_misconfigured_handler_is_refused_before_any_record(world: RetrySimulation) -> None:
+    """A handler fails before reading if it has no function, an invalid group name, or a coroutine function under `run`."""
     billing = retries.Handler(GROUP)
     with pytest.raises(retries.RetriesError, match="no function"):
         billing.run({})
@@ -119,8 +119,8 @@ def test_a_delay_must_end_before_the_retry_topic_deletes_the_record() -> None:
         retries.Handler(GROUP, delays=["1h", "7d"])
 
 
-def test_a_stop_before_the_start_is_not_lost(world: World) -> None:
-    """SIGTERM can arrive while the service starts. The next `run` works."""
+def test_a_stop_before_the_start_is_not_lost(world: RetrySimulation) -> None:
+    """A `stop` before `run`, as from an early SIGTERM, ends that run immediately, and the next `run` works normally."""
     billing, handled = retries.Handler(GROUP), list[int]()
     world.produce(b"a")
 
@@ -144,7 +144,7 @@ def test_a_second_function_does_not_replace_the_first() -> None:
 
 
 def test_headers_can_be_a_mapping() -> None:
-    """As with confluent-kafka. The name "id" must not be taken for a pair."""
+    """`Record.send` accepts headers as a mapping, like confluent-kafka, and does not unpack the name "id" as a pair."""
     record = retries.Record(SOURCE, 0, 0, None, None, (), 0)
     record.send("invoices", "", headers={"id": "7"})
     assert record.outputs[0].headers == (("id", b"7"),)

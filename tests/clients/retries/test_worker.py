@@ -1,4 +1,4 @@
-"""Where each record goes, when, and in which order, with kills and moved partitions at any time."""
+"""Tests of the retry worker's routing, delays and per-key order, under random kills and partition reassignments."""
 
 import dataclasses
 import itertools
@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from quorumlog.clients.retries.names import RetriesError, dead_letter_topic
 from quorumlog.clients.retries.records import GiveUp, Record
 from quorumlog.clients.retries.worker import REFRESH_S, RetryPolicy, RetryWorker
-from tests.clients.retries.world import DONE, GROUP, IDLE_S, SOURCE, Killed, Member, World, run
+from tests.clients.retries.world import DONE, GROUP, IDLE_S, SOURCE, Killed, Member, RetrySimulation, run
 
 POLICY = RetryPolicy(GROUP, (10.0, 60.0, 600.0))
 GIVES_UP, KILLS = -1, -2
@@ -21,9 +21,9 @@ FAILURES = st.sampled_from([0, 0, 0, 0, 1, 2, 3, 4, GIVES_UP])
 
 @dataclass
 class Service:
-    """Fails as often as the value of a record says, and produces a record when it is done with one."""
+    """A fake service that fails on each record as often as its value says, and produces an output when it succeeds."""
 
-    world: World
+    world: RetrySimulation
     attempts: defaultdict[tuple[int, int], list[float]] = field(default_factory=lambda: defaultdict(list))
 
     def handle(self, record: Record) -> None:
@@ -39,8 +39,8 @@ class Service:
             raise ValueError(f"attempt {record.attempt}")
 
 
-def check(world: World) -> None:
-    """Each record has one fate, the one that its value says. The records of a key are done in order."""
+def check(world: RetrySimulation) -> None:
+    """Assert that each record was handled or dead-lettered exactly once, as its value plans, and in order per key."""
     letters = world.letters()
     done = [tuple(map(int, (message.value or b"").split())) for message in world.all_of(DONE)]
     expected_dead = set()
@@ -65,11 +65,14 @@ def check(world: World) -> None:
     outages=st.sampled_from([0.0, 0.1]),
     moves=st.sampled_from([0.0, 0.01]),
 )
-def test_each_record_has_one_fate_and_keys_keep_their_order(
+def test_each_record_has_one_outcome_and_keys_keep_their_order(
     records: list[tuple[int, int]], seed: int, kills: float, outages: float, moves: float
 ) -> None:
-    """Key 0 stands for no key."""
-    world = World(seed=seed, kills=kills, outages=outages)
+    """Under kills, outages and reassignments, each record is handled or dead-lettered once, and keys keep their order.
+
+    Key 0 in `records` stands for a record without a key.
+    """
+    world = RetrySimulation(seed=seed, kills=kills, outages=outages)
     service = Service(world)
     for key, failures in records:
         world.produce(b"%d" % key if key else None, b"%d" % failures)
@@ -79,7 +82,7 @@ def test_each_record_has_one_fate_and_keys_keep_their_order(
 
 
 def test_attempts_keep_their_delays() -> None:
-    world = World()
+    world = RetrySimulation()
     service = Service(world)
     world.produce(b"a", b"4")
     run(world, POLICY, service.handle)
@@ -90,8 +93,8 @@ def test_attempts_keep_their_delays() -> None:
 
 @pytest.mark.parametrize("place", [0, 1, 120])
 def test_a_record_that_ends_the_process_becomes_a_dead_letter(place: int) -> None:
-    """The records before it and after it, also those in another partition, are handled."""
-    world = World()
+    """A record that always crashes the process goes to the dead-letter topic, and all other records are handled."""
+    world = RetrySimulation()
     service = Service(world)
     for number in range(200):
         world.produce(b"%d" % number, b"0" if number != place else b"%d" % KILLS)
@@ -102,8 +105,8 @@ def test_a_record_that_ends_the_process_becomes_a_dead_letter(place: int) -> Non
 
 
 def test_an_outage_does_not_move_a_whole_topic() -> None:
-    """The source partition is paused while many of its records wait."""
-    world = World(partitions=1)
+    """The source partition is paused while `waiting_max` of its records wait for a retry."""
+    world = RetrySimulation(partitions=1)
     service, most = Service(world), 0
     for number in range(100):
         world.produce(b"%d" % number, b"1")
@@ -122,7 +125,7 @@ def test_an_outage_does_not_move_a_whole_topic() -> None:
 
 
 def test_a_record_whose_output_is_refused_becomes_a_dead_letter() -> None:
-    world = World()
+    world = RetrySimulation()
     world.refused.add("small")
     world.produce(b"a", b"0")
     world.produce(b"b", b"0")
@@ -137,8 +140,8 @@ def test_a_record_whose_output_is_refused_becomes_a_dead_letter() -> None:
 
 
 def test_without_a_topic_for_dead_letters_the_worker_stops() -> None:
-    """Otherwise the record would be lost."""
-    world = World()
+    """The worker stops with an error if the dead-letter topic refuses a record, which would otherwise be lost."""
+    world = RetrySimulation()
     world.refused.add(dead_letter_topic(GROUP, SOURCE))
     world.produce(b"a", b"%d" % GIVES_UP)
     with pytest.raises(RetriesError, match=r"billing\.orders\.dlq refuses orders-1:0: too large"):
@@ -146,8 +149,8 @@ def test_without_a_topic_for_dead_letters_the_worker_stops() -> None:
 
 
 def test_offsets_of_quiet_partitions_are_committed_again() -> None:
-    """A cluster forgets them after some days. The group would then handle old records a second time."""
-    world = World(partitions=1)
+    """The worker periodically recommits the offsets of idle partitions, so that they do not expire and cause reprocessing."""
+    world = RetrySimulation(partitions=1)
     world.produce(b"a", b"1")
     worker = RetryWorker(Member(world), POLICY, Service(world).handle)
     worker.on_assigned([(SOURCE, 0)])

@@ -1,4 +1,4 @@
-"""A cluster in memory with virtual time, whose transactions are all or nothing. Members of a group can be killed at any call."""
+"""A simulated cluster for retry workers, with virtual time, atomic transactions, and random kills and outages."""
 
 import random
 from collections import Counter, defaultdict
@@ -24,11 +24,14 @@ STEPS_MAX = 100_000
 
 
 class Killed(BaseException):
-    """The process ended here."""
+    """An exception that simulates the death of a worker's process."""
 
 
-class World:
-    """Topics, committed offsets, and the clock. `rng` decides when a member is killed, and when the cluster does not respond."""
+class RetrySimulation:
+    """The topics, committed offsets and virtual clock of a simulated cluster for retry workers.
+
+    `kills` and `outages` are the probabilities per call that a member dies, or that the cluster does not respond.
+    """
 
     def __init__(self, partitions: int = 2, *, seed: int = 0, kills: float = 0.0, outages: float = 0.0) -> None:
         self.rng = random.Random(seed)
@@ -57,34 +60,34 @@ class World:
         return [message for number in range(self.partitions) for message in self.logs[topic, number]]
 
     def letters(self) -> dict[tuple[int, int], dict[str, str]]:
-        """The headers of the dead letters, by partition and offset of their records."""
-        found = [decode_headers(message.headers) for message in self.all_of(dead_letter_topic(GROUP, SOURCE))]
-        places = Counter((letter["__connect.errors.partition"], letter["__connect.errors.offset"]) for letter in found)
+        """Return the headers of each dead-letter record, keyed by the original record's partition and offset."""
+        all_headers = [decode_headers(message.headers) for message in self.all_of(dead_letter_topic(GROUP, SOURCE))]
+        places = Counter((letter["__connect.errors.partition"], letter["__connect.errors.offset"]) for letter in all_headers)
         assert not places or max(places.values()) == 1, places
         return {
             (
                 header_number(letter, "__connect.errors.partition", -1),
                 header_number(letter, "__connect.errors.offset", -1),
             ): letter
-            for letter in found
+            for letter in all_headers
         }
 
     def is_finished(self) -> bool:
-        """Whether the group has committed the end of each partition."""
+        """Return whether the group has committed the end offset of every source and retry partition."""
         spots = [Spot(SOURCE, number, level) for number in range(self.partitions) for level in range(LEVELS + 1)]
         return all(self.positions.get(spot, GroupOffset(0)).offset == len(self.log_of(spot)) for spot in spots)
 
 
 class Member:
-    """The cluster as one member of the group sees it."""
+    """One worker's connection to the simulated cluster, whose calls can fail or kill the worker at random."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: RetrySimulation) -> None:
         self._world = world
         self._next: dict[Spot, int] = {}
         self._paused: set[Spot] = set()
         self.worker: RetryWorker | None = None
 
-    def _risk(self) -> None:
+    def _maybe_kill(self) -> None:
         if self._world.rng.random() < self._world.kills:
             raise Killed
 
@@ -92,7 +95,7 @@ class Member:
         return self._world.time_s
 
     def poll(self, timeout_s: float) -> ConsumedRecord | None:
-        self._risk()
+        self._maybe_kill()
         ready = [spot for spot in self._next if spot not in self._paused and self._next[spot] < len(self._world.log_of(spot))]
         if not ready:
             self._world.time_s += IDLE_S if timeout_s > LINGER_S else timeout_s
@@ -103,13 +106,13 @@ class Member:
         return self._world.log_of(spot)[self._next[spot] - 1]
 
     def keep_membership(self) -> None:
-        self._risk()
+        self._maybe_kill()
         self._world.time_s += 0.1
 
     def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, OpenedChain]:
-        self._risk()
+        self._maybe_kill()
         self._fail()
-        found = {}
+        opened = {}
         for chain in chains:
             spots = [Spot(*chain, level) for level in range(LEVELS + 1)]
             known = {spot: self._world.positions[spot] for spot in spots if spot in self._world.positions}
@@ -123,15 +126,15 @@ class Member:
                 for spot in spots[1:]
                 for message in self._world.log_of(spot)[self._next[spot] :]
             ]
-            found[chain] = OpenedChain(known, waiting)
-        return found
+            opened[chain] = OpenedChain(known, waiting)
+        return opened
 
     def release(self, chains: Sequence[ChainId]) -> None:
         self._next = {spot: offset for spot, offset in self._next.items() if spot[:2] not in chains}
         self._paused = {spot for spot in self._paused if spot[:2] not in chains}
 
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> RefusedOutput | None:
-        self._risk()
+        self._maybe_kill()
         self._fail()
         self._world.commits += 1
         self._world.time_s += 0.01
@@ -143,7 +146,7 @@ class Member:
         for spot, position in positions.items():
             assert position.offset >= self._world.positions.get(spot, GroupOffset(0)).offset, (spot, position)
             self._world.positions[spot] = position
-        self._risk()  # the transaction is committed, and the member does not know it
+        self._maybe_kill()  # the transaction is committed, and the member does not know it
         return None
 
     def pause(self, spot: Spot) -> None:
@@ -158,9 +161,14 @@ class Member:
 
 
 def run(
-    world: World, policy: RetryPolicy, handle: Callable[[Record], None], *, moves: float = 0.0, steps_max: int = STEPS_MAX
+    world: RetrySimulation,
+    policy: RetryPolicy,
+    handle: Callable[[Record], None],
+    *,
+    moves: float = 0.0,
+    steps_max: int = STEPS_MAX,
 ) -> int:
-    """Two members handle all records. Those that are killed start again. Returns how often this happened.
+    """Run two retry workers until all records are handled, restarting them after each kill, and return the kill count.
 
     `moves` is the probability with which, in a step, the members exchange their partitions.
     """

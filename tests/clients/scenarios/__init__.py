@@ -1,4 +1,7 @@
-"""What every client is asked. A scenario is a function of a ClientScenario; it fails by any exception but NotSupported."""
+"""The scenarios that the matrix runs with every client.
+
+A scenario is a function of a ClientScenario. Any exception other than NotSupported fails it.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -15,7 +18,11 @@ class Scenario:
 
 @dataclass(frozen=True, slots=True)
 class FaultScenario:
-    """Yields when it is ready to begin; when all are, it goes on, and yields in the middle; then one kill strikes all."""
+    """A scenario during which a node is killed, written as a generator that yields twice.
+
+    It yields when it is ready to begin, and again in the middle of its work. The node is killed when all clients have reached
+    that point.
+    """
 
     title: str
     run: Callable[[ClientScenario, int], Iterator[None]]

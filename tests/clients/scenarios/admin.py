@@ -1,4 +1,4 @@
-"""Administration: topics, settings, groups and their offsets, where partitions live."""
+"""Client scenarios for administration: topics, configs, groups and their offsets, reassignments and elections."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ from tests.support.waiting import wait_until
 
 
 def topics(at: ClientScenario) -> None:
-    """Made, shown, grown, deleted."""
+    """Check that the client can create, list, grow and delete a topic, and gets Kafka's errors for invalid attempts."""
     call, name = at.client.call, at.name("life")
     call("create_topic", name=name, partitions=2, replicas=3, configs={"retention.ms": "123456"})
     wait_until(lambda: call("topics").get(name) == 2, f"{name} has 2 partitions", timeout_s=WAIT_S)
@@ -48,17 +48,17 @@ def topic_configs(at: ClientScenario) -> None:
 
 def configs_shown(at: ClientScenario) -> None:
     topic = at.topic(retention_ms="123456")
-    found = at.client.call("configs", type="topic", name=topic)
-    assert found["retention.ms"] == "123456"
-    assert found["cleanup.policy"] == "delete"
-    assert {"compression.type", "min.insync.replicas", "message.timestamp.type", "segment.bytes"} <= set(found)
+    configs = at.client.call("configs", type="topic", name=topic)
+    assert configs["retention.ms"] == "123456"
+    assert configs["cleanup.policy"] == "delete"
+    assert {"compression.type", "min.insync.replicas", "message.timestamp.type", "segment.bytes"} <= set(configs)
 
 
 def broker_configs(at: ClientScenario) -> None:
-    """Shown, and one that takes effect at once."""
-    found = at.client.call("configs", type="broker", name="1")
-    assert found["num.partitions"] == "2", found["num.partitions"]
-    assert {"log.retention.ms", "log.segment.bytes", "auto.create.topics.enable", "offsets.retention.minutes"} <= set(found)
+    """Check that the client can describe a broker's configs and change one, and that an invalid value is refused."""
+    configs = at.client.call("configs", type="broker", name="1")
+    assert configs["num.partitions"] == "2", configs["num.partitions"]
+    assert {"log.retention.ms", "log.segment.bytes", "auto.create.topics.enable", "offsets.retention.minutes"} <= set(configs)
     at.client.call("set_config", type="broker", name="1", key="log.retention.ms", value="604800000")
     wait_until(
         lambda: at.client.call("configs", type="broker", name="1")["log.retention.ms"] == "604800000",
@@ -81,8 +81,8 @@ def cluster(at: ClientScenario) -> None:
     assert str(controller) in brokers
 
 
-def a_group(at: ClientScenario) -> tuple[str, str]:
-    """A group with an offset and without members, and its topic."""
+def group_with_commit(at: ClientScenario) -> tuple[str, str]:
+    """Create a topic and a group whose one member has read and committed ten records, and return both names."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(10), acks="all")
     member = at.join("a", group, topic)
@@ -92,7 +92,7 @@ def a_group(at: ClientScenario) -> tuple[str, str]:
 
 
 def groups_shown(at: ClientScenario) -> None:
-    _, group = a_group(at)
+    _, group = group_with_commit(at)
     assert group in at.client.call("groups")
     wait_until(
         lambda: at.client.call("group", group=group) == ["stable", 1], "the group is stable with one member", timeout_s=WAIT_S
@@ -102,52 +102,52 @@ def groups_shown(at: ClientScenario) -> None:
 
 
 def group_offsets(at: ClientScenario) -> None:
-    topic, group = a_group(at)
+    topic, group = group_with_commit(at)
     assert at.client.call("group_offsets", group=group) == [[topic, 0, 10, "kept"]]
 
 
 def group_offsets_set(at: ClientScenario) -> None:
-    """Refused while there are members; taken when they are gone, and obeyed by the next one."""
-    topic, group = a_group(at)
+    """Check that a group's offset can be set only while the group is empty, and that the next member starts there."""
+    topic, group = group_with_commit(at)
     change = partial(at.client.call, "set_group_offset", group=group, topic=topic, partition=0, offset=4)
     refused(25, change)
     at.clear()
     wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     change()
-    assert at.group_ends(group, topic)[0][0] == 4
+    assert at.committed_offsets(group, topic)[0][0] == 4
     member = at.join("b", group, topic)
     wait_until(lambda: len(member.records) == 6, "6 records are read", timeout_s=WAIT_S)
     assert member.places[0] == (0, 4)
 
 
 def _is_empty(at: ClientScenario, group: str) -> bool:
-    found = at.peer.admin.describe_consumer_groups([group])[group].result(30)
-    return len(found.members) == 0
+    described = at.peer.admin.describe_consumer_groups([group])[group].result(30)
+    return len(described.members) == 0
 
 
 def group_offsets_forgotten(at: ClientScenario) -> None:
-    topic, group = a_group(at)
+    topic, group = group_with_commit(at)
     forget = partial(at.client.call, "forget_group_offset", group=group, topic=topic, partition=0)
     refused(86, forget)
     at.clear()
     wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     forget()
-    assert at.group_ends(group, topic).get(0, (-1001, ""))[0] < 0
+    assert at.committed_offsets(group, topic).get(0, (-1001, ""))[0] < 0
 
 
 def groups_deleted(at: ClientScenario) -> None:
-    _, group = a_group(at)
+    _, group = group_with_commit(at)
     refused(68, lambda: at.client.call("delete_group", group=group))
     at.clear()
     wait_until(lambda: _is_empty(at, group), "the group is empty", timeout_s=WAIT_S)
     at.client.call("delete_group", group=group)
-    found = [listing.group_id for listing in at.peer.admin.list_consumer_groups().result(30).valid]
-    assert group not in found
+    group_ids = [listing.group_id for listing in at.peer.admin.list_consumer_groups().result(30).valid]
+    assert group not in group_ids
     refused(69, lambda: at.client.call("delete_group", group=group))
 
 
 def reassigned(at: ClientScenario) -> None:
-    """A partition moves, with its data, and its first replica can be made to lead."""
+    """Check that the client can reassign a partition without losing records, and that duplicate replicas are refused."""
     topic = at.name("moved")
     at.client.call("create_topic", name=topic, partitions=1, replicas=2, configs={"retention.ms": "-1"})
     at.client.produce(topic, numbered(20), acks="all")
@@ -156,19 +156,19 @@ def reassigned(at: ClientScenario) -> None:
     target = [({1, 2, 3} - set(replicas)).pop(), leader]
     at.client.call("reassign", topic=topic, partition=0, replicas=target)
     moved = [target, sorted(target)]
-    wait_until(lambda: _where(at, topic) == moved, f"{topic} is on {target}", timeout_s=WAIT_S)
+    wait_until(lambda: _replicas_and_isr(at, topic) == moved, f"{topic} is on {target}", timeout_s=WAIT_S)
     refused(39, lambda: at.client.call("reassign", topic=topic, partition=0, replicas=[1, 1]))
     ((*found,),) = at.client.read(topic, 0, (0, 20))
     assert len(found) == 20
 
 
-def _where(at: ClientScenario, topic: str) -> list[list[int]]:
+def _replicas_and_isr(at: ClientScenario, topic: str) -> list[list[int]]:
     replicas, in_sync, _ = at.client.call("replicas", topic=topic, partition=0)
     return [replicas, sorted(in_sync)]
 
 
 def elected(at: ClientScenario) -> None:
-    """The preferred leader leads already: ELECTION_NOT_NEEDED. An unknown partition is refused."""
+    """Check that an election gives ELECTION_NOT_NEEDED if the preferred replica leads, and fails for an unknown partition."""
     topic = at.topic()
     refused(84, lambda: at.client.call("elect_leader", topic=topic, partition=0))
     refused(3, lambda: at.client.call("elect_leader", topic=topic, partition=7))

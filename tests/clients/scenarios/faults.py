@@ -1,10 +1,10 @@
-"""A node is killed: leaders under producers and consumers, coordinators under groups. One kill strikes all clients."""
+"""Client scenarios in which a partition leader or a group coordinator is killed while all clients are active."""
 
 from collections.abc import Iterator
 
 from tests.clients.driver import Member
 from tests.clients.scenarios import FaultScenario
-from tests.clients.scenarios.groups import PARTITIONS, fill, read_by, shares
+from tests.clients.scenarios.groups import PARTITIONS, fill, is_evenly_assigned, read_by
 from tests.clients.stage import WAIT_S, ClientScenario
 from tests.support.waiting import wait_until
 
@@ -13,7 +13,7 @@ PAUSE_MS = 5
 
 
 def leader_dies(at: ClientScenario, victim: int) -> Iterator[None]:
-    """Everything is acknowledged, and everything acknowledged is read, once and in order."""
+    """Check that every record is acknowledged, and read once and in order, although a leader is killed meanwhile."""
     topic = at.topic(3)
     wait_until(lambda: victim in at.leaders(topic).values(), f"node {victim} leads a partition of {topic}", timeout_s=WAIT_S)
     yield
@@ -25,24 +25,26 @@ def leader_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     places = flow.result(120)
     assert all(offset >= 0 for _, offset in places), f"{sum(offset < 0 for _, offset in places)} records got no acknowledgment"
     for partition, read in enumerate(reads):
-        (found,) = read()
-        got = [(offset, message.value) for offset, message in found]
-        sent = sorted((offset, b"%d" % number) for number, (held, offset) in enumerate(places) if held == partition)
+        (records,) = read()
+        got = [(offset, message.value) for offset, message in records]
+        sent = sorted(
+            (offset, b"%d" % number) for number, (sent_partition, offset) in enumerate(places) if sent_partition == partition
+        )
         assert got == sent, (
-            f"partition {partition}: {len(got)} read, {len(sent)} acknowledged, first difference {_differ(got, sent)}"
+            f"partition {partition}: {len(got)} read, {len(sent)} acknowledged, first difference {_first_difference(got, sent)}"
         )
 
 
-def _differ(got: list[tuple[int, bytes | None]], sent: list[tuple[int, bytes]]) -> object:
+def _first_difference(got: list[tuple[int, bytes | None]], sent: list[tuple[int, bytes]]) -> object:
     return next(((one, other) for one, other in zip(got, sent, strict=False) if one != other), "none")
 
 
 def coordinator_dies(at: ClientScenario, victim: int) -> Iterator[None]:
-    """The group goes on from what it committed: no record is skipped, no offset is reset."""
+    """Check that a group resumes at its committed offsets after its coordinator is killed, skipping and rereading nothing."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.group_on(victim)
     yield
     members = [at.join(name, group, topic) for name in ("a", "b")]
-    wait_until(lambda: shares(topic, members), "two members share", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, members), "two members share", timeout_s=WAIT_S)
     fill(at, topic, 20)
     wait_until(lambda: len(read_by(members, {})) == 20 * PARTITIONS, "all records are read", timeout_s=WAIT_S)
     for member in members:
@@ -53,15 +55,18 @@ def coordinator_dies(at: ClientScenario, victim: int) -> Iterator[None]:
     new = {(partition, offset) for partition in range(PARTITIONS) for offset in range(20, 40)}
     wait_until(lambda: new <= read_by(members, seen), "all new records are read", timeout_s=WAIT_S)
     assert read_by(members, seen) == new, "offsets were reset: what had been committed was read again"
-    wait_until(lambda: shares(topic, members), "two members share", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, members), "two members share", timeout_s=WAIT_S)
     wait_until(lambda: _committed(at, members, group, topic) == {40}, "all is committed", timeout_s=WAIT_S)
 
 
 def _committed(at: ClientScenario, members: list[Member], group: str, topic: str) -> set[int]:
-    """Whoever owns a partition since a moment ago may have to read on before it can commit the end."""
+    """Make each member commit, and return the set of the group's committed offsets.
+
+    Callers retry, because a partition's new owner may have to read further before it can commit the end.
+    """
     for member in members:
         at.client.call("commit", member=member.name, metadata="")
-    return {offset for offset, _ in at.group_ends(group, topic).values()}
+    return {offset for offset, _ in at.committed_offsets(group, topic).values()}
 
 
 LEADER = FaultScenario("a leader is killed under a producer and consumers", leader_dies)

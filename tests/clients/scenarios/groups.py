@@ -1,4 +1,4 @@
-"""Consuming by group: commit and resume, rebalances in both protocols, many groups."""
+"""Client scenarios for consumer groups: commits, rebalances in both protocols, static members, and many groups."""
 
 from functools import partial
 from typing import Any
@@ -19,19 +19,19 @@ PROTOCOLS: dict[str, Assignor] = {
 
 
 def fill(at: ClientScenario, topic: str, rounds: int, start: int = 0) -> None:
-    """So many records more in each partition."""
+    """Produce `rounds` numbered records to each partition of the topic."""
     for partition in range(PARTITIONS):
         at.client.produce(topic, numbered(rounds, partition, start), acks="all")
 
 
 def resume(protocol: str, at: ClientScenario) -> None:
-    """A second life of a member begins where the first one committed, and its metadata are kept."""
+    """Check that a new member resumes at the previous member's committed offset, and that commit metadata is stored."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(30), acks="all")
     first = at.join("a", group, topic, protocol=protocol)
     wait_until(lambda: len(first.records) == 30, "30 records are read", timeout_s=WAIT_S)
     at.client.call("commit", member=first.name, metadata="so far")
-    assert at.group_ends(group, topic) == {0: (30, "so far")}
+    assert at.committed_offsets(group, topic) == {0: (30, "so far")}
     at.leave(first)
     at.client.produce(topic, numbered(5, start=30), acks="all")
     second = at.join("b", group, topic, protocol=protocol)
@@ -41,7 +41,7 @@ def resume(protocol: str, at: ClientScenario) -> None:
 
 
 def not_committed(at: ClientScenario) -> None:
-    """What was not committed is read again."""
+    """Check that the next member of a group rereads the records that the previous member did not commit."""
     topic, group = at.topic(retention_ms="-1"), at.name("g")
     at.client.produce(topic, numbered(10), acks="all")
     for turn in ("a", "b"):
@@ -51,7 +51,7 @@ def not_committed(at: ClientScenario) -> None:
 
 
 def rewinds(at: ClientScenario) -> None:
-    """Ten groups on a topic; one rewinds, the others are not disturbed."""
+    """Check that one of ten groups on a topic can seek backwards without affecting the other nine."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(20), acks="all")
     members = [at.join(f"m{index}", at.name(f"g{index}"), topic) for index in range(10)]
@@ -66,22 +66,25 @@ def rewinds(at: ClientScenario) -> None:
         assert member.places == [(0, offset) for offset in range(21)]
 
 
-def shares(topic: str, members: list[Member]) -> bool:
-    """Whether they have all partitions, each one once, evenly."""
-    has = [place for member in members for place in member.assigned]
+def is_evenly_assigned(topic: str, members: list[Member]) -> bool:
+    """Return whether the topic's partitions are spread evenly over the members, with exactly one owner each."""
+    assigned = [place for member in members for place in member.assigned]
     even = max(len(member.assigned) for member in members) - min(len(member.assigned) for member in members) <= 1
-    return even and sorted(has) == [(topic, partition) for partition in range(PARTITIONS)]
+    return even and sorted(assigned) == [(topic, partition) for partition in range(PARTITIONS)]
 
 
 def read_by(members: list[Member], since: dict[str, int]) -> set[tuple[int, int]]:
-    """Partition and offset of all records but the first so many. AssertionError if a member has ended with an error."""
+    """Return the partition and offset of each record that the members read, skipping the first `since[name]` of each.
+
+    Raises AssertionError if a member has reported an error.
+    """
     errors = [f"{member.name}: {error}" for member in members for error in member.errors]
     assert not errors, errors
     return {place for member in members for place in member.places[since.get(member.name, 0) :]}
 
 
 def rebalance(assignor: Assignor, at: ClientScenario) -> None:
-    """Three members come and go; each partition has one owner, and every record is read."""
+    """Check that each partition has one owner, and every record is read, while three members join and one leaves."""
     protocol, name = assignor
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     fill(at, topic, 5)
@@ -90,7 +93,9 @@ def rebalance(assignor: Assignor, at: ClientScenario) -> None:
     for turn in ("a", "b", "c"):
         before = {member.name: member.assigned for member in members}
         members.append(at.join(turn, group, topic, protocol=protocol, assignor=name))
-        wait_until(lambda: shares(topic, members), f"{len(members)} members share {PARTITIONS} partitions", timeout_s=WAIT_S)
+        wait_until(
+            lambda: is_evenly_assigned(topic, members), f"{len(members)} members share {PARTITIONS} partitions", timeout_s=WAIT_S
+        )
         for member in members[:-1]:
             assert not sticky or member.assigned <= before[member.name], (
                 f"{member.name} got what it had not: {member.assignments}"
@@ -101,7 +106,7 @@ def rebalance(assignor: Assignor, at: ClientScenario) -> None:
     seen = {member.name: len(member.records) for member in members}
     kept = members[0].assigned
     at.leave(members[2])
-    wait_until(lambda: shares(topic, members[:2]), f"two members share {PARTITIONS} partitions", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, members[:2]), f"two members share {PARTITIONS} partitions", timeout_s=WAIT_S)
     assert not sticky or kept <= members[0].assigned, "a partition moved that need not"
     fill(at, topic, 5, start=5)
     new = {(partition, offset) for partition in range(PARTITIONS) for offset in range(5, 10)}
@@ -110,32 +115,32 @@ def rebalance(assignor: Assignor, at: ClientScenario) -> None:
 
 
 def undisturbed(at: ClientScenario) -> None:
-    """While a member joins with KIP-848, a partition that stays is never taken away."""
+    """Check that a KIP-848 rebalance never revokes a partition that stays with its member."""
     topic, group = at.topic(PARTITIONS), at.name("g")
     first = at.join("a", group, topic, protocol="consumer")
-    wait_until(lambda: shares(topic, [first]), "one member has all", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, [first]), "one member has all", timeout_s=WAIT_S)
     second = at.join("b", group, topic, protocol="consumer")
-    wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, [first, second]), "two members share", timeout_s=WAIT_S)
     kept = first.assigned
     assert all(kept <= assigned for assigned in first.assignments if assigned), first.assignments
 
 
 def static_member(protocol: str, at: ClientScenario) -> None:
-    """A static member that comes back gets what it had; nobody else notices."""
+    """Check that a static member gets its partitions back when it rejoins, without changing the other member's assignment."""
     topic, group = at.topic(PARTITIONS), at.name("g")
     how: dict[str, Any] = {"protocol": protocol, "session_ms": 20_000}
     first = at.join("a", group, topic, instance="one", **how)
     second = at.join("b", group, topic, instance="two", **how)
-    wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
-    had, told = second.assigned, len(first.assignments)
+    wait_until(lambda: is_evenly_assigned(topic, [first, second]), "two members share", timeout_s=WAIT_S)
+    previous, assignment_count = second.assigned, len(first.assignments)
     at.leave(second)
     again = at.join("c", group, topic, instance="two", **how)
-    wait_until(lambda: again.assigned == had, f"the static member has {sorted(had)} again", timeout_s=WAIT_S)
-    assert len(first.assignments) == told, f"the other member was disturbed: {first.assignments}"
+    wait_until(lambda: again.assigned == previous, f"the static member has {sorted(previous)} again", timeout_s=WAIT_S)
+    assert len(first.assignments) == assignment_count, f"the other member was disturbed: {first.assignments}"
 
 
 def member_dies(at: ClientScenario) -> None:
-    """kill -9 of a member's process: after its session the other has everything, from what was committed."""
+    """Check that after one member's process is killed, the survivor takes over all partitions and their uncommitted records."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     how: dict[str, Any] = {"protocol": "classic", "session_ms": 6000}
     another = at.start_another()
@@ -143,13 +148,13 @@ def member_dies(at: ClientScenario) -> None:
         fill(at, topic, 5)
         first = at.join("a", group, topic, **how)
         second = another.join(at.name("b"), group, [topic], **how)
-        wait_until(lambda: shares(topic, [first, second]), "two members share", timeout_s=WAIT_S)
+        wait_until(lambda: is_evenly_assigned(topic, [first, second]), "two members share", timeout_s=WAIT_S)
         wait_until(lambda: len(read_by([first, second], {})) == 5 * PARTITIONS, "all is read", timeout_s=WAIT_S)
     finally:
         another.kill()
     fill(at, topic, 5, start=5)
     every = {(partition, offset) for partition in range(PARTITIONS) for offset in range(10)}
-    wait_until(lambda: shares(topic, [first]), "the member that lives has all", timeout_s=WAIT_S)
+    wait_until(lambda: is_evenly_assigned(topic, [first]), "the member that lives has all", timeout_s=WAIT_S)
     wait_until(lambda: every <= read_by([first], {}), "it reads all, as nothing was committed", timeout_s=WAIT_S)
 
 

@@ -1,4 +1,4 @@
-"""Producing, and reading by assignment."""
+"""Client scenarios for producing records, and for consuming manually assigned partitions."""
 
 import os
 import time
@@ -25,21 +25,21 @@ def numbered(count: int, partition: int = 0, start: int = 0) -> list[Message]:
     return [Message(b"%d" % index, b"k", (), OLD_MS + index, partition) for index in range(start, start + count)]
 
 
-def comes_back(codec: str, at: ClientScenario) -> None:
+def records_round_trip(codec: str, at: ClientScenario) -> None:
     topic = at.topic(retention_ms="-1")
     compression = None if codec == "none" else codec
     assert at.client.produce(topic, SENT, acks="all", compression=compression) == [(0, index) for index in range(len(SENT))]
     ((*own,),) = at.client.read(topic, 0, (BEGINNING, len(SENT)))
-    _same(own, "it read")
-    _same(at.reference().consume(topic, 0, len(SENT)), "librdkafka read what it wrote as")
+    _assert_equal_to_sent(own, "it read")
+    _assert_equal_to_sent(at.reference().consume(topic, 0, len(SENT)), "librdkafka read what it wrote as")
     # A client may leave a first batch of tiny records uncompressed.
     wait_until(
         lambda: at.stored_codecs(topic)[-1:] == [codec], f"the last batch is stored with the codec {codec}", timeout_s=WAIT_S
     )
 
 
-def _same(found: Sequence[tuple[int, Message]], who: str) -> None:
-    """AssertionError with the first difference."""
+def _assert_equal_to_sent(found: Sequence[tuple[int, Message]], who: str) -> None:
+    """Assert that the records that were read equal SENT, and report the first difference."""
     for (offset, message), sent in zip(found, SENT, strict=True):
         assert message == sent, f"{who} {message} at offset {offset}, sent was {sent}"
 
@@ -49,12 +49,12 @@ def every_acks(acks: str | int, at: ClientScenario) -> None:
     sent = numbered(10)
     places = at.client.produce(topic, sent, acks=acks)
     assert [offset for _, offset in places] in ([list(range(10))] if acks != 0 else [[-1] * 10, list(range(10))]), places
-    ((*found,),) = at.client.read(topic, 0, (BEGINNING, 10))
-    assert [message.value for _, message in found] == [message.value for message in sent]
+    ((*records,),) = at.client.read(topic, 0, (BEGINNING, 10))
+    assert [message.value for _, message in records] == [message.value for message in sent]
 
 
 def large(at: ClientScenario) -> None:
-    """Up to max.message.bytes; beyond it the client is told MESSAGE_TOO_LARGE."""
+    """Check that a 1 MB record is accepted, and that one above max.message.bytes gets MESSAGE_TOO_LARGE."""
     topic = at.topic()
     fitting = Message(os.urandom(1_000_000))
     assert at.client.produce(topic, [fitting], acks="all", record_bytes_max=20_000_000) == [(0, 0)]
@@ -71,7 +71,7 @@ def raised_limit(at: ClientScenario) -> None:
     assert place[1].value == big.value
 
 
-def born(at: ClientScenario) -> None:
+def auto_created_topic(at: ClientScenario) -> None:
     topic = at.name("born")
     assert at.client.produce(topic, [Message(b"first")], acks="all") == [(0, 0)]
     ((place,),) = at.client.read(topic, 0, (BEGINNING, 1))
@@ -79,7 +79,7 @@ def born(at: ClientScenario) -> None:
 
 
 def places(at: ClientScenario) -> None:
-    """From the beginning, from an offset, and what comes after the end."""
+    """Check that the client can read a partition from its beginning, and from a given offset."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(20), acks="all")
     first, middle = at.client.read(topic, 0, (BEGINNING, 3), (13, 7))
@@ -104,15 +104,15 @@ def offsets(at: ClientScenario) -> None:
     for start in (1000, 2000):
         sent = [Message(b"%d" % index, b"k", (), start + 10 * index) for index in range(10)]
         at.client.produce(topic, sent, acks="all")
-    asked = {"earliest": 0, "latest": 20, 0: 0, 1031: 4, 1500: 10, 2090: 19}
-    found = {place: at.client.call("offset", topic=topic, partition=0, at=place) for place in asked}
-    assert found == asked
+    expected = {"earliest": 0, "latest": 20, 0: 0, 1031: 4, 1500: 10, 2090: 19}
+    actual = {place: at.client.call("offset", topic=topic, partition=0, at=place) for place in expected}
+    assert actual == expected
     assert at.client.call("offset", topic=topic, partition=0, at=2091) in (None, 20)
     assert at.client.call("offset", topic=topic, partition=1, at="latest") == 0
 
 
 def replay(at: ClientScenario) -> None:
-    """One consumer reads, rewinds, and reads the same; compressed batches are entered in their middle."""
+    """Check that a consumer gets the same records after seeking backwards, even into the middle of a compressed batch."""
     topic = at.topic(retention_ms="-1")
     at.client.produce(topic, numbered(100), acks="all", compression="gzip")
     all_of_it, again, tail, once_more = at.client.read(topic, 0, (BEGINNING, 100), (0, 100), (57, 43), (3, 10))
@@ -128,16 +128,16 @@ def deleted_records(at: ClientScenario) -> None:
     wait_until(
         lambda: at.client.call("offset", topic=topic, partition=0, at="earliest") == 6, "the log starts at 6", timeout_s=WAIT_S
     )
-    ((*found,),) = at.client.read(topic, 0, (BEGINNING, 4))
-    assert [offset for offset, _ in found] == [6, 7, 8, 9]
+    ((*records,),) = at.client.read(topic, 0, (BEGINNING, 4))
+    assert [offset for offset, _ in records] == [6, 7, 8, 9]
 
 
 SCENARIOS = [
-    *(Scenario("produce", f"keys, nulls, headers, times; {codec}", partial(comes_back, codec)) for codec in CODECS),
+    *(Scenario("produce", f"keys, nulls, headers, times; {codec}", partial(records_round_trip, codec)) for codec in CODECS),
     *(Scenario("produce", f"acks={acks}", partial(every_acks, acks)) for acks in ("all", 1, 0)),
     Scenario("produce", "1 MB taken, 2 MB refused", large),
     Scenario("produce", "8 MB where the topic allows it", raised_limit),
-    Scenario("produce", "a topic is born at its first use", born),
+    Scenario("produce", "a topic is born at its first use", auto_created_topic),
     Scenario("read by assignment", "from the beginning, from an offset", places),
     Scenario("read by assignment", "from the end", from_the_end),
     Scenario("read by assignment", "offsets: first, last, by time", offsets),

@@ -1,4 +1,4 @@
-"""Share groups: members take single records, and accept, release or reject each one."""
+"""Client scenarios for share groups, whose members accept, release or reject individual records."""
 
 import base64
 import time
@@ -24,43 +24,46 @@ class Delivery(NamedTuple):
 
 
 class Worker:
-    """A member that polls only when it is asked to."""
+    """A share group member in the client program, which polls only when the scenario calls `poll`."""
 
     def __init__(self, at: ClientScenario, name: str) -> None:
         self._client, self._name = at.client, name
 
     def poll(self) -> list[Delivery]:
-        found = self._client.call("share_poll", member=self._name)
-        return [Delivery(base64.b64decode(value).decode(), number) for value, number in found]
+        polled = self._client.call("share_poll", member=self._name)
+        return [Delivery(base64.b64decode(value).decode(), number) for value, number in polled]
 
     def take(self) -> list[Delivery]:
-        """The next poll that is not empty."""
+        """Poll until records arrive, and return their deliveries."""
         return wait_until(self.poll, f"{self._name} gets records", timeout_s=WAIT_S)
 
     def acknowledge(self, verdicts: Sequence[str]) -> list[int]:
-        """One verdict for each record of the last poll. Returns the error codes."""
+        """Acknowledge each record of the last poll with its entry in `verdicts`, and return the error codes."""
         codes: list[int] = self._client.call("share_acknowledge", member=self._name, verdicts=verdicts)
         return codes
 
     def work(self, count: int, verdicts: Mapping[str, str] | None = None) -> list[Delivery]:
-        """Handle at least this many deliveries. `verdicts` are by value; other records are accepted."""
-        found: list[Delivery] = []
-        while len(found) < count:
+        """Receive and acknowledge at least `count` deliveries, and return them.
+
+        `verdicts` maps record values to acknowledgment types. Other records are accepted.
+        """
+        deliveries: list[Delivery] = []
+        while len(deliveries) < count:
             taken = self.take()
-            assert self.acknowledge([(verdicts or {}).get(one.value, "accept") for one in taken]) == []
-            found += taken
-        return found
+            assert self.acknowledge([(verdicts or {}).get(delivery.value, "accept") for delivery in taken]) == []
+            deliveries += taken
+        return deliveries
 
 
 class Queue:
-    """A topic, and a group that reads it from its start."""
+    """A new topic, and a share group that reads it from the earliest offset."""
 
     def __init__(self, at: ClientScenario, settings: Mapping[str, str] | None = None, partitions: int = 1) -> None:
         self._at, self.topic, self._group = at, at.topic(partitions), at.name("g")
         configure_group(at.peer.bootstrap_servers, self._group, {"share.auto.offset.reset": "earliest", **(settings or {})})
 
     def send(self, values: str) -> None:
-        """One record for each letter."""
+        """Produce one record to the queue's topic for each character of `values`."""
         self._at.reference().produce(self.topic, [Message(value.encode()) for value in values])
 
     @contextmanager
@@ -78,14 +81,14 @@ def times(number: int, values: Sequence[str]) -> list[Delivery]:
 
 
 def implicit(at: ClientScenario) -> None:
-    """A commit accepts the records of the last poll, so the next member gets only newer ones."""
+    """Check that a commit in implicit mode accepts the last poll's records, so that the next member gets only newer ones."""
     queue = Queue(at)
     queue.send("abc")
     with queue.worker("first", "implicit") as worker:
-        found: list[Delivery] = []
-        while len(found) < 3:
-            found += worker.take()
-        assert found == times(1, "abc")
+        deliveries: list[Delivery] = []
+        while len(deliveries) < 3:
+            deliveries += worker.take()
+        assert deliveries == times(1, "abc")
         assert worker.acknowledge([]) == []
     queue.send("d")
     with queue.worker("second", "implicit") as worker:
@@ -93,7 +96,7 @@ def implicit(at: ClientScenario) -> None:
 
 
 def explicit(at: ClientScenario) -> None:
-    """Only the released record returns, and only until the limit of deliveries."""
+    """Check that a released record is redelivered up to the delivery limit, and that accepted and rejected ones are not."""
     queue = Queue(at, {"share.delivery.count.limit": "3"})
     queue.send("abc")
     with queue.worker("w") as worker:
@@ -103,7 +106,7 @@ def explicit(at: ClientScenario) -> None:
 
 
 def closed(at: ClientScenario) -> None:
-    """The lock is longer than the scenario waits."""
+    """Check that closing a share consumer releases its records, long before their locks would expire."""
     queue = Queue(at, {"share.record.lock.duration.ms": "300000"})
     queue.send("a")
     with queue.worker("first") as worker:
@@ -113,7 +116,7 @@ def closed(at: ClientScenario) -> None:
 
 
 def limited(at: ClientScenario) -> None:
-    """Two members share one batch."""
+    """Check that two share group members with record limits each get a part of one batch."""
     queue = Queue(at)
     with queue.worker("first", limit=2) as first, queue.worker("second", limit=3) as second:
         queue.send("abcde")
@@ -123,7 +126,7 @@ def limited(at: ClientScenario) -> None:
 
 
 def renewed(at: ClientScenario) -> None:
-    """A member holds a record for longer than its lock lasts."""
+    """Check that a member can hold a record beyond the lock duration by renewing the lock."""
     queue = Queue(at, {"share.record.lock.duration.ms": str(SHORT_LOCK_MS)})
     queue.send("a")
     with queue.worker("w") as worker:
@@ -137,7 +140,7 @@ def renewed(at: ClientScenario) -> None:
 
 
 def expired(at: ClientScenario) -> None:
-    """The member that has lost the lock cannot acknowledge."""
+    """Check that a record whose lock expires goes to another member, and that the first can no longer acknowledge it."""
     queue = Queue(at, {"share.record.lock.duration.ms": "2000"})
     queue.send("a")
     with queue.worker("slow") as slow, queue.worker("other") as other:

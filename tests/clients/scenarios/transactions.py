@@ -1,4 +1,4 @@
-"""Transactions: what is committed is read, what is aborted is not, and of two with one id the second one goes on."""
+"""Client scenarios for transactions: commit and abort, transactional offsets, and producer fencing."""
 
 import base64
 from collections.abc import Sequence
@@ -14,25 +14,25 @@ PARTITIONS = 2
 
 
 class Transactor:
-    """A transactional producer of the client."""
+    """A handle to a transactional producer that runs in the client program under test."""
 
     def __init__(self, at: ClientScenario, name: str, topic: str, transactional_id: str) -> None:
         self._at, self._name, self._topic = at, at.name(name), topic
         at.client.call("transactor", transactor=self._name, transactional_id=transactional_id)
 
     def transact(self, texts: Sequence[str], end: str | None, offset: tuple[str, str, int, int] | None = None) -> None:
-        """Each text into each partition."""
+        """Send each text to every partition in a transaction, then commit, abort or (if `end` is None) leave it open."""
         records = [wire_record(Message(text.encode(), partition=number)) for number in range(PARTITIONS) for text in texts]
         self._at.client.call("transact", transactor=self._name, topic=self._topic, records=records, offset=offset, end=end)
 
 
 def committed(at: ClientScenario, topic: str, partition: int, count: int) -> list[str]:
-    found = at.client.call("read_committed", topic=topic, partition=partition, count=count)
-    return [base64.b64decode(text).decode() for text in found]
+    values = at.client.call("read_committed", topic=topic, partition=partition, count=count)
+    return [base64.b64decode(text).decode() for text in values]
 
 
-def ended(at: ClientScenario) -> None:
-    """Four in turn, over two partitions: every second one is aborted. Who reads everything sees both kinds."""
+def commits_and_aborts(at: ClientScenario) -> None:
+    """Check that a read_committed consumer sees only the two committed ones of four transactions, in both partitions."""
     topic = at.topic(PARTITIONS, retention_ms="-1")
     producer = Transactor(at, "p", topic, at.name("id"))
     for number in range(4):
@@ -43,20 +43,22 @@ def ended(at: ClientScenario) -> None:
 
 
 def offsets(at: ClientScenario) -> None:
-    """A group's offset goes with its transaction, or not at all."""
+    """Check that a group offset sent in a transaction takes effect only if the transaction commits."""
     topic, group = at.topic(PARTITIONS, retention_ms="-1"), at.name("g")
     producer = Transactor(at, "p", topic, at.name("id"))
     producer.transact(["a"], "commit", (group, topic, 0, 7))
-    wait_until(lambda: at.group_ends(group, topic).get(0, (-1, ""))[0] == 7, "the offset is committed", timeout_s=WAIT_S)
+    wait_until(lambda: at.committed_offsets(group, topic).get(0, (-1, ""))[0] == 7, "the offset is committed", timeout_s=WAIT_S)
     producer.transact(["b"], "abort", (group, topic, 0, 9))
     producer.transact(["c"], "commit", (group, topic, 1, 5))
-    wait_until(lambda: at.group_ends(group, topic).get(1, (-1, ""))[0] == 5, "the last offset is committed", timeout_s=WAIT_S)
-    assert at.group_ends(group, topic)[0][0] == 7, "an aborted transaction has moved the group"
+    wait_until(
+        lambda: at.committed_offsets(group, topic).get(1, (-1, ""))[0] == 5, "the last offset is committed", timeout_s=WAIT_S
+    )
+    assert at.committed_offsets(group, topic)[0][0] == 7, "an aborted transaction has moved the group"
     assert committed(at, topic, 0, 2) == ["a", "c"]
 
 
 def fenced(at: ClientScenario) -> None:
-    """The second instance ends what the first had open; the first is told."""
+    """Check that a second producer with the same transactional id aborts the first one's transaction, and fences it."""
     topic, name = at.topic(PARTITIONS, retention_ms="-1"), at.name("id")
     first = Transactor(at, "first", topic, name)
     first.transact(["first"], None)
@@ -73,7 +75,7 @@ def fenced(at: ClientScenario) -> None:
 
 
 SCENARIOS = [
-    Scenario("transactions", "committed and aborted", ended),
+    Scenario("transactions", "committed and aborted", commits_and_aborts),
     Scenario("transactions", "offsets of a group in a transaction", offsets),
     Scenario("transactions", "the second instance shuts out the first", fenced),
 ]

@@ -1,4 +1,4 @@
-"""Each client tails each kind of log that has offsets without records, and must get exactly its records and reach its end.
+"""Tests that each client reads exactly the records of logs that have offsets without records, and reaches the log end.
 
-logs.py writes the logs, relay.py sees the position of each consumer, and run.py judges.
+logs.py writes the logs, relay.py observes each consumer's position, and run.py checks the results.
 """

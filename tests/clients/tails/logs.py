@@ -1,4 +1,4 @@
-"""The unusual logs. Each is a generator: at each `yield`, the consumers read to the end of the log, and it then continues."""
+"""Generators that write logs with long runs of offsets without records. At each `yield`, consumers read to the end."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -34,7 +34,7 @@ SETTINGS = {**QUICK, "remote_object_bytes": 256, "log_cleaner_backoff_ms": 100}
 
 @dataclass(slots=True)
 class Log:
-    """One partition, and the values that consumers must get from it."""
+    """The address and end offset of a single-partition topic, with its committed and aborted values by offset."""
 
     servers: str
     topic: str
@@ -44,7 +44,7 @@ class Log:
 
 
 class Writer:
-    """Creates a topic, and writes one batch at a time."""
+    """A raw producer that creates a single-partition topic, and writes one hand-built batch at a time."""
 
     def __init__(self, servers: str, topic: str, configs: dict[str, str], stack: ExitStack) -> None:
         self.log = Log(servers, topic)
@@ -60,18 +60,21 @@ class Writer:
     def write(
         self, value: bytes, *headers: tuple[str, bytes], key: bytes = b"key", is_idempotent: bool = True, copies: int = 1
     ) -> int:
-        """Each batch has a producer of its own, so that a compaction keeps its header."""
+        """Produce one batch with `copies` copies of a record, and return its base offset.
+
+        Each idempotent batch has its own producer id, so that compaction keeps its header.
+        """
         self._producer_id += 1
         producer = {"producer_id": self._producer_id, "producer_epoch": 0, "base_sequence": 0} if is_idempotent else {}
         records = [Record(number, int(time.time() * 1000), key, value, headers) for number in range(copies)]
         batch = build_batch(records, compression=Compression.GZIP if copies > 1 else Compression.NONE, **producer)
-        answer = produce(self.node, self.log.topic, batch)
-        assert not answer.error_code, answer
+        response = produce(self.node, self.log.topic, batch)
+        assert not response.error_code, response
         self.note_end()
-        return answer.base_offset
+        return response.base_offset
 
     def keep(self, value: bytes, *headers: tuple[str, bytes], key: bytes = b"kept", copies: int = 1) -> Log:
-        """Write a record that consumers must get. Its further copies in the batch must be duplicates."""
+        """Write a record, and add it to the values that consumers must receive. Any further copies must be deduplicated."""
         self.log.committed[self.write(value, *headers, key=key, copies=copies)] = value
         return self.log
 
@@ -85,7 +88,7 @@ Steps = Iterator[Log]
 
 @contextmanager
 def own_node() -> Iterator[str]:
-    """The address of a node that can have all these logs."""
+    """Start an in-memory node with an object store and fast compaction, and yield its address."""
     with Cluster(1, settings=SETTINGS, object_store=MemoryObjects()) as cluster:
         yield cluster.bootstrap_servers
 
@@ -100,7 +103,10 @@ def delayed(servers: str, stack: ExitStack) -> Steps:
 
 
 def duplicates(servers: str, stack: ExitStack) -> Steps:
-    """The empty batches have one to three offsets. The first batch and the last one end with offsets that have no records."""
+    """Write a log in which deduplication leaves a long run of empty batches, yielding after each batch.
+
+    The empty batches span one to three offsets. The first and the last batch end with offsets that have no records.
+    """
     writer = Writer(servers, "duplicates", DEDUP, stack)
     yield writer.keep(b"first", SAME_EVENT, copies=3)
     for number in range(RESPONSES):
@@ -116,7 +122,7 @@ def compacted(servers: str, stack: ExitStack) -> Steps:
 
 
 def fillers(servers: str, stack: ExitStack) -> Steps:
-    """The source's compaction removes each second batch, and the mirror has a filler for it. The others are emptied."""
+    """Write a mirrored log in which filler batches alternate with batches that the source's compaction has emptied."""
     writer = Writer(stack.enter_context(own_node()), "fillers", COMPACTED, stack)
     _write_and_compact(writer, [False, True] * RESPONSES)
     _mirror(writer, servers, stack)
@@ -125,7 +131,7 @@ def fillers(servers: str, stack: ExitStack) -> Steps:
 
 
 def _mirror(writer: Writer, servers: str, stack: ExitStack) -> None:
-    """Consumers read a copy of the writer's topic at `servers`."""
+    """Mirror the writer's topic to the cluster at `servers`, and direct the consumers to that copy."""
     admin, topic = stack.enter_context(Admin(servers, timeout_s=WAIT_S)), writer.log.topic
     control.create(admin, writer.admin, plan_mirror(admin, writer.admin, topic, MirrorSpec(topics=(topic,))))
     stack.callback(control.pause, admin, topic)
@@ -147,7 +153,7 @@ def _write_and_compact(writer: Writer, are_idempotent: list[bool]) -> None:
 
 
 def emptied_markers(servers: str, stack: ExitStack) -> Steps:
-    """A mirror copies markers that Kafka has emptied, also between the records of an aborted transaction and its marker."""
+    """Write a mirrored log with transaction markers emptied as by Kafka's compaction, some inside open transactions."""
     source = stack.enter_context(own_node())
     writer = Writer(source, "markers", {}, stack)
     producer = Producer({"bootstrap.servers": source, "transactional.id": "markers", "linger.ms": 0})
@@ -176,7 +182,10 @@ def emptied_markers(servers: str, stack: ExitStack) -> Steps:
 
 
 def _emptying(take: Callable[..., object]) -> Callable[..., object]:
-    """quorumlog empties no marker, so some batches of the source become emptied markers on their way to the mirror."""
+    """Wrap a mirror's append function so that it turns placeholder batches into emptied transaction markers.
+
+    This imitates a Kafka source, because quorumlog never empties a marker.
+    """
 
     def as_from_kafka(copy: PartitionMirror, records: bytes, **how: object) -> object:
         batches = [(header, bytes(records[at : at + header.size])) for at, header in iterate_headers(records)]
@@ -188,7 +197,7 @@ def _emptying(take: Callable[..., object]) -> Callable[..., object]:
 
 
 def aborted(servers: str, stack: ExitStack, topic: str = "aborted", settings: dict[str, str] | None = None) -> Steps:
-    """The transactions of two producers overlap, and end in either order. The last ones are committed."""
+    """Write a log of overlapping aborted transactions of two producers, followed by a committed pair."""
     writer = Writer(servers, topic, settings or {}, stack)
     producers = [Producer({"bootstrap.servers": servers, "transactional.id": topic + name, "linger.ms": 0}) for name in "ab"]
     for producer in producers:
@@ -212,12 +221,12 @@ def aborted(servers: str, stack: ExitStack, topic: str = "aborted", settings: di
 
 
 def noted_commits(servers: str, stack: ExitStack) -> Steps:
-    """On a tiered topic, the value of a commit marker is longer than in Kafka."""
+    """Write transactions to a tiered topic, whose commit markers have a longer value than Kafka's."""
     return aborted(servers, stack, "noted", {"remote.storage.enable": "true"})
 
 
 def restored(_servers: str, stack: ExitStack) -> Steps:
-    """The objects between the first and the last one are lost."""
+    """Yield a log with an offset gap, restored from a bucket that has lost all objects between the first and the last."""
     bucket = MemoryObjects()
     with Cluster(1, settings=SETTINGS, object_store=bucket) as old, ExitStack() as of_old:
         writer = Writer(old.bootstrap_servers, "restored", TIERED, of_old)
@@ -240,7 +249,10 @@ def restored(_servers: str, stack: ExitStack) -> Steps:
 
 
 def tiered(servers: str, stack: ExitStack) -> Steps:
-    """Only the object store has the duplicates. They stay on the disk for as long as the window, so that is shortened."""
+    """Write a log whose deduplicated, empty batches exist only in the object store.
+
+    The deduplication window is shortened, because batches stay on the local disk for that long.
+    """
     writer = Writer(servers, "tiered", TIERED | DEDUP, stack)
     writer.keep(b"first", SAME_EVENT)
     for _ in range(RESPONSES):

@@ -1,4 +1,4 @@
-"""A relay that notes the offsets that each consumer fetches, and can limit its responses to one batch."""
+"""A proxy that records the offsets that each consumer fetches, and can limit each response to one batch."""
 
 from collections import defaultdict
 
@@ -11,7 +11,10 @@ WITHOUT_REPLICA_ID_FROM = 15  # the version of Fetch
 
 
 class FetchRelay(Relay):
-    """Each consumer must read one partition."""
+    """A proxy that records fetch offsets by client id, and gives the clients in `limited` one batch per response.
+
+    Each consumer must read only one partition.
+    """
 
     def __init__(self, bootstrap_servers: str) -> None:
         super().__init__(bootstrap_servers)
@@ -24,7 +27,7 @@ class FetchRelay(Relay):
             return frame
         offsets = self.offsets[header.client_id]
         for topic in decode_fetch(header.api_version, frame, body).topics:
-            offsets += [one.fetch_offset for one in topic.partitions if [one.fetch_offset] != offsets[-1:]]
+            offsets += [partition.fetch_offset for partition in topic.partitions if [partition.fetch_offset] != offsets[-1:]]
         if header.client_id not in self.limited:
             return frame
         max_bytes = body + (8 if header.api_version >= WITHOUT_REPLICA_ID_FROM else 12)

@@ -1,4 +1,4 @@
-"""Lets all clients read each log at the same time, with both isolation levels and otherwise with their default settings.
+"""Runs all clients on each unusual log at once, with both isolation levels and otherwise default settings.
 
 A consumer that *tails* starts with the log, and gets one batch in each response. A *late* one starts when the log is complete,
 and gets its batches together.
@@ -14,7 +14,7 @@ from itertools import groupby, pairwise
 from tests.clients.driver import CALL_TIMEOUT_S, Client, Member, NotSupported
 from tests.clients.matrix import Cell
 from tests.clients.peers import Kafka, Peer
-from tests.clients.run import Chosen, judged
+from tests.clients.run import Chosen, run_cell
 from tests.support.waiting import wait_until
 
 from .logs import LOGS, ON_KAFKA, RESPONSES, WITH_TRANSACTIONS, Log, Steps, own_node
@@ -42,10 +42,10 @@ class Consumer:
         return self.offsets[-1:] == [log.end] and len(self.member.records) >= len(self.expected(log))
 
     def check(self, log: Log) -> None:
-        name, found = self.member.name, [(offset, message.value) for offset, message in self.member.records]
+        name, received = self.member.name, [(offset, message.value) for offset, message in self.member.records]
         assert not self.member.errors, f"{name}: {self.member.errors[0]}"
         assert not self.is_stuck, f"{name} is stuck after the offsets {self.offsets[-3:]}; the log ends at {log.end}"
-        assert found == self.expected(log), f"{name} got {found}, expected were {self.expected(log)}"
+        assert received == self.expected(log), f"{name} got {received}, expected were {self.expected(log)}"
         # Each new position is the result of another response.
         has_records = [any(start <= at < end for at in log.committed) for start, end in pairwise(self.offsets)]
         in_a_row = max((len(list(run)) for has_any, run in groupby(has_records) if not has_any), default=0)
@@ -67,12 +67,12 @@ def _cells(clients: Sequence[Client], servers: str, title: str) -> list[Cell]:
     try:
         with ExitStack() as stack:
             check = partial(
-                _check, *_read([one for one in clients if one.name not in unable], LOGS[title](servers, stack), stack)
+                _check, *_read([client for client in clients if client.name not in unable], LOGS[title](servers, stack), stack)
             )
     except Exception as error:
         check = partial(_fail, error)
     refusals = {name: partial(_fail, NotSupported(reason)) for name, reason in unable.items()}
-    return [judged(SECTION, title, one.name, partial(refusals.get(one.name, check), one)) for one in clients]
+    return [run_cell(SECTION, title, client.name, partial(refusals.get(client.name, check), client)) for client in clients]
 
 
 def _check(log: Log, consumers: list[Consumer], client: Client) -> None:
@@ -96,7 +96,7 @@ def _read(clients: Sequence[Client], steps: Steps, stack: ExitStack) -> tuple[Lo
         consumers += _start(clients, log, relay, is_late=True)
         _wait(consumers, log)
     finally:
-        wait([one.client.start("leave", member=one.member.name) for one in consumers], CALL_TIMEOUT_S)
+        wait([consumer.client.start("leave", member=consumer.member.name) for consumer in consumers], CALL_TIMEOUT_S)
     return log, consumers
 
 
@@ -114,12 +114,15 @@ def _start(clients: Sequence[Client], log: Log, relay: FetchRelay, *, is_late: b
 
 
 def _wait(consumers: list[Consumer], log: Log) -> None:
-    """Until all have read the log. Later steps do not wait for a consumer that has failed."""
+    """Wait until every consumer has read to the log end, and mark those that time out as stuck.
+
+    Consumers that are already stuck or have failed are not waited for.
+    """
 
     def behind() -> list[Consumer]:
-        return [one for one in consumers if not (one.is_stuck or one.member.errors or one.has_read(log))]
+        return [consumer for consumer in consumers if not (consumer.is_stuck or consumer.member.errors or consumer.has_read(log))]
 
     with suppress(AssertionError):
         wait_until(lambda: not behind(), "all have read the log", timeout_s=STEP_TIMEOUT_S)
-    for one in behind():
-        one.is_stuck = True
+    for consumer in behind():
+        consumer.is_stuck = True

@@ -1,4 +1,4 @@
-"""Other ways to read a log that ends with duplicates: from inside a batch, at a follower, in a share group, as a mirror."""
+"""Tests of reading a log that ends with duplicates: inside a batch, at a follower, in a share group, by a mirror."""
 
 from contextlib import ExitStack, closing
 
@@ -28,19 +28,22 @@ def cluster():
 
 @pytest.fixture
 def writer(cluster, request):
-    """Its log has one batch: a record, and two offsets of duplicates."""
+    """A writer of a deduplicated topic whose only batch has one record and the offsets of two dropped duplicates."""
     with ExitStack() as stack:
-        found = Writer(cluster.bootstrap_servers, request.node.name.replace("[", "-").rstrip("]"), DEDUP, stack)
-        found.keep(b"first", SAME_EVENT, copies=3)
-        yield found
+        topic_writer = Writer(cluster.bootstrap_servers, request.node.name.replace("[", "-").rstrip("]"), DEDUP, stack)
+        topic_writer.keep(b"first", SAME_EVENT, copies=3)
+        yield topic_writer
 
 
 def checksums(node, topic):
     return [header.crc for _, header in iterate_headers(fetch(node, topic, 0, min_bytes=0).records)]
 
 
-def test_librdkafka_can_often_continue_after_the_last_record_of_a_batch(writer):
-    """An application does that at each rebalance, and whenever it pauses and resumes a partition."""
+def test_librdkafka_can_resume_repeatedly_after_the_last_record_of_a_batch(writer):
+    """A librdkafka consumer can resume repeatedly behind the last record of a batch that ends with duplicates.
+
+    An application resumes at each rebalance, and whenever it has paused a partition.
+    """
     settings = {"group.id": "unused", "enable.partition.eof": True, "fetch.wait.max.ms": 10}
     with closing(Consumer({"bootstrap.servers": writer.log.servers, **settings})) as consumer:
         for _ in range(TIMES):
@@ -51,7 +54,10 @@ def test_librdkafka_can_often_continue_after_the_last_record_of_a_batch(writer):
 
 @pytest.mark.parametrize("duplicates", [0, 2], ids=["in_its_batch", "later"])
 def test_the_position_of_librdkafka_reaches_the_end(writer, duplicates):
-    """Libraries that restore a state wait for that, and a group commits it."""
+    """The position of a librdkafka consumer reaches the end offset of a log that ends with duplicates.
+
+    Libraries that restore state wait for this position, and a group commits it.
+    """
     for _ in range(duplicates):
         writer.write(b"duplicate", SAME_EVENT)
     partition = TopicPartition(writer.log.topic, 0, 0)

@@ -1,4 +1,4 @@
-"""Producers and consumers with drawn settings, on quorumlog and on Apache Kafka.
+"""A comparison of quorumlog with Apache Kafka under random producer and consumer settings.
 
 docs/development/old-and-tuned-clients.md says what is compared.
 """

@@ -1,4 +1,4 @@
-"""`python -m tests.clients.tuned`: runs each seed on both clusters, and compares what the clients saw and sent."""
+"""`python -m tests.clients.tuned`: runs each seed on quorumlog and on Kafka, and compares results and request counts."""
 
 import random
 import reprlib
@@ -17,7 +17,7 @@ from tests.clients.peers import Kafka, Peer, Quorumlog
 from tests.clients.run import find_a_coordinator
 from tests.clients.stage import ClientScenario
 
-from .drawing import Tuning, draw
+from .drawing import Tuning, random_tuning
 from .observing import DELAYED, CountingRelay, Observation, observe
 
 # A count may reach this multiple of Kafka's, plus a few more: batching and periodic requests depend on timing.
@@ -28,8 +28,8 @@ FACTOR_MAX, EXTRA_REQUESTS_MAX, EXTRA_DELAYS_MAX = 2, 10, 3
 @click.option("--seed", type=int, default=lambda: random.randrange(1 << 30), help="The first seed; by default a fresh one.")
 @click.option("--count", type=click.IntRange(1), default=40, show_default=True, help="The number of seeds.")
 def main(seed: int, count: int) -> None:
-    """Compare quorumlog with Apache Kafka under drawn settings of clients. The status is 1 if they differ."""
-    tunings = [draw(number) for number in range(seed, seed + count)]
+    """Compare quorumlog with Apache Kafka under random client settings. The exit status is 1 if they differ."""
+    tunings = [random_tuning(number) for number in range(seed, seed + count)]
     on_kafka = observe_all(tunings, Kafka())
     on_quorumlog = observe_all(tunings, Quorumlog())
     complaints = [
@@ -57,8 +57,8 @@ def observe_all(tunings: list[Tuning], peer: Peer) -> list[Observation]:
         observations = []
         for tuning in tunings:
             click.echo(f"{peer.name}: seed {tuning.seed}, {tuning.client}", err=True)
-            stage = ClientScenario(clients[tuning.client], peer, partial(start, tuning.client))
-            observations.append(observe(tuning, stage, relay))
+            scenario = ClientScenario(clients[tuning.client], peer, partial(start, tuning.client))
+            observations.append(observe(tuning, scenario, relay))
         assert peer.bugs() == []
         return observations
 

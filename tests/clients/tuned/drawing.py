@@ -1,4 +1,7 @@
-"""Draws a client, its settings and its records from a seed. The values are defaults, or are common in guides to tuning."""
+"""Generates a random choice of client, settings and records from a seed.
+
+The values are defaults, or are common in tuning guides.
+"""
 
 import random
 from dataclasses import dataclass
@@ -14,6 +17,8 @@ FIRST_TIMESTAMP_MS = 1_600_000_000_000
 
 @dataclass(frozen=True, slots=True)
 class Tuning:
+    """The client, the settings and the record size that one seed selects."""
+
     seed: int
     client: str
     partitions: int
@@ -33,7 +38,7 @@ class Tuning:
         ]
 
 
-def draw(seed: int) -> Tuning:
+def random_tuning(seed: int) -> Tuning:
     rng = random.Random(seed)
     client = CLIENT_NAMES[seed % len(CLIENT_NAMES)]
     acks = rng.choice(["all", "all", "all", "1", "0"])

@@ -1,4 +1,4 @@
-"""Runs one tuning on one cluster: a producer writes a backlog, and a consumer reads it and then stays idle."""
+"""Runs one set of client settings on one cluster: a producer writes a backlog, and a consumer reads it and idles."""
 
 import time
 from collections import Counter, defaultdict
@@ -21,14 +21,17 @@ DELAYED, IDLE = "fetches that got records only after their whole wait", "fetches
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """`results` must be equal on both clusters. `counts` also depend on timing."""
+    """The results and request counts of one client run on one cluster.
+
+    `results` must be equal on quorumlog and Kafka. `counts` also depend on timing.
+    """
 
     results: dict[str, object]
     counts: Counter[str]
 
 
 class CountingRelay(Relay):
-    """Counts the requests of each client id by their API, and the fetches whose records were held back."""
+    """A relay that counts each client's requests by API, and the fetches that got records only after their maximum wait."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         super().__init__(bootstrap_servers)
@@ -53,7 +56,10 @@ class CountingRelay(Relay):
 
 
 def observe(tuning: Tuning, stage: ClientScenario, relay: CountingRelay) -> Observation:
-    """Raises AssertionError if the consumer does not get exactly what was sent."""
+    """Produce and consume with the tuning's settings, and return the results and request counts.
+
+    Raises AssertionError if the consumer does not get exactly what was sent.
+    """
     client = stage.client
     name = stage.name("tuned")
     topic = stage.topic(tuning.partitions, retention_ms="-1", compression_type=tuning.topic_codec)
@@ -83,7 +89,7 @@ def observe(tuning: Tuning, stage: ClientScenario, relay: CountingRelay) -> Obse
     results = {
         "acknowledged offsets": acknowledged,
         "consumed offsets": sorted(member.places),
-        "committed offsets": stage.group_ends(name, topic),
+        "committed offsets": stage.committed_offsets(name, topic),
         "stored codecs": set(stage.stored_codecs(topic)[1:]),
     }
     stage.peer.admin.delete_topics([topic])[topic].result(60)

@@ -1,4 +1,4 @@
-"""Ranges against a dictionary, and deliveries against a list with one state for each record."""
+"""Property tests that compare `RangeMap` and the share group delivery state with simple reference models."""
 
 from dataclasses import dataclass
 from unittest.mock import patch
@@ -31,7 +31,7 @@ def spread(ranges):
 
 
 @given(st.lists(st.tuples(offsets, offsets, st.none() | st.integers(0, 1))))
-def test_ranges_are_a_dictionary(steps):
+def test_a_range_map_behaves_like_a_dictionary_of_offsets(steps):
     ranges, twin = RangeMap(), {}
     for first, end, value in steps:
         expected = {offset: twin.pop(offset) for offset in range(first, end) if offset in twin}
@@ -61,7 +61,7 @@ def test_spans_are_their_offsets(chosen):
 
 
 @dataclass
-class Naive:
+class ModelRecord:
     key: bytes | None
     state: str = "available"  # or locked, archiving, finished
     count: int = 0
@@ -69,11 +69,14 @@ class Naive:
     until: float = 0.0
 
 
-class Twin:
-    """The limit of deliveries is 2, at which no record is isolated."""
+class DeliveryModel:
+    """A reference model of share group deliveries that keeps one state per record.
+
+    Its delivery limit is 2, at which no record is isolated.
+    """
 
     def __init__(self, keys, config):
-        self.records, self.config = [Naive(key) for key in keys], config
+        self.records, self.config = [ModelRecord(key) for key in keys], config
 
     def acquire(self, member, room, now):
         got, busy = {}, set()
@@ -139,10 +142,10 @@ configs = st.builds(
     st.lists(st.lists(st.sampled_from((b"x", b"x", b"y", b"z", None)), min_size=1, max_size=5), max_size=4),
     st.lists(steps, min_size=10),
 )
-def test_deliveries_are_a_list_of_states(config, keys, steps):
+def test_delivery_state_matches_a_model_with_one_state_per_record(config, keys, steps):
     batches = [batch_of(sum(map(len, keys[:at])), of_batch) for at, of_batch in enumerate(keys)]
     storing, stored = StoredVersions(has_level=True), pb.Progress()
-    deliveries, twin, now = DeliveryState(config, 0), Twin([key for of_batch in keys for key in of_batch], config), 0.0
+    deliveries, twin, now = DeliveryState(config, 0), DeliveryModel([key for of_batch in keys for key in of_batch], config), 0.0
     for step in steps:
         match step:
             case "acquire", member, room:
@@ -201,7 +204,7 @@ def _load(stored, config, batches, now):
 
 def _acknowledge(deliveries, twin, member, offsets, kind, now):
     start = min((offset for offset, one in enumerate(twin.records) if one.state != "finished"), default=len(twin.records))
-    records = [twin.records[offset] if offset < len(twin.records) else Naive(None) for offset in offsets if offset >= start]
+    records = [twin.records[offset] if offset < len(twin.records) else ModelRecord(None) for offset in offsets if offset >= start]
     if all(record.state == "locked" and record.member == member for record in records):
         deliveries.acknowledge(member, [(offsets.start, offsets.stop, kind)], now)
         for record in records:

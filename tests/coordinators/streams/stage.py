@@ -1,4 +1,4 @@
-"""A shard with threads of Kafka Streams, without a network. Requests and responses pass through the codec."""
+"""A harness with one coordinator shard and fake Kafka Streams threads. Messages use the codec, but no network."""
 
 from dataclasses import replace
 from uuid import uuid4
@@ -46,8 +46,11 @@ def request(api, version, body):
     return GroupRequest(0, version, decode_request(api, version, encode_request(api, version, body), items_max=100_000))
 
 
-class Stage:
-    """The group `app`. By default, it reads the topic `in` and has the changelog `log`."""
+class StreamsGroupHarness:
+    """A coordinator shard that hosts the streams group `app`, with a manual clock and a replayable log.
+
+    By default, the group reads the topic `in` and has the changelog `log`.
+    """
 
     def __init__(self, topics=None, *parts, **settings):
         self.parts = parts or [part("0", "in", logs="log")]
@@ -79,7 +82,7 @@ class Stage:
         return [self.log[index] for index in sorted(last.values()) if self.log[index].value is not None]
 
     def fail_over(self):
-        """Load the shard from the whole log and from the compacted one. Both must give the same group."""
+        """Reload the shard from the complete log and from the compacted log, and assert that the group is unchanged."""
         before = self.group
         for records in (self.log, self.compacted()):
             self.shard = self._replayed(records)
@@ -119,7 +122,10 @@ class Stage:
 
 
 class StreamThread:
-    """A member that, like Java's, reports its tasks only after a change or a failure. Its process is its name's first letter."""
+    """A fake Kafka Streams thread that, like the Java client, reports its tasks only after a change or a failure.
+
+    Its process id is the first letter of its name.
+    """
 
     def __init__(self, stage, name, **profile):
         self.stage = stage
@@ -139,7 +145,7 @@ class StreamThread:
         return [StatusCode(status.status_code).name for status in self.response.status]
 
     def beat(self, *, is_lost=False, version=1, **fields):
-        """Send a heartbeat, follow its response, and return the name of its error, if any."""
+        """Send a heartbeat, adopt the epoch and tasks in the response, and return the error's name or None."""
         stage = self.stage
         body = {"group_id": "app", "member_id": self.name, "member_epoch": self.epoch, "process_id": self.name[0]}
         body |= joining("app", self.name, *stage.parts) if self.epoch == 0 else {}

@@ -1,4 +1,4 @@
-"""The sticky assignor is complete, balanced and sticky, and keeps the copies of a task apart."""
+"""Tests that the streams assignor is complete, balanced and sticky, and separates active and standby copies."""
 
 import random
 from collections import Counter
@@ -26,7 +26,7 @@ def assigned(names, previous, stateful, stateless=0, standby_count=1, zones=None
     return assign(members, stateful=tasks("s", stateful), stateless=tasks("t", stateless), standby_count=standby_count)
 
 
-def test_drawn_groups():
+def test_random_groups_get_complete_balanced_and_stable_assignments():
     rng = random.Random(1)
     targets = {}
     for _ in range(300):

@@ -1,4 +1,4 @@
-"""Members of a streams group join, hand over tasks, commit and leave."""
+"""Tests of how the members of a streams group join, hand over tasks, commit and leave."""
 
 import random
 
@@ -10,11 +10,11 @@ from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .stage import Stage, StreamThread, part, request, settle
+from .stage import StreamsGroupHarness, StreamThread, part, request, settle
 
 
 def test_the_first_assignment_waits_for_more_members():
-    stage = Stage(initial_rebalance_delay_ms=3_000)
+    stage = StreamsGroupHarness(initial_rebalance_delay_ms=3_000)
     a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     assert (a.epoch, a.tasks, a.statuses, stage.group.state_name) == (1, NO_TASKS, ["ASSIGNMENT_DELAYED"], "Assigning")
     stage.wait(3)
@@ -23,7 +23,7 @@ def test_the_first_assignment_waits_for_more_members():
 
 
 def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
-    stage = Stage({"in": 1_000, "log": 1_000})
+    stage = StreamsGroupHarness({"in": 1_000, "log": 1_000})
     threads = settle(*(StreamThread(stage, name) for name in "abcd"))
     for epoch in (2, 5):
         for _ in range(5):  # for the parts of the assignment
@@ -36,7 +36,7 @@ def test_a_crowd_that_joins_a_large_group_shares_one_assignment():
 
 
 def test_a_standby_task_becomes_active_in_one_step():
-    stage = Stage(num_standby_replicas=1)
+    stage = StreamsGroupHarness(num_standby_replicas=1)
     a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     assert (a.roles, b.roles) == (([0], [1]), ([1], [0]))
     stage.wait(40)
@@ -47,7 +47,7 @@ def test_a_standby_task_becomes_active_in_one_step():
 
 
 def test_a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     (a,) = settle(StreamThread(stage, "a"))
     (b,) = settle(StreamThread(stage, "b"))
     a.beat(is_lost=True)
@@ -59,10 +59,13 @@ def test_a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator()
 
 @pytest.mark.parametrize("seed", range(6))
 def test_no_history_gives_a_task_two_owners(seed):
-    """Responses are lost, members and coordinators change, and topics disappear. No member is fenced, and all ends stable."""
+    """No task is active on two members, despite lost responses, membership changes, failovers and deleted topics.
+
+    No member is fenced, and the group ends up stable.
+    """
     rng = random.Random(seed)
     topics = {"in": 3, "r": 6, "log": 6}
-    stage = Stage(topics, part("0", "in", writes="r"), part("1", reads="r:6", logs="log"), num_standby_replicas=1)
+    stage = StreamsGroupHarness(topics, part("0", "in", writes="r"), part("1", reads="r:6", logs="log"), num_standby_replicas=1)
     threads = {}
     for _ in range(250):
         name = rng.choice("abc") + rng.choice("12")
@@ -86,7 +89,7 @@ def test_no_history_gives_a_task_two_owners(seed):
 
 
 def test_a_commit_counts_only_for_tasks_that_the_member_has_kept():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     (a,) = settle(StreamThread(stage, "a"))
     first_epoch = a.epoch
     _, b = settle(a, StreamThread(stage, "b"))
@@ -103,7 +106,7 @@ def test_a_commit_counts_only_for_tasks_that_the_member_has_kept():
 
 
 def test_a_static_member_returns_to_its_tasks_without_a_rebalance():
-    stage = Stage(max_size=2)
+    stage = StreamsGroupHarness(max_size=2)
     a, b = settle(StreamThread(stage, "a", instance_id="pod"), StreamThread(stage, "b"))
     successor = StreamThread(stage, "a2", instance_id="pod")
     epoch = a.epoch
@@ -115,7 +118,7 @@ def test_a_static_member_returns_to_its_tasks_without_a_rebalance():
 
 
 def test_a_shutdown_survives_a_failover_and_ends_with_the_last_member():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     a, b = settle(StreamThread(stage, "a"), StreamThread(stage, "b"))
     a.beat(member_epoch=-1, shutdown_application=True)
     stage.fail_over()
@@ -125,7 +128,7 @@ def test_a_shutdown_survives_a_failover_and_ends_with_the_last_member():
 
 
 def test_endpoints_cover_all_threads_and_are_sent_after_each_change():
-    stage = Stage({"in": 3, "few": 1}, part("0", "in few"))
+    stage = StreamsGroupHarness({"in": 3, "few": 1}, part("0", "in few"))
     a, _, b = settle(*(StreamThread(stage, name, user_endpoint={"host": name[0], "port": 80}) for name in ("a1", "a2", "b")))
     assert {
         entry.user_endpoint.host: {topic.topic: topic.partitions for topic in entry.active_partitions}
@@ -141,7 +144,7 @@ def test_endpoints_cover_all_threads_and_are_sent_after_each_change():
 
 
 def test_only_version_1_reports_missing_tags():
-    (a,) = settle(StreamThread(Stage(rack_aware_assignment_tags=("zone",)), "a"))
+    (a,) = settle(StreamThread(StreamsGroupHarness(rack_aware_assignment_tags=("zone",)), "a"))
     assert a.statuses == ["MISSING_CLIENT_TAGS"]
     for fields in ({"version": 0}, {"client_tags": [{"key": "zone", "value": "1"}]}):
         a.beat(**fields)
@@ -149,7 +152,7 @@ def test_only_version_1_reports_missing_tags():
 
 
 def test_the_topology_changes_only_in_an_empty_group():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     (a,) = settle(StreamThread(stage, "a"))
     newer = {"epoch": 1, "subtopologies": [part("0", "in", logs="other")]}
     assert StreamThread(stage, "b").beat(topology=newer) == "invalid_request"
@@ -177,13 +180,13 @@ def test_the_topology_changes_only_in_an_empty_group():
     ],
 )
 def test_an_invalid_request_logs_nothing(fields):
-    stage = Stage()
+    stage = StreamsGroupHarness()
     stage.shard.limit_records(500)
     assert (StreamThread(stage, "a").beat(**fields), stage.group) == ("invalid_request", None)
 
 
 def test_the_task_of_a_new_partition_waits_for_its_parent():
-    stage = Stage({"in": 1}, part("0", "in"))
+    stage = StreamsGroupHarness({"in": 1}, part("0", "in"))
     (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 3)
     stage.change({"in": 2}, topic_configs=PersistentMap({"in": PersistentMap({"quorumlog.growth": "1>2:5"})}))
@@ -197,7 +200,7 @@ def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
         body = {"group_id": "app", "session_timeout_ms": 9_000, "protocol_type": "consumer", "protocols": [{"name": "stream"}]}
         return stage.done(stage.shard.join(request(ApiKey.JOIN_GROUP, 3, body), stage.now, 0))
 
-    stage = Stage()
+    stage = StreamsGroupHarness()
     stage.commit("", -1, 0, 7)
     (a,) = settle(StreamThread(stage, "a"))
     stage.fail_over()
@@ -210,7 +213,7 @@ def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
 
 
 def test_a_downgrade_leaves_only_the_offsets():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 7)
     stage.change(level=4)
@@ -222,7 +225,7 @@ def test_a_downgrade_leaves_only_the_offsets():
 
 def test_a_group_expires_only_without_members_and_leaves_no_record():
     week_s = 7 * 86_400
-    stage = Stage(session_timeout_ms=2_000 * week_s)
+    stage = StreamsGroupHarness(session_timeout_ms=2_000 * week_s)
     (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 7)
     stage.wait(week_s + 1)
@@ -240,16 +243,16 @@ def test_a_group_expires_only_without_members_and_leaves_no_record():
 
 
 def test_a_running_member_joins_again_at_a_cluster_that_has_only_its_offsets():
-    stage = Stage()
+    stage = StreamsGroupHarness()
     assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"
     stage.commit("", -1, 0, 7)
     assert StreamThread(stage, "a").beat(member_epoch=5, topology=None) == "unknown_member_id"
 
 
 @pytest.mark.parametrize("interruption", ["a join", "a static restart", "a failover"])
-def test_an_assignment_in_parts_gives_out_all_tasks_despite(interruption, monkeypatch):
+def test_an_interrupted_incremental_assignment_still_assigns_all_tasks(interruption, monkeypatch):
     monkeypatch.setattr(update, "PART_ITEMS", 1)
-    stage = Stage(num_standby_replicas=1)
+    stage = StreamsGroupHarness(num_standby_replicas=1)
     threads = [StreamThread(stage, "a1", instance_id="a")]
     settle(*threads)
     assert (stage.group.state_name, threads[0].roles) == ("Assigning", ([], []))

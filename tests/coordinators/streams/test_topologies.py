@@ -1,8 +1,8 @@
-"""The partition counts that follow from a topology, and the topologies that are refused."""
+"""Tests of deriving internal topics' partition counts from a streams topology, and of rejecting invalid topologies."""
 
 import pytest
 
-from .stage import Stage, StreamThread, part, settle
+from .stage import StreamsGroupHarness, StreamThread, part, settle
 
 COUNTING = [part("0", "a", writes="r"), part("1", reads="r", logs="log")]
 FOREIGN_KEY_JOIN = [
@@ -32,7 +32,7 @@ FOREIGN_KEY_JOIN = [
 )
 def test_internal_topics_get_derived_counts(parts, existing, created, task_count):
     topics = {"a": 2, "b": 5} | existing
-    stage = Stage(topics, *parts)
+    stage = StreamsGroupHarness(topics, *parts)
     (thread,) = settle(StreamThread(stage, "m"))
     assert (thread.statuses, stage.to_create, stage.group.state_name) == (["MISSING_INTERNAL_TOPICS"], created, "NotReady")
     stage.change(topics | created)
@@ -50,7 +50,7 @@ def test_internal_topics_get_derived_counts(parts, existing, created, task_count
     ],
 )
 def test_unusable_topics_are_named_and_nothing_is_created(subtopology, status, detail):
-    stage = Stage({"a": 2, "b": 5}, subtopology)
+    stage = StreamsGroupHarness({"a": 2, "b": 5}, subtopology)
     (thread,) = settle(StreamThread(stage, "m"))
     assert (thread.statuses, thread.roles, stage.to_create) == ([status], ([], []), {})
     assert detail in thread.response.status[0].status_detail
@@ -74,5 +74,5 @@ def test_unusable_topics_are_named_and_nothing_is_created(subtopology, status, d
     ],
 )
 def test_an_invalid_topology_creates_no_group(parts):
-    stage = Stage({}, *parts)
+    stage = StreamsGroupHarness({}, *parts)
     assert (StreamThread(stage, "m").beat(), stage.group) == ("streams_invalid_topology", None)

@@ -1,1 +1,1 @@
-"""Celery's own integration suite, with quorumlog as the broker and beside it with Redis."""
+"""Runs Celery's own integration tests with quorumlog as the broker, and with Redis for comparison."""

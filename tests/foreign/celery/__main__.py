@@ -1,4 +1,7 @@
-"""`python -m tests.foreign.celery`: runs the suite with both brokers, and compares the results. Redis is the result backend."""
+"""`python -m tests.foreign.celery`: runs Celery's tests with quorumlog and with Redis as the broker, and compares them.
+
+Redis is the result backend in both runs.
+"""
 
 import subprocess
 import time
@@ -44,9 +47,9 @@ def main() -> None:
             ours, redis = pool.map(_run_suite, BROKERS)
     except (LackingError, subprocess.TimeoutExpired, FileNotFoundError) as error:
         raise click.ClickException(f"the suite has no result: {error}") from error
-    for broker, found in zip(BROKERS, (ours, redis), strict=True):
-        counts = ", ".join(f"{count} {result}" for result, count in Counter(each.result for each in found).items())
-        click.echo(f"\n{broker}: {counts}\n{outcomes.table(found, name_passed=False)}")
+    for broker, results in zip(BROKERS, (ours, redis), strict=True):
+        counts = ", ".join(f"{count} {result}" for result, count in Counter(each.result for each in results).items())
+        click.echo(f"\n{broker}: {counts}\n{outcomes.table(results, name_passed=False)}")
     if complaints := differences.complaints(ours, redis, differences.DIFFERENCES, differences.COUNT):
         raise click.ClickException("\n".join(complaints))
 

@@ -1,4 +1,4 @@
-"""The tests whose result with quorumlog differs from that with Redis, and why."""
+"""The Celery tests whose results differ between quorumlog and Redis, each with its reason."""
 
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
@@ -11,7 +11,10 @@ COUNT = 407
 
 
 class Difference(NamedTuple):
-    """The results of the tests whose names match a pattern. The traceback of a failure must contain `error`."""
+    """An accepted difference between quorumlog's and Redis's results, for the Celery tests that match `pattern`.
+
+    The traceback of a failure must contain `error`.
+    """
 
     pattern: str
     ours: str
@@ -46,14 +49,16 @@ def read(report: str) -> list[Outcome]:
 
 def complaints(ours: Sequence[Outcome], redis: Sequence[Outcome], differences: Sequence[Difference], count: int) -> list[str]:
     """Return why the run is a failure: a missing test, an unexplained failure or difference, or an outdated explanation."""
-    found = [f"quorumlog: {complaint}" for complaint in outcomes.complaints(ours, (), count)]
-    found += [f"Redis: {complaint}" for complaint in outcomes.complaints(redis, (), count)]
-    redis_results = {each.test: each.result for each in redis}
+    problems = [f"quorumlog: {complaint}" for complaint in outcomes.complaints(ours, (), count)]
+    problems += [f"Redis: {complaint}" for complaint in outcomes.complaints(redis, (), count)]
+    redis_results = {outcome.test: outcome.result for outcome in redis}
     unused = list(differences)
-    for each in ours:
-        known = next((known for known in differences if fnmatchcase(each.test, known.pattern)), None)
-        results = each.result, redis_results.get(each.test, "missing")
-        if results != ((known.ours, known.redis) if known else (each.result, each.result)):
-            found.append(f"{each.test}: {results[0]} with quorumlog and {results[1]} with Redis, unlike the list of differences")
+    for outcome in ours:
+        known = next((known for known in differences if fnmatchcase(outcome.test, known.pattern)), None)
+        results = outcome.result, redis_results.get(outcome.test, "missing")
+        if results != ((known.ours, known.redis) if known else (outcome.result, outcome.result)):
+            problems.append(
+                f"{outcome.test}: {results[0]} with quorumlog and {results[1]} with Redis, unlike the list of differences"
+            )
         unused = [other for other in unused if other is not known]
-    return found + [f"no test matches {known.pattern}" for known in unused]
+    return problems + [f"no test matches {known.pattern}" for known in unused]

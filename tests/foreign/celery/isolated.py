@@ -1,4 +1,4 @@
-"""Runs tests of the suite with their servers in a network namespace, because some of them name hosts and fixed ports."""
+"""Runs Celery's tests and their servers in a network namespace, because some tests use fixed hosts and ports."""
 
 import os
 import subprocess
@@ -25,7 +25,10 @@ def download() -> tuple[Path, Path]:
 
 
 def run(broker: str, selection: Sequence[str], log: Path) -> str:
-    """Run the tests that these arguments of pytest select, and return its report. Raises FileNotFoundError without one."""
+    """Run the Celery tests that the pytest arguments in `selection` choose, and return the JUnit XML report.
+
+    Raises FileNotFoundError if pytest has written no report.
+    """
     archive, plugins = download()
     report = log.with_suffix(".xml")
     report.unlink(missing_ok=True)

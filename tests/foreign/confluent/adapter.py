@@ -1,4 +1,4 @@
-"""A pytest plugin for the tests of confluent-kafka 1.7.0 on a later library: 1.7.0 has no wheels for our versions of Python.
+"""A pytest plugin that runs confluent-kafka 1.7.0's tests on a later release, as 1.7.0 lacks wheels for our Python.
 
 Since 1.8.2, the constructors of the Protobuf serializers need a setting that these tests do not know.
 """

@@ -1,4 +1,4 @@
-"""`python -m tests.foreign.kafka`: runs the suite, and compares its failures with the accepted differences."""
+"""`python -m tests.foreign.kafka`: runs Kafka's integration tests, and checks failures against the accepted ones."""
 
 import json
 import time
@@ -30,7 +30,7 @@ def main(patterns: Sequence[str], failed: bool, only_list: bool, workers: int) -
     The status is 1 if a failure is not accepted, if a node reports a bug, or if a whole run does not need an accepted difference.
     """
     KEPT.mkdir(parents=True, exist_ok=True)
-    is_whole = not failed and (not patterns or "*" in patterns)
+    is_full_run = not failed and (not patterns or "*" in patterns)
     tests = _find(patterns or ["*"])
     if failed:
         failures = _last_failures()
@@ -38,12 +38,14 @@ def main(patterns: Sequence[str], failed: bool, only_list: bool, workers: int) -
     if only_list:
         click.echo("\n".join(map(selection.short_name, tests)))
         return
-    if is_whole:
+    if is_full_run:
         RESULTS.unlink(missing_ok=True)
     results = _run(tests, workers)
-    judged = [verdict.judge(result, DIFFERENCES) for result in results.values()]
-    click.echo(f"\n{outcomes.table(judged, name_passed=False)}\n\n{verdict.counts(judged, DIFFERENCES)}")
-    if complaints := verdict.complaints(judged, DIFFERENCES if is_whole else (), selection.COUNT if is_whole else len(tests)):
+    classified = [verdict.classify(result, DIFFERENCES) for result in results.values()]
+    click.echo(f"\n{outcomes.table(classified, name_passed=False)}\n\n{verdict.counts(classified, DIFFERENCES)}")
+    if complaints := verdict.complaints(
+        classified, DIFFERENCES if is_full_run else (), selection.COUNT if is_full_run else len(tests)
+    ):
         raise click.ClickException("\n".join(complaints))
 
 
@@ -59,7 +61,7 @@ def _last_failures() -> set[str]:
     if not RESULTS.exists():
         raise click.ClickException(f"--failed needs the results of an earlier run, and there is no {RESULTS}")
     results = [Result(**json.loads(line)) for line in RESULTS.read_text().splitlines()]
-    last = {result.test: verdict.judge(result, DIFFERENCES) for result in results}
+    last = {result.test: verdict.classify(result, DIFFERENCES) for result in results}
     return {test for test, outcome in last.items() if outcome.result == outcomes.UNEXPLAINED}
 
 
@@ -71,7 +73,7 @@ def _run(tests: Sequence[str], workers: int) -> dict[str, Result]:
         for result in finished:
             print(json.dumps(asdict(result)), file=kept, flush=True)
             results[result.test] = result
-            outcome = verdict.judge(result, DIFFERENCES)
+            outcome = verdict.classify(result, DIFFERENCES)
             click.echo(f"{len(results):4}/{len(tests)} {outcome.result:11} {result.duration_s:4.0f} s  {result.test}")
     click.echo(f"{time.monotonic() - started:.0f} s, with {sum(result.cpu_s for result in results.values()):.0f} s of CPU time")
     return results

@@ -1,4 +1,4 @@
-"""Gives nodes the users and the certificates that java/Credentials.java has read."""
+"""Converts the users and certificates of a Kafka test, as read by java/Credentials.java, for quorumlog's nodes."""
 
 import base64
 import tempfile
@@ -10,7 +10,10 @@ from quorumlog.node.controller.first_users import parse_users
 
 
 def first_users(scram: Sequence[dict], jaas_options: Mapping[str, str]) -> AlterCredentials:
-    """Return the users of a new cluster. Those of PLAIN get a SCRAM credential, with which a node checks their passwords."""
+    """Return a new cluster's initial SCRAM credentials, built from a Kafka test's SCRAM records and JAAS options.
+
+    PLAIN users also get a SCRAM credential, with which a node checks their passwords.
+    """
     passwords = {key.removeprefix("user_"): value for key, value in jaas_options.items() if key.startswith("user_")}
     plain = parse_users(f'SCRAM-SHA-256=[name="{name}",password="{password}"]' for name, password in passwords.items())
     return AlterCredentials((*plain.changes, *map(_scram_user, scram)))

@@ -1,4 +1,4 @@
-"""Machines in memory that take the two roles of Kafka's servers."""
+"""In-memory quorumlog nodes that stand in for Kafka's controller and broker servers in Kafka's tests."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -15,7 +15,10 @@ from quorumlog.security.principal import Principal
 
 
 class Controller(Machine):
-    """The only voter. It does not register as a broker, because the tests count the brokers, and stop any number of them."""
+    """An in-memory node that is the cluster's only voter, and does not register as a broker.
+
+    Kafka's tests count the brokers, and may stop any number of them.
+    """
 
     async def _start_node(self, process: Process, tasks: Tasks) -> None:
         peers = MemoryPeers(self.node_id, process, tasks, self._around.links, self._around.listening)
@@ -27,7 +30,7 @@ class Controller(Machine):
 
 
 class Broker(Machine):
-    """A node that is no voter."""
+    """An in-memory node that stands in for a Kafka broker, and has no vote in the metadata quorum."""
 
     principals: Mapping[str, str]  # by listener: what the test's plug-in for principals calls the clients
 

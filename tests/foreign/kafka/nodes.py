@@ -1,4 +1,4 @@
-"""The cluster of the current test, as the stand-ins for Kafka's servers use it."""
+"""The in-memory cluster that the Java stand-ins for Kafka's servers start, stop and inspect during a test."""
 
 import asyncio
 import itertools
@@ -30,7 +30,10 @@ BUG = re.compile(r"Traceback \(most recent call last\)|: a bug\b| CRITICAL ")
 
 
 class Nodes:
-    """The nodes of one cluster at a time. Each public method is a call of java/Nodes.java, and runs in its own thread."""
+    """The in-memory cluster of the current Kafka test, controlled by calls from java/Nodes.java.
+
+    Each public method is such a call, and runs in its own thread.
+    """
 
     def __init__(self) -> None:
         self._machines: Machines | None = None
@@ -57,7 +60,10 @@ class Nodes:
         return self._machines.run(self._start_broker(node_id, **description))
 
     def stop(self, node_id: int, is_clean: bool) -> None:
-        """End a broker. A clean stop takes only milliseconds in memory, so it also waits until the others know of it."""
+        """Stop or crash a broker. After a clean stop, wait until all nodes see the broker as fenced or removed.
+
+        In memory, the stop itself takes only milliseconds.
+        """
         machine = self._machines.all[node_id]
         if is_clean:
             self._machines.run(machine.stop())
@@ -74,7 +80,7 @@ class Nodes:
         self._machines.run(_wait(machine, lambda: views.metadata_index(machine.node) >= index))
 
     def view(self, node_id: int, name: str, *arguments: object) -> object:
-        """Return what a function of views.py says about a node, or None if the node does not run."""
+        """Call the function `name` of views.py on a node, and return its result, or None if the node is not running."""
         machine = self._machines.all.get(node_id)
         return self._machines.call(lambda: machine and machine.node and getattr(views, name)(machine.node, *arguments))
 

@@ -1,4 +1,4 @@
-"""Which of Kafka's tests belong to the suite. Of each class, these are the methods that start a cluster."""
+"""Selects the Apache Kafka tests to run: the methods of the listed classes that start a cluster."""
 
 from collections.abc import Sequence
 from fnmatch import fnmatchcase

@@ -27,8 +27,11 @@ class Difference(NamedTuple):
     tests: Mapping[str, str]
 
 
-def judge(result: Result, differences: Sequence[Difference]) -> Outcome:
-    """Return the outcome of a test. No difference excuses a bug that a node has reported."""
+def classify(result: Result, differences: Sequence[Difference]) -> Outcome:
+    """Classify a test's result as passed, skipped, an accepted failure, or unexplained.
+
+    A bug in a node's log always makes the result unexplained.
+    """
     if result.bugs:
         return Outcome(result.test, UNEXPLAINED, f"a node reported a bug: {_first_line(result.bugs[0])}")
     if not result.failure:

@@ -34,7 +34,7 @@ TEST_TIMEOUT_S = 400
 
 
 class WorkerError(Exception):
-    """A worker has ended, or has not answered in time."""
+    """An error raised when a test worker's JVM has exited, or has not responded in time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class Result:
 
 
 def run_all(tests: Sequence[str], worker_count: int, logs: Path) -> Generator[Result, None, None]:
-    """Run the tests, and yield each result when it is there."""
+    """Run Kafka's tests on `worker_count` parallel workers, and yield each result as its test finishes."""
     idle: LifoQueue[Worker] = LifoQueue()
 
     def run(test: str) -> Result:
@@ -70,7 +70,7 @@ def run_all(tests: Sequence[str], worker_count: int, logs: Path) -> Generator[Re
 
 
 class Worker:
-    """The client of one java/Runner. It starts the processes when they are needed, also after `close`."""
+    """A handle to one isolated JVM (java/Runner) that runs Kafka's tests. The JVM starts on demand, even after `close`."""
 
     def __init__(self, log: Path) -> None:
         self._log = log  # the output during the current request

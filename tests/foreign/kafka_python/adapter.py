@@ -5,7 +5,7 @@ from pathlib import Path
 
 
 class ExternalService:
-    """A broker that runs already."""
+    """A stub for the class with which kafka-python's tests represent an already running broker."""
 
     def __init__(self, host: str, port: int) -> None:
         pass

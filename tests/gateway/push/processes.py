@@ -1,4 +1,4 @@
-"""Gateways and receivers as processes that can be killed. `python -m tests.gateway.push.processes` is such a receiver."""
+"""Push gateways and webhook receivers as processes that can be killed. Running this module starts a receiver."""
 
 import os
 import random
@@ -34,7 +34,7 @@ class Process:
 
 
 def url_of(hook):
-    """With an address, so that a gateway needs no resolver."""
+    """Return the receiver's URL with a loopback IP address, so that a gateway needs no DNS lookup."""
     return f"http://{LOOPBACK}:{hook.port}/"
 
 
@@ -45,12 +45,18 @@ def gateway(servers, hooks, log, *options):
 
 
 def receiver(hook, secret, accepted, failing_share, log):
-    """It listens on the port of `hook`, which does not listen itself: so no other program can get the port between two lives."""
+    """Return a webhook receiver process, not yet started, that listens on the port of `hook`.
+
+    `hook` only reserves the port, so that no other program can take it while the receiver restarts.
+    """
     return Process(["-m", __name__, hook.port, secret, accepted, failing_share], log)
 
 
 def serve(port, secret, accepted, failing_share):
-    """Appends each body that it accepts to a file, before it responds."""
+    """Run a webhook receiver that verifies signatures, fails a share of requests, and saves accepted bodies to a file.
+
+    Each body is written before the response is sent.
+    """
     file, verifier = os.open(accepted, os.O_WRONLY | os.O_APPEND | os.O_CREAT), Webhook(secret)
 
     def respond(request):

@@ -1,4 +1,4 @@
-"""Receivers on loopback, and a fake resolver: no test looks up a name, or calls a socket that it has not opened."""
+"""Webhook receivers on loopback and a fake DNS resolver, so that tests connect only to their own sockets."""
 
 import socket
 import threading
@@ -48,7 +48,11 @@ def response(status, *headers):
 
 
 class Hook(ThreadingHTTPServer):
-    """`respond` returns a status, a whole response, or pieces after which the connection ends. It refuses until `listen`."""
+    """A webhook receiver on loopback that records its requests, and replies with the result of `respond`.
+
+    `respond` returns a status, a complete response, or chunks after which the connection closes. With `listens=False`,
+    connections are refused until `listen` is called.
+    """
 
     request_queue_size = 512
 
@@ -75,14 +79,14 @@ class Hook(ThreadingHTTPServer):
         return True
 
     def handle_error(self, *_):
-        """Senders hang up on purpose."""
+        """Ignore errors in request handlers, because the senders under test disconnect on purpose."""
 
     def hang(self, _request):
         self.closing.wait()
         return []
 
     def bodies(self):
-        return [one.body.decode() for one in self.requests]
+        return [request.body.decode() for request in self.requests]
 
     def wait_for(self, count):
         wait_until(lambda: len(self.requests) >= count)

@@ -1,4 +1,7 @@
-"""`python -m tests.gateway.push.soak`: records are pushed while gateways, receivers and nodes are killed. None may be lost."""
+"""A soak test of webhook delivery: no record may be lost while gateways, receivers and nodes are killed.
+
+Run it with `python -m tests.gateway.push.soak`.
+"""
 
 import random
 import tempfile
@@ -46,13 +49,13 @@ def main(records):
             while (before := len(set(arrived()))) < count:
                 wait_until(lambda: time.sleep(0.2) or len(set(arrived())) > before, timeout_s=STALLED_S)
 
-        for turn in range(ROUNDS):
-            first, end = records * turn // ROUNDS, records * (turn + 1) // ROUNDS
+        for round_index in range(ROUNDS):
+            first, end = records * round_index // ROUNDS, records * (round_index + 1) // ROUNDS
             for number in range(first, end):
                 producer.produce(TOPIC, str(number), str(number % KEYS))
             assert producer.flush(STALLED_S) == 0
             wait_for(first + (end - first) // 4)  # so that each kill meets open requests
-            kills[kind := ("gateway", "receiver", "node")[turn % 3]] += 1
+            kills[kind := ("gateway", "receiver", "node")[round_index % 3]] += 1
             if kind == "node":
                 cluster.kill(node := cluster.leader(TOPIC, random.randrange(6)))
                 time.sleep(2)
@@ -64,9 +67,9 @@ def main(records):
             click.echo(f"{time.monotonic() - began:4.0f} s: killed a {kind}; {len(set(arrived())):,} have arrived")
         wait_for(records)
         wait_until(lambda: status_of(admin, stored.read_subscription(admin, "soak")).backlog == 0, timeout_s=STALLED_S)
-        for one in gateways:
-            one.check()
-            assert "Traceback" not in (log := one.log.read_text()), log
+        for process in gateways:
+            process.check()
+            assert "Traceback" not in (log := process.log.read_text()), log
         check(arrived(), records)
         assert not cluster.records("dlq.soak")
         click.echo(
@@ -75,7 +78,7 @@ def main(records):
 
 
 def check(arrived, records):
-    """A record may be repeated later, but its first acceptance follows that of the record before it with the same key."""
+    """Assert that every record arrived, and that first deliveries are in order for each key. Repeats are allowed."""
     seen = set()
     for number in arrived:
         assert number < KEYS or number - KEYS in seen, f"{number} has overtaken {number - KEYS}"

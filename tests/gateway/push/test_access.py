@@ -1,4 +1,4 @@
-"""Subscriptions on a cluster with logins and ACLs, while these end."""
+"""Tests of push subscriptions on a secured cluster when sessions expire, ACLs are revoked or users are deleted."""
 
 import itertools
 import threading
@@ -38,8 +38,11 @@ def rule(user, operation, kind, name):
     return Acl(kind, PatternType.LITERAL, name, f"User:{user}", "*", operation, Permission.ALLOW)
 
 
-class Trial:
-    """A user, its topic and its subscription have one name. The gateway has a user of its own."""
+class SecuredSubscription:
+    """A push subscription with its owner, topic and receiver, and a separate user for the gateway.
+
+    The owner, the topic and the subscription share one name.
+    """
 
     def __init__(self, cluster, stack):
         self.cluster, self.stack, self.name = cluster, stack, f"ann{next(NUMBERS)}"
@@ -78,7 +81,7 @@ class Trial:
 @pytest.fixture
 def trial(cluster):
     with ExitStack() as stack:
-        yield Trial(cluster, stack)
+        yield SecuredSubscription(cluster, stack)
 
 
 def test_a_request_that_outlasts_the_login_is_not_repeated(trial):

@@ -1,4 +1,4 @@
-"""The allow-list, the flow, the reports and the message. These compute: nothing here opens a socket."""
+"""Tests of the push gateway's pure logic: the allow list, flow control, failure reports and message headers."""
 
 from types import SimpleNamespace
 from urllib.parse import unquote_to_bytes
@@ -26,7 +26,7 @@ INWARD = """
 
 
 @pytest.mark.parametrize("address", INWARD.split())
-def test_wide_entries_do_not_include_the_machine_or_its_link(address):
+def test_wide_entries_do_not_allow_loopback_or_link_local_addresses(address):
     assert AllowList(["public", "0.0.0.0/0", "::/0"]).permitted(address, 80) is None
 
 
@@ -101,7 +101,7 @@ def test_a_receiver_that_stays_overloaded_gets_one_request_after_growing_pauses(
     assert flow.paused_until == now + 7
 
 
-def test_the_stock_follows_the_rate():
+def test_the_prefetch_target_follows_the_delivery_rate():
     flow = Flow(32)
     for _ in range(100):
         flow.on_finished(10.5)
@@ -114,7 +114,7 @@ def test_the_stock_follows_the_rate():
     + [(one, 0) for one in ("", "-1", "nan", "²", "soon", "Thu, 01 Jan 99999999999 00:00:00 GMT")],
     ids=lambda one: str(one)[:30],
 )
-def test_retry_after(header, seconds):
+def test_retry_after_is_parsed_as_seconds_or_a_date_and_capped(header, seconds):
     assert retry_after_s(header, 100) == seconds
 
 
@@ -174,7 +174,7 @@ VALUES = st.none() | st.binary() | st.sampled_from([b"a/b\r\nhost: x", b"a/b\n",
 
 
 @given(st.lists(st.tuples(NAMES | st.text(), VALUES)), VALUES)
-def test_no_header_of_a_record_becomes_one_of_its_choice(headers, key):
+def test_record_headers_cannot_inject_or_override_http_headers(headers, key):
     own = {name for name, _ in headers_of(key=b"")}
     sent = headers_of(key=key, headers=tuple(headers))
     h11.Request(method="POST", target="/", headers=[("host", "h"), *sent])

@@ -1,4 +1,4 @@
-"""Subscriptions from the command to the receiver, on one cluster in memory with one gateway."""
+"""End-to-end tests of push subscriptions, from the CLI to the webhook receiver, on an in-memory cluster."""
 
 import contextlib
 import threading
@@ -17,7 +17,7 @@ from quorumlog.testing import Cluster
 from quorumlog.web.gateway.push import AllowList, Pusher, delivery, pusher
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response
-from tests.gateway.push.trial import Trial
+from tests.gateway.push.trial import SubscriptionHarness
 from tests.support.waiting import wait_until
 
 
@@ -34,7 +34,7 @@ def cluster():
 @pytest.fixture
 def trial(cluster):
     with contextlib.ExitStack() as stack:
-        yield Trial(cluster, stack)
+        yield SubscriptionHarness(cluster, stack)
 
 
 def test_records_arrive_signed_and_events_as_cloudevents(trial):
@@ -303,7 +303,7 @@ def test_transactions_compression_tombstones_and_huge_headers(trial):
 
 
 @pytest.mark.slow
-def test_a_gateway_turns_from_nodes_with_old_metadata_to_another(monkeypatch):
+def test_a_gateway_switches_nodes_if_one_has_stale_metadata(monkeypatch):
     asked = []
 
     def check_fresh(services):
@@ -314,7 +314,7 @@ def test_a_gateway_turns_from_nodes_with_old_metadata_to_another(monkeypatch):
     monkeypatch.setattr(subscriptions, "check_fresh", check_fresh)
     monkeypatch.setattr(pusher, "REQUEST_S", 0.2)
     with Cluster(nodes=3) as cluster, contextlib.ExitStack() as stack:
-        trial = Trial(cluster, stack)
+        trial = SubscriptionHarness(cluster, stack)
         hook = trial.subscribe()
         trial.write("one")
         with Pusher(cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1):
@@ -332,7 +332,7 @@ def test_open_requests_and_prefetched_records_move_to_the_next_leader(restarts):
         Pusher(cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1),
         contextlib.ExitStack() as stack,
     ):
-        trial = Trial(cluster, stack)
+        trial = SubscriptionHarness(cluster, stack)
         hook = trial.subscribe("--concurrency", "2", "--request-timeout", "2m", respond=lambda _: release.wait(60) and 204)
         trial.write(*"abc", partition=0)
         hook.wait_for(2)

@@ -1,4 +1,4 @@
-"""`Flow` and `WaitingQueues` between a model of a share group and a model of a receiver, on virtual time."""
+"""Tests of push flow control (`Flow`, `WaitingQueues`) with a simulated share group and receiver, on virtual time."""
 
 from collections import Counter
 
@@ -12,7 +12,10 @@ STEP_S, BACKOFF_S, TIMEOUT_S = 0.25, 5, 15
 
 
 def push(written_at, respond, *, seconds, concurrency=32):
-    """The delay of each accepted offset, and the attempts. `respond(offset, now)` returns a duration, and success."""
+    """Simulate pushing records to a receiver, and return the delivery delays and the attempt counts by offset.
+
+    `respond(offset, now)` returns the request's duration, and whether it succeeds.
+    """
     flow, waiting, requests = Flow(concurrency), WaitingQueues(), {}
     due, attempts, delays = dict(enumerate(written_at)), Counter(), {}
     for now in (step * STEP_S for step in range(int(seconds / STEP_S))):
@@ -41,7 +44,10 @@ def push(written_at, respond, *, seconds, concurrency=32):
 @pytest.mark.parametrize("duration_s", [0, TIMEOUT_S])
 @pytest.mark.parametrize(("bad", "concurrency", "tried_at"), [(1, 32, 0), (8, 32, 3), (15, 32, 5), (8, 4, 2 * TIMEOUT_S + 2)])
 def test_a_few_records_that_always_fail_delay_no_other(bad, concurrency, tried_at, duration_s):
-    """Until `tried_at`, the others wait for the first attempts: nothing else shows that a record hangs."""
+    """A few records that always fail or hang delay other records only during their first attempts, until `tried_at`.
+
+    Only a first attempt can show that a record hangs.
+    """
     good = range(0, 590, 7)
 
     def respond(offset, _):
@@ -75,7 +81,7 @@ def test_an_overloaded_receiver_gets_what_it_can_take():
     assert attempts.total() < 1200
 
 
-def test_a_slow_receiver_with_one_thread_is_not_buried():
+def test_a_slow_single_threaded_receiver_is_not_flooded_with_retries():
     free_at = 0
 
     def respond(_, now):

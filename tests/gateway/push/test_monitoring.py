@@ -1,4 +1,4 @@
-"""What an operator sees of a receiver that is down: in the health, and in the metrics of the node and of the gateway."""
+"""Tests that a failing webhook receiver shows in the health check, and in the node's and the gateway's metrics."""
 
 from contextlib import ExitStack
 from urllib.request import urlopen

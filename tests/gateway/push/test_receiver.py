@@ -1,4 +1,7 @@
-"""Connections to receivers. If a guard were broken, a request would still reach only a socket of its test."""
+"""Tests of the HTTP client that calls webhook receivers: the allow list, connection reuse, limits and TLS.
+
+Even if a guard were broken, a request would reach only a socket of its own test.
+"""
 
 import asyncio
 import datetime

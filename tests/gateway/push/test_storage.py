@@ -1,4 +1,4 @@
-"""What the cluster stores of a subscription, and who may change and see it. Only one test has a gateway, and so a receiver."""
+"""Tests of how the cluster stores push subscriptions and their secrets, and which users may read or change them."""
 
 import asyncio
 import time
@@ -33,7 +33,7 @@ def spec(name, topic, url=URL, **more):
     return control.SubscriptionSpec(name, topic, control.PushEndpoint(url), **more)
 
 
-def test_a_snapshot_has_the_secret_and_a_back_up_has_none():
+def test_a_snapshot_has_the_secret_and_a_backup_has_none():
     image = Image("c")
     hidden = ("signing.secret", "signing.old.secret", "signing.older.secrets", "authorization.header")
     for key, value in {"url": URL, "state": "running", **dict.fromkeys(hidden, "whsec_a")}.items():
@@ -88,7 +88,7 @@ def test_level_3_refuses_what_it_cannot_store():
 
 @pytest.fixture
 def admin():
-    """Of a cluster with the subscription "s"."""
+    """An admin client of a new cluster that has the push subscription "s" on the topic "orders"."""
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         control.create(admin, spec("s", cluster.create_topic("orders")))
         yield admin

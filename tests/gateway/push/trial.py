@@ -13,8 +13,8 @@ from tests.support.waiting import wait_until
 NUMBERS = itertools.count()
 
 
-class Trial:
-    """A topic and a subscription of the same name."""
+class SubscriptionHarness:
+    """A harness that creates a topic, writes to it, and manages a push subscription of the same name with the CLI."""
 
     def __init__(self, cluster, stack):
         self.cluster, self.stack, self.name = cluster, stack, f"trial{next(NUMBERS)}"
@@ -35,7 +35,7 @@ class Trial:
         return self.hook
 
     def end(self):
-        """Before the receiver's port is free again."""
+        """Delete the subscription if it exists, so that no gateway calls the receiver's port after it is released."""
         self.hook.closing.set()
         if any(one["name"] == self.name for one in self.run("list", "--output", "json")):
             self.run("delete")

@@ -21,7 +21,7 @@ async def echo(requests: AsyncIterator[bytes], context: Any) -> None:
 
 @asynccontextmanager
 async def grpcio_node(credentials: Credentials, serve: Callable[..., Awaitable[None]] = echo) -> AsyncIterator[int]:
-    """The port of a node 2 that serves the stream `echo`."""
+    """Run a grpcio server that acts as node 2 and serves the stream `echo`, and yield its port."""
     server = grpc.aio.server(options=[("grpc.max_receive_message_length", -1), ("grpc.http2.max_ping_strikes", 0)])
     methods: dict[str, Any] = {"echo": grpc.stream_stream_rpc_method_handler(serve)}
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("quorumlog.Peer", methods)])

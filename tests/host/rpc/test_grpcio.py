@@ -1,4 +1,4 @@
-"""The wire is gRPC: grpcio is the client of a node's streams, and their server, with and without TLS."""
+"""Tests that the nodes' own gRPC implementation interoperates with grpcio as client and server, with and without TLS."""
 
 import asyncio
 import random
@@ -22,7 +22,7 @@ TIMEOUT_S = 30.0
 
 @pytest.fixture(params=["plain", "tls"])
 def credentials(request: pytest.FixtureRequest) -> list[Credentials]:
-    """Of nodes 1 and 2."""
+    """The TLS credentials of nodes 1 and 2, or two Nones in the plaintext variant."""
     authority = make_authority()
     return [authority.credentials(f"node-{node}", CLUSTER) if request.param == "tls" else None for node in (1, 2)]
 
@@ -33,7 +33,7 @@ def messages() -> list[bytes]:
 
 
 async def check_echo(send: Callable[[bytes], Awaitable[None]], receive: Callable[[], Awaitable[bytes]]) -> None:
-    """Both directions are in use at the same time."""
+    """Send messages of many sizes while receiving at the same time, and assert that all come back in order."""
     sent = messages()
 
     async def send_all() -> None:

@@ -1,4 +1,4 @@
-"""HTTP/2 and gRPC's messages without I/O: under drawn schedules, with changed bytes, and at each limit."""
+"""Tests of the HTTP/2 and gRPC framing without I/O: random schedules, corrupted bytes, and limits."""
 
 import random
 from collections import defaultdict
@@ -30,7 +30,7 @@ BLOCK = hpack.Encoder().encode(FIELDS.items())
 
 
 class Side:
-    """One end of a connection, and the bytes that are on their way to it."""
+    """One endpoint of an in-memory HTTP/2 connection, with its unread input and the messages sent and received."""
 
     def __init__(self, *, is_client: bool) -> None:
         self.http2 = Http2(is_client=is_client)
@@ -45,7 +45,10 @@ class Side:
         return self.http2.send_data(stream_id, framed([message[:3], b"", memoryview(message)[3:]]))
 
     def read(self, other: "Side", size: int = 1 << 30) -> bool:
-        """False if nothing was on its way. The buffer is overwritten afterwards, as that of a link is."""
+        """Process up to `size` bytes that the other endpoint has sent, and return False if there were none.
+
+        The read buffer is overwritten afterwards, as a real connection reuses its buffer.
+        """
         self.under_way += b"".join(other.http2.take_output())
         buffer = self.under_way[:size]
         del self.under_way[:size]
@@ -86,7 +89,7 @@ def served(*parts: bytes) -> list[Event]:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_messages_arrive_whole_and_in_order_under_any_schedule(seed: int) -> None:
-    """Reads end at any byte, windows are granted late, and messages are empty or larger than a window."""
+    """Messages arrive intact and in order despite partial reads, late window updates, and empty or huge sizes."""
     rng, (client, server), streams = random.Random(seed), connected(2), (1, 3)
     for _ in range(300):
         one, other = rng.sample([client, server], 2)
@@ -106,7 +109,7 @@ def test_messages_arrive_whole_and_in_order_under_any_schedule(seed: int) -> Non
 
 
 def test_a_stream_without_a_window_waits_and_another_one_does_not() -> None:
-    """Its trailers wait behind its data."""
+    """A stream that has used up its flow-control window holds back its data and trailers, but blocks no other stream."""
     client, server = connected(2)
     assert not server.send(1, bytes(WINDOW_BYTES))
     server.http2.finish(1, {"done": "yes"})
@@ -215,7 +218,7 @@ def test_a_response_of_a_proxy_and_trailers_without_a_status_are_failures() -> N
 
 
 def test_frames_of_the_announced_size_are_taken_in_pieces() -> None:
-    """Padded data, an unknown frame, and trailers of the request."""
+    """A window-sized padded DATA frame, an unknown frame and request trailers are parsed from 1,000-byte reads."""
     content = random.Random(1).randbytes(WINDOW_BYTES - 3)
     sent = PREFACE + frame(frames.HEADERS, END_HEADERS, 1, BLOCK) + frame(0x42, payload=bytes(20_000))
     sent += frame(frames.DATA, PADDED, 1, b"\x02" + content + bytes(2)) + frame(frames.HEADERS, END_HEADERS | END_STREAM)

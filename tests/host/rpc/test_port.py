@@ -1,4 +1,4 @@
-"""What strangers can do on the port for other nodes, and what silence does to a connection."""
+"""Tests of a node's peer port: limits on unauthenticated connections, keepalive pings, and invalid requests."""
 
 import asyncio
 import time
@@ -23,7 +23,9 @@ async def wait_closed(reader: asyncio.StreamReader) -> None:
 
 
 @pytest.mark.parametrize("uses_tls", [False, True])
-def test_silent_strangers_make_room_for_nodes(uses_tls: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_idle_unauthenticated_connections_are_closed_to_make_room_for_nodes(
+    uses_tls: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(port, "STRANGERS_MAX", 3)
     monkeypatch.setattr(port, "HANDSHAKE_TIMEOUT_S", 60)
     authority = make_authority()
@@ -44,7 +46,7 @@ def test_silent_strangers_make_room_for_nodes(uses_tls: bool, monkeypatch: pytes
     run(main())
 
 
-def test_a_stranger_may_send_only_a_few_valid_frames() -> None:
+def test_an_unauthenticated_connection_may_send_only_a_few_frames() -> None:
     async def main() -> None:
         async with pair() as (first, _second):
             reader, writer = await asyncio.open_connection(*first._addresses[2])

@@ -1,4 +1,4 @@
-"""Nodes that are known by a name."""
+"""Tests of connecting to peer nodes by host name."""
 
 import socket
 import threading
@@ -14,7 +14,10 @@ from tests.host.echo_peers import CLUSTER, LOOPBACK, pair
 
 @pytest.mark.needs("loopbacks")
 def test_a_name_that_dns_does_not_answer_delays_no_other_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All attempts share one lookup. The other node listens only on the second address of its name."""
+    """A hanging DNS lookup for one peer is shared by all attempts, and does not delay connections to another peer.
+
+    That other peer listens only on the second address of its name.
+    """
     authority, over, names = make_authority(), threading.Event(), []
 
     def getaddrinfo(host: str, *_: Any, **__: Any) -> list[Any]:

@@ -1,4 +1,4 @@
-"""Spark with Iceberg's Java library, and DuckDB with its Iceberg extension, as programs that answer SQL."""
+"""Helpers that run SQL on Iceberg tables in Spark and DuckDB subprocesses."""
 
 import itertools
 import os
@@ -24,7 +24,7 @@ def python():
 
 
 def in_duckdb(table, sql):
-    """The Iceberg table has its name there."""
+    """Run SQL in DuckDB, with the Iceberg table available under its own name, and return the rows."""
     path = "/" + table.metadata_location.removeprefix("file:").lstrip("/")
     with tempfile.TemporaryDirectory() as directory:
         text = f"CREATE VIEW {table.name()[-1]} AS FROM iceberg_scan('{path}'); {sql}"
@@ -37,10 +37,12 @@ class SparkError(Exception):
 
 
 class Spark:
+    """A Spark subprocess that runs SQL statements with Iceberg's Java library."""
+
     def __init__(self, directory):
         self._result, self._numbers = directory / "result", itertools.count()
         options = ["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-        options += [f"--add-opens=java.base/{one}=ALL-UNNAMED" for one in SPARK_OPENS]
+        options += [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in SPARK_OPENS]
         classes = os.pathsep.join([str(cache.java_classes(HERE)), cache.classpath(HERE)])
         with open(directory / "log", "wb") as log:
             self._process = subprocess.Popen(
@@ -68,12 +70,15 @@ class Spark:
         return pq.read_table(self._result).to_pylist()
 
     def serve(self, directory):
-        """Returns the URL of a REST catalog that keeps its tables in the directory's SQL catalog."""
+        """Start a REST catalog backed by the directory's SQL catalog, and return its URL."""
         directory.mkdir(exist_ok=True)
         return f"http://127.0.0.1:{self.run(f'REST {_jdbc(directory)}')}"
 
     def use(self, directory, url=None):
-        """The rows of a SQL catalog have its name, so Spark can open only one such catalog."""
+        """Switch Spark to the REST catalog at `url`, or else to the SQL catalog in `directory`.
+
+        Spark can open only one SQL catalog, because the catalog's name is stored in its rows.
+        """
         name = f"rest{next(self._numbers)}" if url else "quorumlog"
         settings = {"type": "rest", "uri": url} if url else {"type": "jdbc", "uri": _jdbc(directory), "warehouse": directory}
         self.run(f"SET spark.sql.catalog.{name}=org.apache.iceberg.spark.SparkCatalog")

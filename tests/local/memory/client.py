@@ -17,6 +17,8 @@ PRODUCE, FETCH, API_VERSIONS = (0, 9), (1, 12), (18, 0)
 
 
 class Client:
+    """A blocking Kafka connection to one node that never retries a request."""
+
     def __init__(self, cluster: Controls, node_id: int, client_id: str = "test") -> None:
         host, _, port = cluster.nodes[node_id - 1].kafka.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout=60)
@@ -52,12 +54,12 @@ class Client:
         return self.send(PRODUCE, acks=acks, timeout_ms=3_000_000, topic_data=data)
 
     def errors(self) -> dict[str, str]:
-        """Of the response to `produce`, by topic."""
-        return {one.name: ErrorCode(one.partition_responses[0].error_code).name for one in self.response().responses}
+        """Read the Produce response, and return the name of the error code for each topic."""
+        return {topic.name: ErrorCode(topic.partition_responses[0].error_code).name for topic in self.response().responses}
 
 
 def produced(cluster: Controls, node_id: int, value: bytes, *, acks: int = -1) -> str:
-    """The name of the error."""
+    """Produce one record to `orders` through the given node, and return the name of the response's error code."""
     with Client(cluster, node_id) as client:
         return client.produce(value, acks=acks).errors()["orders"]
 

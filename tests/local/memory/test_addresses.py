@@ -1,4 +1,4 @@
-"""Where a cluster in memory listens, and where it sends its clients. On Linux, 127.0.0.2 serves as another interface."""
+"""Tests of the listen and advertised addresses of an in-memory cluster. 127.0.0.2 acts as a second interface."""
 
 import socket
 

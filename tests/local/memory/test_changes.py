@@ -1,4 +1,4 @@
-"""A client that has changed a setting or a quota may continue at any node."""
+"""Tests that a change of a setting or quota reaches all nodes before the client gets the response."""
 
 import time
 from typing import Any
@@ -20,7 +20,7 @@ CHANGES = {
 
 @pytest.mark.parametrize(("api", "body"), CHANGES.values(), ids=list(CHANGES))
 def test_the_response_waits_for_a_distant_node(cluster: Cluster, api: tuple[int, int], body: dict[str, Any]) -> None:
-    """The commit does not need that node."""
+    """The response to a config or quota change waits for a slow node, although the commit does not need that node."""
     controller = cluster.controller()
     cluster.slow_link(controller, controller % 3 + 1, seconds=DELAY_S)
     with Client(cluster, controller) as client:

@@ -1,4 +1,4 @@
-"""`Cluster`: its life, and the effect of each fault as a client sees it. Where time must pass, it is skipped."""
+"""Tests of the in-memory `Cluster`: its life cycle, and the effect of each fault on clients."""
 
 import asyncio
 import json
@@ -20,7 +20,7 @@ from tests.local.memory.client import API_VERSIONS, Client, produced, values
 JOIN_GROUP, CONSUMER_GROUP_HEARTBEAT = (11, 0), (68, 0)
 
 
-def test_records_survive_the_end_of_all_nodes(cluster: Cluster) -> None:
+def test_records_survive_a_restart_of_all_nodes(cluster: Cluster) -> None:
     assert produced(cluster, 1, b"a") == "none"
     cluster.kill(1)
     with pytest.raises(ConnectionRefusedError):
@@ -159,7 +159,7 @@ def test_each_node_has_the_schema_registry(cluster: Cluster) -> None:
     assert cluster.topics() == ["orders"]
 
 
-def test_mistakes_are_explained(cluster: Cluster) -> None:
+def test_misuse_of_the_cluster_raises_an_error_that_names_the_cause(cluster: Cluster) -> None:
     mistakes: dict[str, Callable[[], object]] = {
         "no node 4, only 1 to 3": lambda: cluster.kill(4),
         "only a stopped node can start": lambda: cluster.start(1),

@@ -1,4 +1,4 @@
-"""Faults of single requests: which requests meet them, and what the client receives."""
+"""Tests of faults injected into single requests: which requests are affected, and what the client receives."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -14,7 +14,7 @@ SAMPLES = {"string": "orders", "bytes": b"", "records": b"", "uuid": UUID(int=0)
 
 
 def sample(schema: StructSchema) -> dict[str, Any]:
-    """A request with one item in each array."""
+    """Return a sample request body for the schema, with one item in each array."""
     body = {}
     for field in schema.fields:
         item = sample(field.items) if field.items else SAMPLES.get(field.kind, 1)
@@ -28,7 +28,7 @@ def codes_in(body: Any) -> Iterator[int]:
 
 
 def test_each_api_can_fail() -> None:
-    """In its oldest and its newest version."""
+    """An error can be injected into the oldest and the newest version of every API."""
     without_error = []
     with Cluster(nodes=1) as cluster, Client(cluster, 1) as client:
         for api in API_TABLE.values():

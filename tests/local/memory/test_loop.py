@@ -1,4 +1,4 @@
-"""Processes on the shared loop: what a pause holds, and what a kill ends."""
+"""Tests of pausing and killing the simulated processes that share one event loop."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -48,7 +48,7 @@ def test_a_kill_ends_timers_and_tasks_that_resist() -> None:
     run(scenario)
 
 
-def test_time_in_a_debugger_hardly_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_loop_clock_skips_most_of_a_pause_in_a_debugger(monkeypatch: pytest.MonkeyPatch) -> None:
     readings = iter([100.0, 100.05, 700.0])
     monkeypatch.setattr(loop_module, "monotonic", lambda: next(readings))
     with closing(SharedLoop()) as loop:

@@ -1,4 +1,4 @@
-"""A node that does not coordinate a group refuses OffsetFetch in a form that each client reads."""
+"""Tests of how a node that is not the group's coordinator refuses OffsetFetch."""
 
 from quorumlog.testing import Cluster
 from quorumlog.wire.errors import ErrorCode
@@ -9,7 +9,10 @@ REFUSED = ErrorCode.not_coordinator
 
 
 def test_old_versions_have_the_error_in_each_partition(cluster: Cluster) -> None:
-    """aiokafka uses v3 and ignores the error of the group. Without partitions it would skip to the end of the log."""
+    """OffsetFetch v1 to v3 report NOT_COORDINATOR for each partition.
+
+    aiokafka uses v3 and ignores the group's error. Without partitions it would skip to the end of the log.
+    """
     errors = {}
     with Client(cluster, cluster.coordinator("billing") % 3 + 1) as client:
         for version in (1, 2, 3, 4):

@@ -1,4 +1,4 @@
-"""`quorumlog local up --memory`, and its faults over HTTP."""
+"""Tests of `quorumlog local up --memory` and its HTTP API for fault injection."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The disk and the store in memory answer as the simulator's do, which tests/host compares with the real ones."""
+"""Tests that the in-memory disk and store behave like the simulator's, which tests/host compares with real ones."""
 
 import random
 from typing import Any
@@ -16,7 +16,7 @@ from tests.host.storage_operations import KEYS, OPERATIONS, STEPS, perform
 
 @settings(max_examples=40, derandomize=True)
 @given(st.lists(STEPS, max_size=20))
-def test_the_disk_has_a_twin(steps: list[tuple[str, str, Any]]) -> None:
+def test_the_memory_disk_behaves_like_the_simulated_disk(steps: list[tuple[str, str, Any]]) -> None:
     disk, twin = MemoryDisk(Medium()), SimDisk(random.Random(0))
     for step in steps:
         assert perform(disk, step) == perform(twin, step), step
@@ -24,7 +24,9 @@ def test_the_disk_has_a_twin(steps: list[tuple[str, str, Any]]) -> None:
 
 @settings(max_examples=40, derandomize=True)
 @given(st.lists(OPERATIONS, max_size=20), KEYS, KEYS)
-def test_the_store_has_a_twin(operations: list[tuple[str, bytes, bytes]], low: bytes, high: bytes) -> None:
+def test_the_memory_store_behaves_like_the_simulated_store(
+    operations: list[tuple[str, bytes, bytes]], low: bytes, high: bytes
+) -> None:
     answers = []
     for store in (MemoryStore(Medium()), SimStore(random.Random(0))):
         store.write(WriteBatch(operations))
@@ -32,8 +34,8 @@ def test_the_store_has_a_twin(operations: list[tuple[str, bytes, bytes]], low: b
     assert answers[0] == answers[1]
 
 
-def test_a_process_that_has_ended_changes_nothing() -> None:
-    """Its tasks still unwind, while the next process may have opened the medium."""
+def test_a_closed_memory_disk_refuses_changes() -> None:
+    """A closed in-memory disk refuses changes, because the tasks of a dead process may still run after a restart."""
     medium = Medium()
     disk = MemoryDisk(medium)
     file = disk.open("log")

@@ -16,7 +16,7 @@ def create(name, settings=()):
 
 
 def alter(draft, name, *settings):
-    """A setting without a value is deleted."""
+    """Apply `key=value` settings to a topic, and return the error code. An empty value deletes the setting."""
     pairs = (one.partition("=")[::2] for one in settings)
     changes = tuple(
         ConfigChange(key, ConfigOperation.SET if text else ConfigOperation.DELETE, text or None) for key, text in pairs

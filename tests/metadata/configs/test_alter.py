@@ -1,4 +1,4 @@
-"""Settings: what is allowed, which layer counts, and what an alteration brings about."""
+"""Tests of topic and broker settings: validation, precedence, and the effects of altering them."""
 
 from dataclasses import fields
 
@@ -44,8 +44,11 @@ def codes(reply: object) -> list[ErrorCode]:
 # --- the tables
 
 
-def test_table_and_dataclass_say_the_same() -> None:
-    """Each field is a setting with the same default. Other settings are declared by features, or say why they have no value."""
+def test_topic_config_fields_match_the_settings_table() -> None:
+    """Each field of `TopicConfig` is a topic setting with the same default.
+
+    Every other setting is declared by a feature, or its documentation explains why it has no field.
+    """
     named = {field.name.replace("_", ".") for field in fields(TopicConfig)} - {"declared", "is.plain"}
     assert named <= TOPIC_SETTINGS.keys()
     said = ("Has no effect", "not supported", "throttled")
@@ -56,7 +59,7 @@ def test_table_and_dataclass_say_the_same() -> None:
 
 @pytest.mark.parametrize("setting", [*TOPIC_SETTINGS.values(), *BROKER_SETTINGS.values()], ids=lambda setting: setting.name)
 def test_defaults_are_allowed_and_documented(setting: SettingDefinition) -> None:
-    """A default that its own bounds refuse could never be set back by hand."""
+    """Every setting is documented and accepts its own default value."""
     setting.parse(setting.default)
     assert setting.documentation.endswith(".")
 
@@ -86,7 +89,7 @@ def test_defaults_are_allowed_and_documented(setting: SettingDefinition) -> None
     ],
 )
 def test_refusals_name_the_setting_and_what_is_allowed(name: str, value: str, sentence: str) -> None:
-    """The one who typed it learns what to type."""
+    """An invalid value raises INVALID_CONFIG with a short message that names the setting and the allowed values."""
     with pytest.raises(ClusterError, match=sentence) as refused:
         TOPIC_SETTINGS[name].parse(value)
     assert refused.value.code is ErrorCode.invalid_config
@@ -96,7 +99,7 @@ def test_refusals_name_the_setting_and_what_is_allowed(name: str, value: str, se
 @given(st.sampled_from(list(TOPIC_SETTINGS.values())), st.text(max_size=30))
 @example(TOPIC_SETTINGS["min.cleanable.dirty.ratio"], "0\x1f")
 def test_any_text_is_taken_or_refused(setting: SettingDefinition, text: str) -> None:
-    """No input raises anything but INVALID_CONFIG, and what is taken has the setting's type."""
+    """Parsing any text either returns a value of the setting's type or raises INVALID_CONFIG."""
     try:
         value = setting.parse(text)
     except ClusterError as error:
@@ -108,21 +111,21 @@ def test_any_text_is_taken_or_refused(setting: SettingDefinition, text: str) -> 
 
 
 @pytest.mark.parametrize("value", ["compact", "delete,compact", " compact , delete,compact"])
-def test_both_ways_of_cleaning_are_taken(value: str) -> None:
-    """In any order, each once."""
+def test_cleanup_policy_accepts_compact_with_or_without_delete(value: str) -> None:
+    """`cleanup.policy` accepts compact and delete in any order, with spaces and repetitions."""
     parsed = TOPIC_SETTINGS["cleanup.policy"].parse(value)
     config = TopicConfig(cleanup_policy=str(parsed))
     assert (config.is_compacted, config.is_deleting) == (True, "delete" in value)
 
 
-def test_a_topic_may_be_cleaned_in_no_way() -> None:
-    """As in Kafka since 4.2: its records stay."""
+def test_an_empty_cleanup_policy_keeps_all_records() -> None:
+    """An empty `cleanup.policy` disables both compaction and deletion, as in Kafka since 4.2."""
     config = TopicConfig(cleanup_policy=str(TOPIC_SETTINGS["cleanup.policy"].parse(" ")))
     assert not config.is_compacted and not config.is_deleting
 
 
 def test_settings_that_contradict_each_other_are_refused(controller_of: ControllerOf) -> None:
-    """Nothing could ever be compacted: a record would have to wait longer than it may."""
+    """A `min.compaction.lag.ms` greater than `max.compaction.lag.ms` is refused."""
     controller = controller_of(EVENTS)
     changes = (ConfigChange("min.compaction.lag.ms", SET, "10"), ConfigChange("max.compaction.lag.ms", SET, "9"))
     refused = controller.decide(AlterConfigs((ResourceChanges(ResourceKind.TOPIC, "events", changes),)), 0.1)
@@ -132,8 +135,8 @@ def test_settings_that_contradict_each_other_are_refused(controller_of: Controll
 # --- layers
 
 
-def test_the_nearest_layer_counts() -> None:
-    """Topic over broker over all brokers over static over default, seen as the layers come one by one."""
+def test_the_most_specific_config_source_wins() -> None:
+    """A setting's precedence is, from highest to lowest: topic, broker, all brokers, static config, default."""
     image, static = EVENTS, {"log.retention.ms": "2"}
     record = ConfigRecord
     seen = [effective_topic_config(image, "events", {}, 1), effective_topic_config(image, "events", static, 1)]
@@ -149,7 +152,7 @@ def test_the_nearest_layer_counts() -> None:
 
 
 def test_describing_shows_where_a_value_comes_from() -> None:
-    """The value that counts, its source, and every other layer that has one."""
+    """A described setting shows its effective value, its source, and the values of the other sources."""
     image = replay(EVENTS, topic_record("retention.ms", "5"))
     (entry,) = describe_topic_config(image, "events", {"log.retention.ms": "2"}, names=["retention.ms", "colour"])
     assert (entry.value, entry.source, entry.is_default, entry.type) == ("5", SettingSource.TOPIC, False, SettingType.LONG)
@@ -162,8 +165,11 @@ def test_describing_shows_where_a_value_comes_from() -> None:
     assert {entry.name for entry in everything if not entry.is_default} == {"min.insync.replicas"}
 
 
-def test_synonyms_are_what_brokers_have_of_their_own_accord() -> None:
-    """Kafka takes log.retention.ms from log.retention.hours; remote.storage.enable is of topics alone: no layer, but a value."""
+def test_a_default_has_a_synonym_only_if_the_broker_setting_has_a_default() -> None:
+    """A topic setting at its default has a synonym only if the matching broker setting has a default of its own.
+
+    Kafka derives log.retention.ms from log.retention.hours, and remote.storage.enable exists only for topics.
+    """
     for name, synonyms in (("retention.ms", []), ("remote.storage.enable", []), ("segment.bytes", ["log.segment.bytes"])):
         (entry,) = describe_topic_config(EVENTS, "events", {}, names=[name])
         assert (entry.value, entry.source) == (TOPIC_SETTINGS[name].default, SettingSource.DEFAULT)
@@ -174,8 +180,8 @@ def test_synonyms_are_what_brokers_have_of_their_own_accord() -> None:
     assert brokers["log.roll.ms"].value == "7"
 
 
-def test_brokers_are_described_whole_and_their_defaults_as_set() -> None:
-    """One broker shows every setting; "all brokers" shows what was set for them."""
+def test_a_broker_lists_all_settings_and_cluster_defaults_only_those_set() -> None:
+    """Describing one broker lists every setting. Describing the cluster defaults lists only those that were set."""
     one = {entry.name: entry for entry in describe_broker_config(EVENTS, 1, {"num.partitions": "6"})}
     assert (one["num.partitions"].value, one["num.partitions"].read_only) == ("6", True)
     assert one["min.insync.replicas"].source is SettingSource.ALL_BROKERS
@@ -187,7 +193,7 @@ def test_brokers_are_described_whole_and_their_defaults_as_set() -> None:
 
 
 def test_settings_are_set_and_deleted(controller_of: ControllerOf) -> None:
-    """What is so already needs no record."""
+    """Setting or deleting a value writes a config record only if the value changes."""
     controller = controller_of(EVENTS)
     first = controller.decide(AlterConfigs((topic_set("retention.ms", " 5 "),)), 0.1)
     assert first.records == (topic_record("retention.ms", "5"),) and codes(first.reply) == [ErrorCode.none]
@@ -197,8 +203,8 @@ def test_settings_are_set_and_deleted(controller_of: ControllerOf) -> None:
     assert controller.decide(AlterConfigs((topic_set("retention.ms", None, DELETE),)), 0.4).records == ()
 
 
-def test_lists_are_added_to_and_taken_from(controller_of: ControllerOf) -> None:
-    """APPEND starts from the value that counts; what is in the list already is not doubled."""
+def test_append_and_subtract_modify_a_list_setting(controller_of: ControllerOf) -> None:
+    """APPEND and SUBTRACT modify the effective value of a list setting, without duplicating items."""
     controller = controller_of(EVENTS)
     appended = controller.decide(AlterConfigs((topic_set("cleanup.policy", "delete", APPEND),)), 0.1)
     assert appended.records == (topic_record("cleanup.policy", "delete"),)
@@ -208,8 +214,8 @@ def test_lists_are_added_to_and_taken_from(controller_of: ControllerOf) -> None:
     assert taken.records == (topic_record("cleanup.policy", "compact"),)
 
 
-def test_a_replacement_takes_back_what_it_does_not_name(controller_of: ControllerOf) -> None:
-    """The older AlterConfigs says all that is to be set; the least ISR of all brokers stays, whoever forgets it."""
+def test_a_replacement_deletes_the_settings_that_it_omits(controller_of: ControllerOf) -> None:
+    """The legacy AlterConfigs deletes the settings that it omits, except the cluster's `min.insync.replicas`."""
     controller = controller_of(image_of([1], [state((1,))], min_isr=1, topic_configs={"retention.ms": "5", "segment.ms": "6"}))
     keeps_one = (ConfigChange("segment.ms", SET, "6"), ConfigChange("retention.bytes", SET, "7"))
     topic = ResourceChanges(ResourceKind.TOPIC, "events", keeps_one, replaces=True)
@@ -258,7 +264,7 @@ def test_a_replacement_takes_back_what_it_does_not_name(controller_of: Controlle
         (broker_set("", "min.insync.replicas", None, DELETE), ErrorCode.invalid_config),
     ],
 )
-def test_a_bad_alteration_is_refused_whole_and_alone(
+def test_an_invalid_change_fails_its_resource_but_not_other_resources(
     controller_of: ControllerOf, resource: ResourceChanges, code: ErrorCode
 ) -> None:
     """None of a refused resource's changes is made; another resource of the same request is altered."""
@@ -269,20 +275,20 @@ def test_a_bad_alteration_is_refused_whole_and_alone(
 
 
 @pytest.mark.parametrize("resource", [topic_set("colour", None, DELETE), broker_set("1", "colour", None, DELETE)])
-def test_deleting_what_nobody_knows_does_nothing(controller_of: ControllerOf, resource: ResourceChanges) -> None:
-    """As Kafka does, so that a setting of another release can be taken back."""
+def test_deleting_an_unknown_setting_does_nothing(controller_of: ControllerOf, resource: ResourceChanges) -> None:
+    """Deleting an unknown setting succeeds, as in Kafka, so that settings of other releases can be removed."""
     decision = controller_of(EVENTS).decide(AlterConfigs((resource,)), 0.1)
     assert (decision.records, codes(decision.reply)) == ((), [ErrorCode.none])
 
 
-def test_unknown_settings_are_told_the_known_ones(controller_of: ControllerOf) -> None:
-    """The sentence lists what could have been meant."""
+def test_the_error_for_an_unknown_setting_lists_known_ones(controller_of: ControllerOf) -> None:
+    """The error for an unknown setting lists known setting names."""
     reply = controller_of(EVENTS).decide(AlterConfigs((topic_set("retention", "1"),)), 0.1).reply
     assert isinstance(reply, AlterConfigsReply) and "retention.ms" in (reply.resources[0].error_message or "")
 
 
 def test_a_resource_named_twice_and_validation_change_nothing(controller_of: ControllerOf) -> None:
-    """Doubled resources are ambiguous; validate_only answers without doing."""
+    """A request writes no records if it names a resource twice, which is an error, or sets `validate_only`."""
     controller = controller_of(EVENTS)
     doubled = controller.decide(AlterConfigs((topic_set("retention.ms", "1"), topic_set("segment.ms", "1"))), 0.1)
     assert (doubled.records, codes(doubled.reply)) == ((), [ErrorCode.invalid_request] * 2)
@@ -300,8 +306,11 @@ def test_a_resource_named_twice_and_validation_change_nothing(controller_of: Con
         ),
     ],
 )
-def test_another_min_isr_ends_eligibility(controller_of: ControllerOf, resource: ResourceChanges, record: Record) -> None:
-    """From now on the ISR may commit what ELR members lack; where the ISR is empty nobody commits, and the ELR stays."""
+def test_changing_min_isr_clears_the_elr(controller_of: ControllerOf, resource: ResourceChanges, record: Record) -> None:
+    """Changing `min.insync.replicas` clears the ELR, because the ISR may then commit records that the ELR lacks.
+
+    A partition with an empty ISR commits nothing, so it keeps its ELR.
+    """
     partitions = [
         state((1, 2), (1,), elr=(2,)),
         state((1, 3), (), elr=(3,), leader=NO_LEADER, partition=1),
@@ -313,14 +322,14 @@ def test_another_min_isr_ends_eligibility(controller_of: ControllerOf, resource:
 
 
 def test_min_isr_of_the_cluster_leaves_topics_with_their_own_alone(controller_of: ControllerOf) -> None:
-    """What does not change for a topic does not touch its partitions; nor does the same value set anew."""
+    """A config change that leaves a topic's effective `min.insync.replicas` the same does not touch its partitions."""
     own = image_of([1, 2], [state((1, 2), (1,), elr=(2,))], min_isr=1, topic_configs={"min.insync.replicas": "2"})
     assert len(controller_of(own).decide(AlterConfigs((broker_set("", "min.insync.replicas", "3"),)), 0.1).records) == 1
     assert controller_of(own).decide(AlterConfigs((topic_set("min.insync.replicas", "2"),)), 0.1).records == ()
 
 
 def test_allowing_unclean_election_elects(controller_of: ControllerOf) -> None:
-    """Who allows records to be lost wants the partition back now."""
+    """Enabling unclean leader election immediately elects a leader for an offline partition."""
     image = image_of([1, broker_record(2, 2, fenced=True)], [state((1, 2), (2,), leader=NO_LEADER)], min_isr=1)
     decision = controller_of(image).decide(AlterConfigs((topic_set("unclean.leader.election.enable", "true"),)), 0.1)
     assert decision.records == (
@@ -333,7 +342,7 @@ def test_allowing_unclean_election_elects(controller_of: ControllerOf) -> None:
 
 
 def test_unknown_settings_of_brokers_are_kept_and_not_shown(controller_of: ControllerOf) -> None:
-    """As in Kafka, where plug-ins may read them: one broker's, or all brokers', until they are deleted."""
+    """Unknown broker settings are stored and described with hidden values, as Kafka does for its plugins."""
     controller = controller_of(EVENTS)
     for resource in (broker_set("1", "foo.bar", "secret"), broker_set("", "foo.bar", "x"), broker_set("", "foo.baz", "")):
         assert codes(controller.decide(AlterConfigs((resource,)), 0.1).reply) == [ErrorCode.none]
@@ -354,7 +363,7 @@ def test_unknown_settings_of_brokers_are_kept_and_not_shown(controller_of: Contr
 
 
 def test_a_listeners_own_settings_are_shown_with_the_type_of_all_listeners(controller_of: ControllerOf) -> None:
-    """They are kept, and nobody obeys them."""
+    """A per-listener setting is stored, though it has no effect, and is described with the general setting's type."""
     controller = controller_of(EVENTS)
     name = "listener.name.plaintext.max.connections"
     assert codes(controller.decide(AlterConfigs((broker_set("1", name, "5"),)), 0.1).reply) == [ErrorCode.none]
@@ -362,8 +371,8 @@ def test_a_listeners_own_settings_are_shown_with_the_type_of_all_listeners(contr
     assert (entry.value, entry.type, entry.sensitive, entry.read_only) == ("5", SettingType.INT, False, True)
 
 
-def test_so_many_unknown_settings_are_kept(controller_of: ControllerOf, monkeypatch: pytest.MonkeyPatch) -> None:
-    """One that is kept already can still be altered."""
+def test_the_number_of_unknown_settings_is_limited(controller_of: ControllerOf, monkeypatch: pytest.MonkeyPatch) -> None:
+    """At the limit of unknown settings, a new setting is refused, but a stored one can still be altered."""
     monkeypatch.setattr(unknown, "KEPT_MAX", 2)
     controller = controller_of(EVENTS)
     asked = [("a", "1"), ("b", "1"), ("c", "1"), ("b", "2")]
@@ -371,8 +380,11 @@ def test_so_many_unknown_settings_are_kept(controller_of: ControllerOf, monkeypa
     assert given == [[ErrorCode.none], [ErrorCode.none], [ErrorCode.policy_violation], [ErrorCode.none]]
 
 
-def test_what_kafka_alters_while_it_runs_can_be_altered(controller_of: ControllerOf) -> None:
-    """For one broker and for all, though most of it has no effect here; what nobody has set is deleted without a word."""
+def test_kafkas_dynamic_broker_settings_can_be_altered(controller_of: ControllerOf) -> None:
+    """Kafka's dynamic broker settings can be set for one broker or all, although most have no effect here.
+
+    Deleting a setting that was never set succeeds.
+    """
     controller = controller_of(EVENTS)
     for name in ("num.io.threads", "background.threads", "max.connections.per.ip", "num.replica.fetchers"):
         for broker, value in (("1", "9"), ("", "8")):

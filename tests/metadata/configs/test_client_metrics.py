@@ -1,4 +1,4 @@
-"""Subscriptions of client metrics (KIP-714): which clients push what, and what is refused."""
+"""Tests of the matching and validation of client metrics subscriptions (KIP-714)."""
 
 import pytest
 
@@ -17,7 +17,7 @@ SHOP = dict(zip(SELECTORS, ("id", "shop-7", "apache-kafka-java", "4.0.0", "10.0.
 
 
 def subscribed(name: str, **settings: str | None) -> AlterConfigs:
-    """Settings with _ for the dot. None deletes."""
+    """Build a request that alters a metrics subscription. In setting names `_` stands for `.`, and None deletes."""
     changes = [
         ConfigChange(key.replace("_", "."), ConfigOperation.DELETE if value is None else ConfigOperation.SET, value)
         for key, value in settings.items()
@@ -26,7 +26,10 @@ def subscribed(name: str, **settings: str | None) -> AlterConfigs:
 
 
 def test_a_client_pushes_what_all_its_subscriptions_want(controller_of: ControllerOf) -> None:
-    """At the shortest interval. A subscription that does not match, or wants no metrics, has no say."""
+    """A client pushes the metrics of all matching subscriptions, at the shortest of their intervals.
+
+    A subscription without metrics is ignored.
+    """
     controller = controller_of(image_of())
     for request in (
         subscribed("a", metrics="producer.,consumer.", interval_ms="60000", match="client_id=shop-.*,client_source_address=10.*"),
@@ -49,7 +52,7 @@ def test_a_client_pushes_what_all_its_subscriptions_want(controller_of: Controll
 
 
 def test_a_subscription_is_described_while_it_exists(controller_of: ControllerOf) -> None:
-    """It ends with its last setting."""
+    """A subscription is described with its own settings, and with only defaults once its last setting is deleted."""
     controller = controller_of(image_of())
     controller.decide(subscribed("a", metrics="*"), 0.0)
     found = {one.name: (one.value, one.source) for one in describe_client_metrics(controller.image, "a")}
@@ -76,7 +79,7 @@ def test_a_subscription_is_described_while_it_exists(controller_of: ControllerOf
 def test_a_wrong_subscription_is_refused(
     controller_of: ControllerOf, name: str, settings: dict[str, str], code: ErrorCode, message: str
 ) -> None:
-    """The refusal says what is allowed."""
+    """An invalid metrics subscription is refused with a message that explains the mistake."""
     reply = controller_of(image_of()).decide(subscribed(name, **settings), 0.0).reply
     assert isinstance(reply, AlterConfigsReply)
     (result,) = reply.resources

@@ -1,4 +1,4 @@
-"""The settings of groups: which value counts, and what is refused."""
+"""Tests of the precedence and validation of group settings."""
 
 from dataclasses import fields, replace
 
@@ -39,14 +39,14 @@ def group_set(*pairs: tuple[str, str | None], operation: ConfigOperation = SET) 
     return AlterConfigs((ResourceChanges(ResourceKind.GROUP, "readers", changes),))
 
 
-def test_table_and_dataclass_say_the_same() -> None:
-    """Each field is a setting of coordinators, with the same default."""
+def test_group_config_fields_match_the_settings_table() -> None:
+    """Each field of `GroupConfig` is a coordinator setting with the same default."""
     assert {field.name.replace("_", ".") for field in fields(GroupConfig)} - {"share"} <= set(COORDINATOR_SETTINGS)
     assert effective_group_config(Image("test"), "any", {}) == GroupConfig()
 
 
-def test_the_nearest_value_counts() -> None:
-    """The group's own, else the broker's, else the default; other groups do not see it."""
+def test_a_group_setting_overrides_the_broker_setting() -> None:
+    """A group's own setting overrides the broker's setting and the default, for that group only."""
     static = {"group.consumer.session.timeout.ms": "50000", "group.max.size": "7", "group.consumer.assignors": "range"}
     image = with_group(consumer_session_timeout_ms="55000")
     readers, others = (effective_group_config(image, name, static) for name in ("readers", "others"))
@@ -56,15 +56,15 @@ def test_the_nearest_value_counts() -> None:
     assert others.group_consumer_heartbeat_interval_ms == 5_000
 
 
-def test_a_value_beyond_this_brokers_bounds_becomes_the_nearest_within() -> None:
-    """Bounds can change with a restart; a group that was given a value before must still be served."""
+def test_a_group_setting_is_clamped_to_the_brokers_bounds() -> None:
+    """A stored group setting is clamped to the broker's bounds, which can change at a restart."""
     image = with_group(consumer_session_timeout_ms="55000")
     static = {"group.consumer.max.session.timeout.ms": "50000"}
     assert effective_group_config(image, "readers", static).group_consumer_session_timeout_ms == 50_000
 
 
 def test_a_group_has_its_settings_altered(controller_of: ControllerOf) -> None:
-    """Also one that does not exist yet; what is taken back is gone, and a snapshot holds what is left."""
+    """Group settings can be set and deleted before the group exists, and they survive a snapshot."""
     controller = controller_of(image_of())
     set_both = controller.decide(group_set((SESSION, "60000"), (HEARTBEAT, "6000")), 0.1)
     assert set_both.records == (
@@ -89,7 +89,7 @@ def test_a_group_has_its_settings_altered(controller_of: ControllerOf) -> None:
     ],
 )
 def test_refusals_name_what_is_allowed(controller_of: ControllerOf, key: str, value: str, sentence: str) -> None:
-    """Bounds are the brokers'."""
+    """An invalid group setting is refused with a message that gives the broker's bounds or the known names."""
     decision = controller_of(image_of()).decide(group_set((key, value)), 0.1)
     assert isinstance(decision.reply, AlterConfigsReply) and decision.records == ()
     (result,) = decision.reply.resources
@@ -97,7 +97,7 @@ def test_refusals_name_what_is_allowed(controller_of: ControllerOf, key: str, va
 
 
 def test_a_node_with_contradictions_does_not_start() -> None:
-    """A default that groups could not be given, and a session that ends before its first heartbeat."""
+    """The startup check refuses coordinator settings that are out of bounds or contradict each other."""
     check_coordinator_config({})
     for static in (
         {"group.consumer.session.timeout.ms": "10000"},
@@ -111,7 +111,7 @@ def test_a_node_with_contradictions_does_not_start() -> None:
 
 
 def test_descriptions_say_where_a_value_comes_from() -> None:
-    """GROUP for the group's own, and STATIC for the node's configuration, as in Kafka 4.3."""
+    """A described group setting has the source GROUP, or STATIC if it comes from the node's config, as in Kafka 4.3."""
     image = with_group(consumer_session_timeout_ms="55000")
     entries = describe_group_config(
         image, "readers", {"group.consumer.heartbeat.interval.ms": "6000"}, names=[HEARTBEAT, SESSION]

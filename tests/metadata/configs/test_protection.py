@@ -1,4 +1,4 @@
-"""The topics that nodes write themselves cannot be deleted or damaged unless a setting allows it."""
+"""Tests that internal topics cannot be deleted or configured unsafely without an explicit override."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def delete(draft, **reference):
 
 
 @pytest.mark.parametrize("name", [*OF_STATE, "audit"])
-def test_deletion_needs_the_setting(name):
+def test_deleting_an_internal_topic_needs_the_unsafe_override(name):
     draft, _ = create(name)
     assert [delete(draft, name=name), delete(draft, topic_id=uuid(77))] == [REFUSED, REFUSED]
     assert [alter(draft, name, f"{ALLOW_UNSAFE}=true"), delete(draft, name=name)] == [OK, OK]
@@ -33,7 +33,7 @@ def test_deletion_needs_the_setting(name):
         "unclean.leader.election.enable=true", "quorumlog.schema.validation=id", "message.timestamp.before.max.ms=0",
     ],
 )  # fmt: skip
-def test_a_setting_that_loses_or_refuses_records_needs_the_setting(name, setting):
+def test_a_setting_that_loses_or_refuses_records_needs_the_unsafe_override(name, setting):
     draft, _ = create(name)
     assert [alter(draft, name, setting), alter(draft, name, setting, f"{ALLOW_UNSAFE}=true")] == [REFUSED, OK]
     assert [alter(draft, name, f"{ALLOW_UNSAFE}="), alter(draft, name, "segment.ms=60000")] == [OK, OK]

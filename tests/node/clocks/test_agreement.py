@@ -1,4 +1,4 @@
-"""A node deletes by time only with a clock that most others agree with, and does not wait for silent nodes for ever."""
+"""Tests that time-based expiry needs a clock that most nodes agree with, or a timeout if no node responds."""
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,7 @@ DAY_MS = 86_400_000
 
 
 def compared(own_ms, *others_ms):
-    """The arguments are the errors of the clocks."""
+    """Return an `Agreement` that has compared clocks with the given errors from the true time."""
     agreement = Agreement(is_only_machine=False)
     agreement.on_compared([TRUE_MS + error_ms for error_ms in others_ms], wall_ms=TRUE_MS + own_ms, now=0.0)
     return agreement

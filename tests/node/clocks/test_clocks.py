@@ -1,4 +1,4 @@
-"""For delayed records, a node trusts its own clock only while no other node is in service."""
+"""Tests that, for delayed records, a node trusts its own clock only while no other node is in service."""
 
 import asyncio
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""One wrong clock deletes nothing, on whole nodes. The same clock on all nodes does."""
+"""Tests that one node's wrong clock expires no data, while the same clock jump on all nodes does."""
 
 import asyncio
 import logging
@@ -13,7 +13,7 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, cluster_of, on_nodes, skip
-from tests.node.features.shares.stage import Queue, on_a_queue
+from tests.node.features.shares.stage import QueueHarness, on_a_queue
 from tests.node.recovery.disaster import BUCKET
 
 MONTH_MS = 30 * 86_400_000
@@ -26,6 +26,7 @@ async def write(machine, value=b"v", event_id=b"1", **how):
 
 
 async def step(cluster, *node_ids, wait_s=10):
+    """Set the clocks of the given nodes one month ahead, and wait."""
     for node_id in node_ids:
         cluster[node_id].clock.ahead_ms = MONTH_MS
     await asyncio.sleep(wait_s)
@@ -57,7 +58,7 @@ def test_only_the_majority_of_the_clocks_expires(settings, is_kept):
 
 
 @on_nodes(3)
-async def test_a_jump_counts_at_once_for_retention_and_for_duplicates(cluster):
+async def test_a_clock_jump_at_once_suspends_retention_and_event_id_expiry(cluster):
     await cluster.create("t", [2, 3], settings={"quorumlog.dedup.window.ms": "600000"})
     await write(cluster[2])
     cluster[2].clock.ahead_ms = MONTH_MS
@@ -78,7 +79,7 @@ async def test_a_node_that_starts_with_a_wrong_clock_deletes_nothing(cluster):
 
 
 @on_nodes(3)
-async def test_retention_by_size_goes_on(cluster):
+async def test_retention_by_size_continues_despite_a_wrong_clock(cluster):
     await cluster.create("t", [2], settings={"segment.ms": "1000", "retention.bytes": "0"})
     await step(cluster, 2, wait_s=2)
     await write(cluster[2])
@@ -87,7 +88,7 @@ async def test_retention_by_size_goes_on(cluster):
 
 
 @on_nodes(3)
-async def test_compaction_goes_on_and_keeps_tombstones(cluster):
+async def test_with_a_wrong_clock_compaction_continues_but_keeps_tombstones(cluster):
     await cluster.create("t", [2], settings={"cleanup.policy": "compact", "segment.ms": "1000", "delete.retention.ms": "0"})
     await step(cluster, 2, wait_s=2)
     await write(cluster[2])
@@ -163,7 +164,7 @@ def test_an_audit_event_has_the_agreed_time_despite_its_sender_or_its_leader(wro
         cluster[wrong_node].clock.ahead_ms = ahead_ms
         cluster[1].node.features.get(Auditing).topic.add(b"event\n")
         await asyncio.sleep(2)
-        times_ms = [record.timestamp for record in Queue(cluster[2]).records("audit") if record.value == b"event"]
+        times_ms = [record.timestamp for record in QueueHarness(cluster[2]).records("audit") if record.value == b"event"]
         assert times_ms == [pytest.approx(cluster[3].clock.wall_ms(), abs=3_000)]
 
     scenario()

@@ -1,4 +1,4 @@
-"""The process that compacts, with a real directory: what comes of it, and how it ends."""
+"""Tests of the child process that compacts logs, on a real directory."""
 
 import asyncio
 import os
@@ -23,7 +23,7 @@ from tests.partitions.compaction.stage import close_segment, put, records, with_
 from tests.partitions.stage import Host
 
 
-def stage(path: Path) -> tuple[Host, Partition]:
+def dirty_partition(path: Path) -> tuple[Host, Partition]:
     host = Host(config=with_config(segment_bytes=4096))
     host.disk = RealDisk(path, create=True)  # type: ignore[assignment]
     host.store = SimStore(random.Random(1))
@@ -34,18 +34,18 @@ def stage(path: Path) -> tuple[Host, Partition]:
     return host, partition
 
 
-def begun(partition: Partition, map_bytes: int = 1 << 20) -> RunningPass:
+def begin_pass(partition: Partition, map_bytes: int = 1 << 20) -> RunningPass:
     return partition.compaction.begin(1000, map_bytes=map_bytes, map_load=0.9)
 
 
-def test_it_compacts_as_the_node_itself_would(tmp_path: Path) -> None:
-    """Groups come one by one and are swapped in meanwhile; the process takes the next job, too, until it is stopped."""
-    host, partition = stage(tmp_path)
+def test_the_child_process_compacts_a_log(tmp_path: Path) -> None:
+    """One low-priority child process runs successive compaction passes, and the node swaps in each result."""
+    host, partition = dirty_partition(tmp_path)
 
     async def main() -> None:
         cleaner = ProcessCleaner(str(tmp_path), ThreadWorker("test"))
         for _ in range(2):
-            cleaning = begun(partition)
+            cleaning = begin_pass(partition)
             cleaner.begin(cleaning.job, bytes_per_s=1e300)
             while not isinstance(done := await cleaner.next(), CleanedLog):
                 finish = partition.compaction.swap_in(cleaning, done)
@@ -69,9 +69,9 @@ def test_it_compacts_as_the_node_itself_would(tmp_path: Path) -> None:
     host.disk.close()  # type: ignore[attr-defined]
 
 
-def test_it_says_what_is_damaged_and_never_makes_a_segment_that_is_gone(tmp_path: Path) -> None:
-    """The node decides about both."""
-    host, partition = stage(tmp_path)
+def test_the_child_process_reports_damaged_and_missing_segments(tmp_path: Path) -> None:
+    """The compaction process reports a corrupt batch or a missing segment to the node, and recreates no file."""
+    host, partition = dirty_partition(tmp_path)
     names = host.segment_names()
     path = tmp_path / host.directory / names[1]
     with open(path, "r+b") as file:
@@ -80,7 +80,7 @@ def test_it_says_what_is_damaged_and_never_makes_a_segment_that_is_gone(tmp_path
 
     async def main() -> None:
         cleaner = ProcessCleaner(str(tmp_path), ThreadWorker("test"))
-        cleaning = begun(partition)
+        cleaning = begin_pass(partition)
         cleaner.begin(cleaning.job, bytes_per_s=1e300)
         with pytest.raises(DamagedBatch) as met:
             await cleaner.next()
@@ -97,13 +97,13 @@ def test_it_says_what_is_damaged_and_never_makes_a_segment_that_is_gone(tmp_path
     host.disk.close()  # type: ignore[attr-defined]
 
 
-def test_a_stop_in_the_middle_ends_it(tmp_path: Path) -> None:
-    """However slowly it was told to work, and whoever waits for it."""
-    host, partition = stage(tmp_path)
+def test_stopping_the_child_process_fails_the_running_pass(tmp_path: Path) -> None:
+    """Stopping a throttled compaction process raises CleaningFailed in waiting and later callers."""
+    host, partition = dirty_partition(tmp_path)
 
     async def main() -> None:
         cleaner = ProcessCleaner(str(tmp_path), ThreadWorker("test"))
-        cleaner.begin(begun(partition).job, bytes_per_s=1.0)
+        cleaner.begin(begin_pass(partition).job, bytes_per_s=1.0)
         waiting = asyncio.create_task(cleaner.next())
         while cleaner.pid is None:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
@@ -118,8 +118,8 @@ def test_a_stop_in_the_middle_ends_it(tmp_path: Path) -> None:
     host.disk.close()  # type: ignore[attr-defined]
 
 
-def test_frames_carry_blocks_and_numbers_as_they_are() -> None:
-    """What one end writes the other reads."""
+def test_jobs_and_results_round_trip_through_frames() -> None:
+    """Compaction jobs and results are unchanged after passing through the pipe's frame format."""
     group = CleanedGroup(5, 9, 100, -1, 7, ((5, b"abc"), (6, b""), (8, b"\x00")), (6,), True)
     log = CleanedLog(9, 1, 2, 3, 4)
     pipe = BytesIO()

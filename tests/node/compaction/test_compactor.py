@@ -1,4 +1,4 @@
-"""The shell around compaction, with real partitions on a simulated disk and virtual time: whose turn it is, and what follows."""
+"""Tests of how `Compactor` schedules compaction passes, with real partitions on a simulated disk and virtual time."""
 
 import asyncio
 import random
@@ -25,7 +25,7 @@ Drive = Callable[["CompactorHarness"], Any]
 
 
 class CompactorHarness:
-    """Some partitions of a node, as `Replicas` would hold them, and the compactor."""
+    """A harness that runs a `Compactor`, and stands in for the `Replicas` that holds its partitions."""
 
     def __init__(self, **settings: str) -> None:
         self.host = Host(config=COMPACT)
@@ -55,7 +55,7 @@ class CompactorHarness:
         )
 
     def subscribe(self, compactor: Compactor) -> None:
-        """Nothing happens here that it would hear of."""
+        """Ignore the subscription, because this harness emits no partition events."""
 
     def perform(self, partition: Partition) -> None:
         if partition.status.take_corruption():
@@ -86,17 +86,17 @@ class CompactorHarness:
         assert not self.fatal
 
 
-def driven(drive: Drive, **settings: str) -> None:
+def run_scenario(drive: Drive, **settings: str) -> None:
     async def main() -> None:
-        stage = CompactorHarness(**settings)
-        await drive(stage)
-        await stage.close()
+        harness = CompactorHarness(**settings)
+        await drive(harness)
+        await harness.close()
 
     run(main())
 
 
 def test_dirty_logs_are_compacted_one_after_the_other() -> None:
-    """After the first pause, the dirtiest first; what is not compacted by its settings is left alone."""
+    """After the first backoff, the compactor cleans each dirty log, and skips topics that are not compacted."""
 
     async def drive(stage: CompactorHarness) -> None:
         ended = []
@@ -113,11 +113,11 @@ def test_dirty_logs_are_compacted_one_after_the_other() -> None:
         assert len(records(deleting)) == 60
         assert all(len(records(partition)) < 20 for partition in both)
 
-    driven(drive)
+    run_scenario(drive)
 
 
-def test_a_request_is_met_at_once() -> None:
-    """Nobody waits for the pause to end, and the active segment is closed for it."""
+def test_a_compaction_request_starts_a_pass_at_once() -> None:
+    """A compaction request starts a pass without waiting for the backoff, and includes the active segment."""
 
     async def drive(stage: CompactorHarness) -> None:
         partition = stage.add(1, values=3, config=replace(COMPACT, min_cleanable_dirty_ratio=1.0))
@@ -130,11 +130,11 @@ def test_a_request_is_met_at_once() -> None:
         assert [record.offset for record in records(partition)] == [2]
         assert stage.compactor.passes == 1
 
-    driven(drive, log_cleaner_backoff_ms="100000")
+    run_scenario(drive, log_cleaner_backoff_ms="100000")
 
 
 def test_a_log_that_fails_lets_others_go_first() -> None:
-    """And is tried again after a while; a damaged one is reported."""
+    """A failed compaction does not block other logs, and is retried after a backoff. A corrupt log is reported."""
 
     async def drive(stage: CompactorHarness) -> None:
         broken, damaged, sound = (stage.add(number, values=60) for number in (1, 2, 3))
@@ -150,11 +150,11 @@ def test_a_log_that_fails_lets_others_go_first() -> None:
         await asyncio.sleep(FAILURE_BACKOFF_S + 5)
         assert len(records(broken)) < 20
 
-    driven(drive)
+    run_scenario(drive)
 
 
-def test_a_log_that_goes_is_let_go_of_first() -> None:
-    """Who deletes it waits until nothing works on it, and nothing is left beside its segments."""
+def test_compaction_stops_before_its_partition_is_deleted() -> None:
+    """Before a partition is deleted, its running compaction is stopped and its temporary files are removed."""
 
     async def drive(stage: CompactorHarness) -> None:
         stage.pause_s = 1.0
@@ -171,11 +171,11 @@ def test_a_log_that_goes_is_let_go_of_first() -> None:
         await asyncio.sleep(10)
         assert stage.compactor.passes == 0
 
-    driven(drive)
+    run_scenario(drive)
 
 
-def test_another_rate_counts_at_once() -> None:
-    """What was begun at a crawl is begun again, and that is no failure."""
+def test_a_new_rate_limit_applies_to_the_running_pass() -> None:
+    """Changing the compaction rate limit restarts the running pass, which does not count as a failure."""
 
     async def drive(stage: CompactorHarness) -> None:
         partition = stage.add(1, values=60)
@@ -188,11 +188,11 @@ def test_another_rate_counts_at_once() -> None:
         assert len(records(partition)) < 20
         assert (stage.compactor.passes, stage.compactor.failures) == (1, 0)
 
-    driven(drive, log_cleaner_io_max_bytes_per_second="1")
+    run_scenario(drive, log_cleaner_io_max_bytes_per_second="1")
 
 
 def test_as_many_logs_at_a_time_as_there_are_threads() -> None:
-    """The number may change while the node runs, and with it the memory that each pass gets."""
+    """The number of concurrent compactions follows `log.cleaner.threads`, which can change at runtime."""
 
     async def drive(stage: CompactorHarness) -> None:
         stage.pause_s = 1.0
@@ -214,4 +214,4 @@ def test_as_many_logs_at_a_time_as_there_are_threads() -> None:
         await asyncio.sleep(60)
         assert all(runner.partition is None for runner in stage.compactor._runners)
 
-    driven(drive)
+    run_scenario(drive)

@@ -1,4 +1,4 @@
-"""Requests that create and remove each kind of thing in the metadata."""
+"""Sample controller requests that create and remove each kind of metadata resource."""
 
 from quorumlog.metadata.access import requests as access
 from quorumlog.metadata.access.entries import Acl, DelegationToken, QuotaEntity, ScramCredential, ScramMechanism

@@ -6,7 +6,7 @@ from quorumlog.raft.ports import ProposeDone, ProposeOutcome, ReadDone
 
 
 class FakeQuorum:
-    """Keeps what is proposed until the test says what becomes of it; confirms leadership at once."""
+    """A fake Raft quorum that holds each proposal until the test commits or fails it. Read barriers return at once."""
 
     def __init__(self, cluster: ClusterView) -> None:
         self.proposed: list[tuple[bytes, ProposeDone, int | None]] = []
@@ -23,7 +23,7 @@ class FakeQuorum:
         done(self.leads)
 
     def commit(self) -> int:
-        """The oldest proposal is committed, applied and told, in this order."""
+        """Apply the oldest proposal, report it as committed, and return its index."""
         command, done, term = self.proposed.pop(0)
         index = self._machine.image.index + 1
         self._machine.apply(index, term or 0, command)

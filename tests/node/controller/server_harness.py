@@ -16,7 +16,7 @@ REQUEST = AllocateProducerIds(node_id=1, broker_epoch=7)
 
 
 class FakeController:
-    """Answers Done, or what it is told to raise."""
+    """A fake controller that replies `Done` to every request, or raises `error` if that is set."""
 
     def __init__(self) -> None:
         self.is_active = True
@@ -32,8 +32,8 @@ class FakeController:
         self.gone.append(node_id)
 
 
-class Served:
-    """Node 1 is the controller, node 2 a broker."""
+class ControllerServerHarness:
+    """A harness with a `ControllerServer` on node 1, and node 2 as a broker that calls it."""
 
     def __init__(self) -> None:
         self.network = SimNetwork()
@@ -47,9 +47,9 @@ class Served:
         self.broker = self.network.peers(2)
 
 
-def served(play: Callable[[Served], Awaitable[None]]) -> None:
+def run_with_server(play: Callable[[ControllerServerHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        made = Served()
+        made = ControllerServerHarness()
         await play(made)
         await made.network.stop()
 

@@ -1,4 +1,4 @@
-"""The active controller's shell: decisions are pipelined, answered once committed, and forgotten where that is in doubt."""
+"""Tests that `ActiveController` pipelines decisions, replies after their commit, and resets if a commit fails."""
 
 import asyncio
 from collections.abc import Callable
@@ -25,7 +25,7 @@ SESSION_TIMEOUT_S = 2.0
 
 
 class ControllerHarness:
-    """A controller of term 4 over three live brokers."""
+    """A harness with an `ActiveController` in term 4, a fake quorum, and by default three live brokers."""
 
     def __init__(self, image: Image | None = None) -> None:
         self.cluster = ClusterView("test")
@@ -56,18 +56,18 @@ def codes(task: asyncio.Task[CommittedReply]) -> list[ErrorCode]:
     return [topic.error_code for topic in reply.topics]
 
 
-def scene(play: Callable[[ControllerHarness], Any], image: Image | None = None) -> None:
+def run_scenario(play: Callable[[ControllerHarness], Any], image: Image | None = None) -> None:
     async def main() -> None:
-        stage = ControllerHarness(image)
-        await play(stage)
-        stage.controller.deactivate()
+        harness = ControllerHarness(image)
+        await play(harness)
+        harness.controller.deactivate()
         await turns()
 
     run(main())
 
 
 def test_an_answer_waits_for_its_commit() -> None:
-    """Then it says up to where the metadata log must be applied for its effects to show."""
+    """The controller replies only after the decision is committed, and includes its metadata log index."""
 
     async def play(stage: ControllerHarness) -> None:
         task = stage.submit("a")
@@ -80,11 +80,11 @@ def test_an_answer_waits_for_its_commit() -> None:
         assert codes(task) == [ErrorCode.none]
         assert "a" in stage.cluster.image.topics
 
-    scene(play)
+    run_scenario(play)
 
 
 def test_decisions_do_not_wait_for_each_other() -> None:
-    """All are proposed at once; the second sees what the first decided, and is answered no earlier than that is committed."""
+    """Two decisions are proposed without waiting, the second builds on the first, and replies follow commit order."""
 
     async def play(stage: ControllerHarness) -> None:
         first, second = stage.submit("a", "b"), stage.submit("b", "c")
@@ -97,11 +97,11 @@ def test_decisions_do_not_wait_for_each_other() -> None:
         await turns()
         assert codes(second) == [ErrorCode.topic_already_exists, ErrorCode.none]
 
-    scene(play)
+    run_scenario(play)
 
 
 def test_a_change_that_does_not_fit_into_the_log_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It leaves nothing behind: the next one is decided as if it had never been."""
+    """A decision larger than a log entry is refused, and has no effect on later decisions."""
     monkeypatch.setattr(active_controller, "COMMAND_BYTES_MAX", 100)
 
     async def play(stage: ControllerHarness) -> None:
@@ -116,11 +116,11 @@ def test_a_change_that_does_not_fit_into_the_log_is_refused(monkeypatch: pytest.
         await task
         assert list(stage.cluster.image.topics) == ["b"]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_a_refusal_waits_for_what_it_saw() -> None:
-    """A topic exists only if the decision that creates it is committed: the second request is not told so before."""
+def test_a_refusal_waits_until_the_state_it_depends_on_is_committed() -> None:
+    """TOPIC_ALREADY_EXISTS is returned only after the earlier creation of the topic is committed."""
 
     async def play(stage: ControllerHarness) -> None:
         first, second = stage.submit("a"), stage.submit("a")
@@ -132,11 +132,11 @@ def test_a_refusal_waits_for_what_it_saw() -> None:
         assert codes(first) == [ErrorCode.none]
         assert codes(second) == [ErrorCode.topic_already_exists]
 
-    scene(play)
+    run_scenario(play)
 
 
 def test_a_request_that_is_refused_as_a_whole_changes_nothing() -> None:
-    """It is told so at once."""
+    """A request with a stale broker epoch is refused immediately, and proposes nothing."""
 
     async def play(stage: ControllerHarness) -> None:
         with pytest.raises(ClusterError) as refused:
@@ -144,13 +144,12 @@ def test_a_request_that_is_refused_as_a_whole_changes_nothing() -> None:
         assert refused.value.code is ErrorCode.stale_broker_epoch
         assert stage.quorum.proposed == []
 
-    scene(play)
+    run_scenario(play)
 
 
 @pytest.mark.parametrize("outcome", [one for one in ProposeOutcome if one is not ProposeOutcome.COMMITTED])
-def test_in_doubt_everything_is_dropped(outcome: ProposeOutcome) -> None:
-    """One proposal that fails makes all others doubtful: everybody is told to ask again, and the next decision starts from
-    what is committed."""
+def test_a_failed_proposal_fails_all_pending_requests(outcome: ProposeOutcome) -> None:
+    """If a proposal fails, all pending requests get NOT_CONTROLLER, and the controller resets to committed state."""
 
     async def play(stage: ControllerHarness) -> None:
         tasks = [stage.submit("a"), stage.submit("b"), stage.submit("a")]
@@ -173,11 +172,11 @@ def test_in_doubt_everything_is_dropped(outcome: ProposeOutcome) -> None:
         await turns()
         assert codes(again) == [ErrorCode.none, ErrorCode.none]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_what_was_committed_after_all_is_seen_after_the_drop() -> None:
-    """The first proposal fails, the second gets through: the controller is rebuilt with it."""
+def test_the_rebuilt_controller_includes_late_commits() -> None:
+    """If one proposal fails and a later one commits, the rebuilt controller includes the committed change."""
 
     async def play(stage: ControllerHarness) -> None:
         tasks = [stage.submit("a"), stage.submit("b")]
@@ -192,11 +191,11 @@ def test_what_was_committed_after_all_is_seen_after_the_drop() -> None:
         await turns()
         assert codes(again) == [ErrorCode.none, ErrorCode.topic_already_exists]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_whoever_is_deposed_says_so() -> None:
-    """Waiting requests end, and what the quorum tells later of old proposals changes nothing."""
+def test_a_deposed_controller_fails_its_pending_requests() -> None:
+    """A deposed controller fails pending requests with NOT_CONTROLLER, and ignores late results of its proposals."""
 
     async def play(stage: ControllerHarness) -> None:
         task = stage.submit("a")
@@ -215,11 +214,11 @@ def test_whoever_is_deposed_says_so() -> None:
         await turns()
         assert [term for _, _, term in stage.quorum.proposed] == [9]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_so_many_decisions_are_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One more is told to come back later; when one is committed there is room again."""
+def test_the_number_of_uncommitted_decisions_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    """At the limit of uncommitted decisions, a request is throttled until an earlier decision commits."""
     monkeypatch.setattr(active_controller, "IN_FLIGHT_MAX", 3)
 
     async def play(stage: ControllerHarness) -> None:
@@ -238,11 +237,11 @@ def test_so_many_decisions_are_under_way(monkeypatch: pytest.MonkeyPatch) -> Non
         await turns()
         assert codes(again) == [ErrorCode.none]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_time_alone_decides_too() -> None:
-    """Brokers that are not heard are fenced after the session timeout, by proposals that nobody asked for."""
+def test_the_timer_fences_silent_brokers() -> None:
+    """The controller's timer fences silent brokers after the session timeout, without any request."""
 
     async def play(stage: ControllerHarness) -> None:
         await asyncio.sleep(SESSION_TIMEOUT_S - 0.1)
@@ -254,11 +253,11 @@ def test_time_alone_decides_too() -> None:
             stage.quorum.commit()
         assert fenced(stage.cluster.image) == [1, 2, 3]
 
-    scene(play)
+    run_scenario(play)
 
 
-def test_what_time_decided_is_proposed_before_leadership_can_be_lost() -> None:
-    """The news of another leader waits right behind the timer: the decision has left by then, for the term it was made in."""
+def test_a_timer_decision_is_proposed_before_leadership_can_be_lost() -> None:
+    """A timer's decision is proposed in its own term, even if the controller is deposed right afterwards."""
 
     async def play(stage: ControllerHarness) -> None:
         controller: Any = stage.controller._controller
@@ -275,11 +274,11 @@ def test_what_time_decided_is_proposed_before_leadership_can_be_lost() -> None:
         assert [term for _, _, term in stage.quorum.proposed] == [4]
         assert not stage.controller.is_active
 
-    scene(play)
+    run_scenario(play)
 
 
 def test_a_process_that_is_gone_is_fenced_without_waiting() -> None:
-    """Only that broker, and only while we are the controller."""
+    """The report of a dead process fences that broker at once, but only while the controller is active."""
 
     async def play(stage: ControllerHarness) -> None:
         gone = asyncio.create_task(stage.controller.on_process_gone(2))
@@ -291,7 +290,7 @@ def test_a_process_that_is_gone_is_fenced_without_waiting() -> None:
         await stage.controller.on_process_gone(1)
         assert stage.quorum.proposed == []
 
-    scene(play)
+    run_scenario(play)
 
 
 def fenced(image: Image) -> list[int]:
@@ -300,7 +299,7 @@ def fenced(image: Image) -> list[int]:
 
 @pytest.mark.parametrize("loses_a_part", [False, True])
 def test_the_parts_of_a_fail_over_are_proposed_one_at_a_time(loses_a_part: bool) -> None:
-    """A request is served in between. A part whose commit is in doubt is decided again."""
+    """A large failover is proposed part by part, with other requests in between, and a failed part is redone."""
 
     async def play(stage: ControllerHarness) -> None:
         gone = asyncio.create_task(stage.controller.on_process_gone(1))
@@ -320,11 +319,11 @@ def test_the_parts_of_a_fail_over_are_proposed_one_at_a_time(loses_a_part: bool)
         assert {one.isr for one in stage.cluster.image.topics["events"].partitions.values()} == {(2, 3)}
         await gone
 
-    scene(play, wide())
+    run_scenario(play, wide())
 
 
-def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
-    """A broker that is late, or new to this controller, may refuse clients until it has the answer."""
+def test_only_late_or_first_heartbeats_get_an_urgent_read_barrier() -> None:
+    """A late or first heartbeat gets an urgent read barrier, since its broker may refuse clients until the reply."""
 
     async def play(stage: ControllerHarness) -> None:
         heartbeat = BrokerHeartbeat(node_id=1, broker_epoch=1, caught_up=True, want_shutdown=False)
@@ -336,7 +335,7 @@ def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
         await stage.controller.submit(heartbeat)
         assert stage.quorum.urgent == [True, False, True, False, True]
 
-    scene(play)
+    run_scenario(play)
 
 
 def test_heartbeats_that_arrived_during_a_short_stall_are_read_before_sessions_end(monkeypatch) -> None:
@@ -353,4 +352,4 @@ def test_heartbeats_that_arrived_during_a_short_stall_are_read_before_sessions_e
         stage.quorum.commit()
         assert [stage.cluster.image.is_live(one) for one in (1, 2, 3)] == [True, True, False]
 
-    scene(play)
+    run_scenario(play)

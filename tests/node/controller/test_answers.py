@@ -1,4 +1,4 @@
-"""The controller's answers as bytes."""
+"""Tests of encoding and decoding the controller's responses."""
 
 import contextlib
 
@@ -21,8 +21,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 REPLY = AllocateProducerIdsReply(first=3000, count=1000)
 
 
-def test_answers_are_read_as_they_were_meant() -> None:
-    """A reply with its index, a refusal with its code and sentence, a pointer to another node."""
+def test_controller_responses_round_trip() -> None:
+    """A committed reply, a refusal, and a redirect to another node each survive encoding and decoding."""
     assert read_answer(encode_answer(CommittedReply(REPLY, 12))) == CommittedReply(REPLY, 12)
     with pytest.raises(ClusterError, match="too late") as refused:
         read_answer(encode_refusal(ErrorCode.stale_broker_epoch, "too late"))
@@ -37,7 +37,7 @@ def test_answers_are_read_as_they_were_meant() -> None:
 @example(b"")
 @example(encode_refusal(30_000, "no such code"))
 @example(b"\x0a\x00")  # a reply of no kind
-def test_what_is_no_answer_is_as_good_as_none(data: bytes) -> None:
-    """Whatever a node says, the one that asked goes on, and asks elsewhere."""
+def test_a_malformed_response_raises_only_expected_errors(data: bytes) -> None:
+    """Decoding arbitrary bytes as a controller response raises only errors that the caller handles."""
     with contextlib.suppress(ClusterError, NotController, PeerGone):
         read_answer(data)

@@ -1,4 +1,4 @@
-"""A request to the controller takes effect at most once, and not on something that was created after it."""
+"""Tests that a controller request takes effect at most once, and never on a resource created after it was sent."""
 
 import asyncio
 from unittest.mock import patch
@@ -41,18 +41,18 @@ from .changes import CREATE_AND_REMOVE, setting
 CREATE, DELETE = CREATE_AND_REMOVE["topic"]
 
 
-def ask(machine, request):
+def request_controller(machine, request):
     return machine.node.controller_client.request(request, timeout_s=30)
 
 
 async def lower_level(cluster, level):
-    await ask(cluster[2], UpdateLevel(level, Direction.SAFE_DOWNGRADE))
+    await request_controller(cluster[2], UpdateLevel(level, Direction.SAFE_DOWNGRADE))
 
 
 async def interrupted(cluster, sending, *meanwhile, loses_answer):
-    """Hold up the next call of node 2 while node 1 makes changes, and check that nothing changes afterwards.
+    """Stall node 2's request `sending` while the changes `meanwhile` run, and return its result or error.
 
-    The call is delayed, or it arrives and its answer is lost. Return the result or the error of `sending`.
+    The request is delayed, or with `loses_answer` its response is lost. Checks that it changes nothing after its release.
     """
     peers, view = cluster[2].node.peers, cluster[1].node.cluster
     call, released = peers.call, asyncio.Event()
@@ -89,10 +89,14 @@ def test_a_retry_undoes_nothing(kind, level):
 
     async def play(cluster):
         await lower_level(cluster, level)
-        outcome = await interrupted(cluster, ask(cluster[2], create), ask(cluster[1], remove), loses_answer=True)
+        outcome = await interrupted(
+            cluster, request_controller(cluster[2], create), request_controller(cluster[1], remove), loses_answer=True
+        )
         assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
-        await ask(cluster[2], create)
-        outcome = await interrupted(cluster, ask(cluster[2], remove), ask(cluster[1], create), loses_answer=True)
+        await request_controller(cluster[2], create)
+        outcome = await interrupted(
+            cluster, request_controller(cluster[2], remove), request_controller(cluster[1], create), loses_answer=True
+        )
         assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
 
     on_nodes(2)(play)()
@@ -114,9 +118,11 @@ def test_a_delayed_request_spares_what_was_created_again(kind, late):
     create, remove = CREATE_AND_REMOVE[kind]
 
     async def play(cluster):
-        await ask(cluster[2], create)
-        meanwhile = ask(cluster[1], remove), ask(cluster[1], create)
-        assert isinstance(await interrupted(cluster, ask(cluster[2], late), *meanwhile, loses_answer=False), StaleRequest)
+        await request_controller(cluster[2], create)
+        meanwhile = request_controller(cluster[1], remove), request_controller(cluster[1], create)
+        assert isinstance(
+            await interrupted(cluster, request_controller(cluster[2], late), *meanwhile, loses_answer=False), StaleRequest
+        )
 
     on_nodes(2)(play)()
 
@@ -124,26 +130,30 @@ def test_a_delayed_request_spares_what_was_created_again(kind, late):
 @on_nodes(2)
 async def test_a_delayed_deletion_spares_a_new_topic_at_level_5(cluster):
     await lower_level(cluster, 5)
-    await ask(cluster[2], CREATE)
+    await request_controller(cluster[2], CREATE)
     deleting = cluster[2].ask_as(CLIENT, ApiKey.DELETE_TOPICS, 5, {"topic_names": ["t"], "timeout_ms": 30_000})
-    response = await interrupted(cluster, deleting, ask(cluster[1], DELETE), ask(cluster[1], CREATE), loses_answer=False)
+    response = await interrupted(
+        cluster, deleting, request_controller(cluster[1], DELETE), request_controller(cluster[1], CREATE), loses_answer=False
+    )
     [result] = response["responses"]
     assert (result["name"], result["error_code"]) == ("t", ErrorCode.unknown_topic_or_partition)
 
 
 @on_nodes(2)
 async def test_a_part_behind_a_delayed_one_spares_a_new_topic(cluster):
-    await ask(cluster[2], CREATE)
+    await request_controller(cluster[2], CREATE)
     topics = [{"name": name, "count": 30, "assignments": None} for name in ("missing", "t")]
     growing = cluster[2].ask_as(CLIENT, ApiKey.CREATE_PARTITIONS, 3, {"topics": topics, "timeout_ms": 30_000})
-    response = await interrupted(cluster, growing, ask(cluster[1], DELETE), ask(cluster[1], CREATE), loses_answer=False)
+    response = await interrupted(
+        cluster, growing, request_controller(cluster[1], DELETE), request_controller(cluster[1], CREATE), loses_answer=False
+    )
     codes = [result["error_code"] for result in response["results"]]
     assert codes == [ErrorCode.unknown_topic_or_partition, ErrorCode.request_timed_out]
 
 
 @on_nodes(2)
 async def test_a_retry_gets_the_first_reply(cluster):
-    [created] = (await interrupted(cluster, ask(cluster[2], CREATE), loses_answer=True)).topics
+    [created] = (await interrupted(cluster, request_controller(cluster[2], CREATE), loses_answer=True)).topics
     assert (created.error_code, created.topic_id) == (ErrorCode.none, cluster[1].node.cluster.image.topics["t"].topic_id)
 
 
@@ -151,7 +161,9 @@ async def test_a_retry_gets_the_first_reply(cluster):
 async def test_concurrent_requests_are_all_decided(cluster):
     values = [None, *map(str, range(1000, 1100))] * 2
     requests = [setting(ResourceKind.BROKER, "", "log.retention.ms", value) for value in values]
-    replies = await asyncio.gather(*(ask(cluster[1 + number % 2], request) for number, request in enumerate(requests)))
+    replies = await asyncio.gather(
+        *(request_controller(cluster[1 + number % 2], request) for number, request in enumerate(requests))
+    )
     assert {reply.resources[0].error_code for reply in replies} == {ErrorCode.none}
 
 
@@ -179,7 +191,7 @@ def controller_of(image):
 
 @pytest.mark.parametrize("limit", ["RECEIPTS_MAX", "REPLIES_BYTES_MAX"])
 def test_old_receipts_are_dropped(limit):
-    """A controller that starts from a snapshot knows the kept receipts, and refuses requests as old as the dropped ones."""
+    """A controller keeps recent request receipts across a snapshot, and refuses requests as old as the dropped ones."""
     first = controller_of(replay(image_of(), LevelRecord(RECEIPTS)))
     origins = [Origin(1, request_id=number, seen_index=number) for number in range(10)]
     with patch.object(receipts, limit, {"RECEIPTS_MAX": 3, "REPLIES_BYTES_MAX": 100}[limit]):

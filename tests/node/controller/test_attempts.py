@@ -1,4 +1,4 @@
-"""A request that a node repeats is decided once."""
+"""Tests that the controller decides a retried request only once."""
 
 import asyncio
 from functools import partial
@@ -16,7 +16,7 @@ from quorumlog.node.controller.client import CALL_TIMEOUT_S, RETRY_PAUSE_S, Cont
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.controller.server_harness import REQUEST, served
+from tests.node.controller.server_harness import REQUEST, run_with_server
 
 
 def client_of(made, incarnation=1):
@@ -27,7 +27,10 @@ def client_of(made, incarnation=1):
 
 @pytest.mark.parametrize("delay_s", [CALL_TIMEOUT_S + 1, 2 * CALL_TIMEOUT_S + RETRY_PAUSE_S / 2])
 def test_a_slow_controller_decides_each_request_once(delay_s):
-    """The first attempt ends during a later one, or between two. Equal requests, also after a restart, are decided anew."""
+    """A request that is retried while the controller is slow is decided once.
+
+    A new request with equal content is decided separately, also after a restart of the sender.
+    """
 
     async def play(made):
         decided = []
@@ -42,7 +45,7 @@ def test_a_slow_controller_decides_each_request_once(delay_s):
         first, restarted = client_of(made), client_of(made, incarnation=2)
         assert [(await client.request(REQUEST, timeout_s=30)).first for client in (first, first, restarted)] == [1, 2, 3]
 
-    served(play)
+    run_with_server(play)
 
 
 def test_a_node_that_becomes_the_controller_decides_what_it_has_turned_away():
@@ -52,7 +55,7 @@ def test_a_node_that_becomes_the_controller_decides_what_it_has_turned_away():
         asyncio.get_running_loop().call_later(1, setattr, made.controller, "error", None)
         assert (await client_of(made).request_with_index(REQUEST, timeout_s=2)).index == 4
 
-    served(play)
+    run_with_server(play)
 
 
 @pytest.mark.parametrize("limit", ["REMEMBERED_MAX", "REMEMBERED_BYTES_MAX"])

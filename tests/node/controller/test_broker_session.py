@@ -1,4 +1,7 @@
-"""A broker's session with the controller: in, alive, and out again. (What rests on it: test_freshness.py.)"""
+"""Tests of a broker's session with the controller: registration, heartbeats and shutdown.
+
+test_freshness.py tests the behaviour that depends on the session.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -35,7 +38,7 @@ CONFIG = NodeConfig(node_id=1, cluster_id="c", data_dir="d", voters="1@h:1")
 
 
 class FakeController:
-    """What one voter answers on session streams; it remembers what it was asked."""
+    """A fake controller that responds on session streams as configured, and records the requests."""
 
     def __init__(self) -> None:
         self.asked: list[Request] = []
@@ -75,7 +78,7 @@ class FakeController:
 
 
 class BrokerSessionHarness:
-    """Node 1 is the broker; nodes 2 and 3 are the voters, 2 the controller."""
+    """A harness that runs node 1's `BrokerSession` against the fake voters 2 and 3, with 2 as the controller."""
 
     def __init__(self) -> None:
         self.network = SimNetwork()
@@ -105,19 +108,19 @@ class BrokerSessionHarness:
         self.in_service += 1
 
 
-def play(script: Callable[[BrokerSessionHarness], Awaitable[None]]) -> None:
+def run_scenario(script: Callable[[BrokerSessionHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = BrokerSessionHarness()
-        await script(stage)
-        await stage.session.close()
-        await stage.network.stop()
-        assert not stage.fatal
+        harness = BrokerSessionHarness()
+        await script(harness)
+        await harness.session.close()
+        await harness.network.stop()
+        assert not harness.fatal
 
     run(main())
 
 
-def test_it_registers_and_then_shows_that_it_lives() -> None:
-    """Once, and then at its interval; the heartbeat says whether we see ourselves in our image."""
+def test_a_broker_registers_once_and_then_sends_heartbeats() -> None:
+    """A broker registers once, and then sends heartbeats at its interval that report it as caught up."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(3.01)
@@ -129,11 +132,11 @@ def test_it_registers_and_then_shows_that_it_lives() -> None:
         assert (stage.session.services, stage.session.is_lost) == (1, False)
         assert stage.in_service == 1
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_is_kept_out_until_the_controller_knows_of_its_damage() -> None:
-    """It does not say before that it has caught up, so it is not elected with a log that may lack records."""
+def test_a_broker_is_not_caught_up_until_its_damage_is_reported() -> None:
+    """A broker claims to be caught up only after reporting its damage, so it cannot lead with an incomplete log."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         stage.is_ready = False
@@ -144,11 +147,11 @@ def test_it_is_kept_out_until_the_controller_knows_of_its_damage() -> None:
         await asyncio.sleep(1.0)
         assert stage.controllers[2].heartbeats[-1].caught_up
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_is_in_a_hurry_while_it_is_kept_out() -> None:
-    """Heartbeats come quicker until the controller lets us in, and service begins then."""
+def test_a_fenced_broker_sends_heartbeats_more_often() -> None:
+    """A fenced broker sends heartbeats more often, and enters service as soon as it is unfenced."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].fenced = True
@@ -159,22 +162,22 @@ def test_it_is_in_a_hurry_while_it_is_kept_out() -> None:
         await asyncio.sleep(0.1)
         assert (stage.session.fenced, stage.in_service) == (False, 1)
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_is_not_caught_up_before_it_sees_itself() -> None:
-    """The image lacks our registration: what was decided before it, and concerns us, is not applied yet."""
+def test_a_broker_is_not_caught_up_before_its_image_has_its_registration() -> None:
+    """A broker is not caught up until its image has its own registration, and thus all earlier decisions."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].epoch = 9
         await asyncio.sleep(0.5)
         assert {one.caught_up for one in stage.controllers[2].heartbeats} == {False}
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_follows_the_controller() -> None:
-    """To where a former controller points; registered it is already."""
+def test_the_session_moves_to_a_new_controller() -> None:
+    """After a controller failover, the broker sends heartbeats to the new controller without registering again."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -184,12 +187,12 @@ def test_it_follows_the_controller() -> None:
         assert len(stage.controllers[3].heartbeats) == len(stage.controllers[3].asked) >= 2
         assert stage.session.is_fresh
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize("fault", ["dies", "silent", "garbage"])
-def test_it_comes_back_after_a_controller_that_fails(fault: str) -> None:
-    """Dead, mute or mad: within the session timeout it asks elsewhere, and goes on when somebody answers."""
+def test_the_session_survives_a_failed_controller(fault: str) -> None:
+    """If the controller dies, hangs or sends garbage, the broker continues its session with the next controller."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -204,11 +207,11 @@ def test_it_comes_back_after_a_controller_that_fails(fault: str) -> None:
         assert stage.controllers[3].heartbeats
         assert stage.session.is_fresh
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_leaves_a_silent_controller_as_soon_as_another_is_elected() -> None:
-    """If it waited for the answer until its timeout, the new controller would be about to fence it."""
+def test_a_broker_leaves_a_silent_controller_as_soon_as_another_is_elected() -> None:
+    """A broker switches to a newly elected controller at once, since waiting for a timeout could get it fenced."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -222,11 +225,11 @@ def test_it_leaves_a_silent_controller_as_soon_as_another_is_elected() -> None:
         await asyncio.sleep(TIMEOUT_S)
         assert stage.session.services == 1, "its session has not lapsed"
 
-    play(script)
+    run_scenario(script)
 
 
-def test_without_a_controller_it_is_not_fresh() -> None:
-    """After the session timeout another may lead what we led; nothing is said alone any more."""
+def test_the_session_expires_without_a_controller() -> None:
+    """Without a controller, a session is stale after one timeout and lost after two, until a controller returns."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -241,11 +244,11 @@ def test_without_a_controller_it_is_not_fresh() -> None:
         assert (stage.session.is_fresh, stage.session.is_lost) == (True, False)
         assert stage.session.services == 2, "it may have been shut out meanwhile"
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_registers_again_where_its_epoch_is_stale() -> None:
-    """Somebody registered our id since, or the registration was lost."""
+def test_a_broker_registers_again_if_its_epoch_is_stale() -> None:
+    """A broker registers again if the controller refuses its heartbeat with STALE_BROKER_EPOCH."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -254,11 +257,11 @@ def test_it_registers_again_where_its_epoch_is_stale() -> None:
         assert stage.session.broker_epoch == 5
         assert sum(isinstance(one, RegisterBroker) for one in stage.controllers[2].asked) == 2
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_refused_registration_is_tried_again() -> None:
-    """At the pace of heartbeats, not in a circle."""
+    """A refused registration is retried at the heartbeat interval, not in a busy loop."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         stage.controllers[2].refusal = (ErrorCode.duplicate_broker_registration, "node 1 lives")
@@ -268,11 +271,11 @@ def test_a_refused_registration_is_tried_again() -> None:
         await asyncio.sleep(1)
         assert stage.session.broker_epoch == 1
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_asks_for_leave_before_it_stops() -> None:
-    """It says so at once, and waits until its leadership is handed over; no longer than it may."""
+def test_a_broker_requests_a_controlled_shutdown_before_it_stops() -> None:
+    """A stopping broker requests a controlled shutdown, and waits for the controller's approval up to a timeout."""
 
     async def script(stage: BrokerSessionHarness) -> None:
         await asyncio.sleep(1)
@@ -285,11 +288,14 @@ def test_it_asks_for_leave_before_it_stops() -> None:
         stage.controllers[2].leave = False
         assert not await stage.session.request_stop(1.0)
 
-    play(script)
+    run_scenario(script)
 
 
 def test_nothing_is_confirmed_before_the_image_shows_what_the_controller_knew() -> None:
-    """It may have fenced us and let us in again: until our image is as new as its answer, we may believe in an old leader."""
+    """A session is not fresh until the broker's image has reached the index in the controller's reply.
+
+    The broker may have been fenced and unfenced meanwhile, so an older image may name outdated leaders.
+    """
 
     async def script(stage: BrokerSessionHarness) -> None:
         stage.cluster.publish(Image("test", index=0), ())
@@ -299,7 +305,7 @@ def test_nothing_is_confirmed_before_the_image_shows_what_the_controller_knew() 
         await asyncio.sleep(0.1)
         assert stage.session.is_fresh
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_broker_whose_image_stands_still_is_outdated_and_stays_fenced() -> None:
@@ -318,10 +324,10 @@ def test_a_broker_whose_image_stands_still_is_outdated_and_stays_fenced() -> Non
         assert not stage.session.is_outdated
         assert controller.heartbeats[-1].caught_up
 
-    play(script)
+    run_scenario(script)
 
 
-def test_it_repeats_a_registration_that_has_to_wait() -> None:
+def test_a_deferred_registration_is_repeated() -> None:
     async def script(stage: BrokerSessionHarness) -> None:
         controller = stage.controllers[2]
         controller.epoch = NOT_YET
@@ -332,4 +338,4 @@ def test_it_repeats_a_registration_that_has_to_wait() -> None:
         await asyncio.sleep(0.2)
         assert stage.session.is_fresh
 
-    play(script)
+    run_scenario(script)

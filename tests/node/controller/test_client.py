@@ -1,4 +1,4 @@
-"""How a node finds the active controller and sends its requests there."""
+"""Tests of how `ControllerClient` finds the active controller and sends requests to it."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -24,7 +24,7 @@ VOTERS = [1, 2, 3]
 
 
 class ControllerClientHarness:
-    """Nodes 1 to 3 are voters; node 1 asks. `controllers` answers for each node that serves."""
+    """A harness with node 1's `ControllerClient` and the voters 1 to 3, whose responses are set with `serve`."""
 
     def __init__(self) -> None:
         self.network = SimNetwork()
@@ -40,11 +40,11 @@ class ControllerClientHarness:
         self.network.peers(node_id).serve_call(METHOD, on_call)
 
 
-def stage(play: Callable[[ControllerClientHarness], Awaitable[None]]) -> None:
+def run_scenario(play: Callable[[ControllerClientHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        made = ControllerClientHarness()
-        await play(made)
-        await made.network.stop()
+        harness = ControllerClientHarness()
+        await play(harness)
+        await harness.network.stop()
 
     run(main())
 
@@ -58,7 +58,7 @@ def not_here(hint: int) -> Callable[[Request], bytes]:
 
 
 def test_the_quorums_leader_is_asked_first() -> None:
-    """That is the active controller, nearly always."""
+    """A request goes first to the quorum's leader, which is nearly always the active controller."""
 
     async def play(made: ControllerClientHarness) -> None:
         made.serve(2, not_here(3))
@@ -67,11 +67,11 @@ def test_the_quorums_leader_is_asked_first() -> None:
         assert await made.client.request(REQUEST, timeout_s=5) == REPLY
         assert made.asked == [3]
 
-    stage(play)
+    run_scenario(play)
 
 
-def test_a_hint_is_followed() -> None:
-    """Where the quorum tells nothing, any voter points on; one that is gone or talks nonsense is left for another."""
+def test_the_client_follows_a_redirect_to_the_controller() -> None:
+    """Without a known leader, the client follows redirects, and skips voters that are dead or send garbage."""
 
     async def play(made: ControllerClientHarness) -> None:
         made.serve(2, not_here(3))
@@ -86,11 +86,11 @@ def test_a_hint_is_followed() -> None:
         made.serve(3, answered())
         assert await made.client.request(REQUEST, timeout_s=5) == REPLY
 
-    stage(play)
+    run_scenario(play)
 
 
-def test_a_refusal_is_no_reason_to_ask_again() -> None:
-    """It comes from the controller, and is the answer."""
+def test_a_refused_request_is_not_retried() -> None:
+    """A refusal from the active controller is raised to the caller without a retry."""
 
     async def play(made: ControllerClientHarness) -> None:
         made.serve(2, lambda _request: encode_refusal(ErrorCode.policy_violation, "no"))
@@ -99,11 +99,11 @@ def test_a_refusal_is_no_reason_to_ask_again() -> None:
             await made.client.request(REQUEST, timeout_s=5)
         assert (refused.value.code, made.asked) == (ErrorCode.policy_violation, [2])
 
-    stage(play)
+    run_scenario(play)
 
 
 def test_without_a_controller_the_time_runs_out() -> None:
-    """No sooner and not much later; a change of leader is tried at once."""
+    """Without a controller, the client retries until its timeout, and then raises REQUEST_TIMED_OUT."""
 
     async def play(made: ControllerClientHarness) -> None:
         for node in (2, 3):
@@ -116,11 +116,11 @@ def test_without_a_controller_the_time_runs_out() -> None:
         assert loop.time() - started == pytest.approx(3, abs=0.01)
         assert len(made.asked) > 20
 
-    stage(play)
+    run_scenario(play)
 
 
 def test_a_reply_waits_for_our_own_image() -> None:
-    """Whoever was told of a new topic finds it here; where the image lags for long the reply comes all the same."""
+    """The client returns a reply once the local image shows its effect, or after a timeout if the image lags."""
 
     async def play(made: ControllerClientHarness) -> None:
         made.serve(2, answered(index=5))
@@ -133,11 +133,11 @@ def test_a_reply_waits_for_our_own_image() -> None:
         made.serve(2, answered(index=50))
         assert await made.client.request(REQUEST, timeout_s=5) == REPLY
 
-    stage(play)
+    run_scenario(play)
 
 
 def test_the_controller_on_this_node_is_asked_directly() -> None:
-    """No message crosses; where it is none, others are asked."""
+    """A request to the controller on the same node is a direct call, without a network message."""
 
     async def play(made: ControllerClientHarness) -> None:
         async def submit(_request: Request, _origin=None) -> CommittedReply:
@@ -155,4 +155,4 @@ def test_the_controller_on_this_node_is_asked_directly() -> None:
             await client.request(REQUEST, timeout_s=1)
         assert made.asked == []
 
-    stage(play)
+    run_scenario(play)

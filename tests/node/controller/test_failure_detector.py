@@ -1,4 +1,4 @@
-"""Nodes whose connection broke: whether they are dead, and when the image shows it."""
+"""Tests of how `FailureDetector` probes disconnected nodes, and waits until dead nodes are fenced."""
 
 import asyncio
 from typing import Any
@@ -13,7 +13,7 @@ from tests.metadata.given import broker_record, image_of
 
 
 class FakePeers:
-    """A port that refuses from the nth question on."""
+    """A fake `Peers` whose port refuses connections from probe number `refuses_at` on."""
 
     def __init__(self, refuses_at: int | None) -> None:
         self.asked = 0
@@ -32,13 +32,13 @@ def detector_of(refuses_at: int | None) -> tuple[FailureDetector, ClusterView, F
 
 
 def without(node_id: int) -> Image:
-    """The image in which that broker is fenced."""
+    """Return an image of three brokers in which the given broker is fenced."""
     return image_of([node if node != node_id else broker_record(node, node, fenced=True) for node in (1, 2, 3)])
 
 
 @pytest.mark.parametrize("refuses_at", range(1, PROBES + 1))
 def test_a_dying_process_is_found_out(refuses_at: int) -> None:
-    """Its sockets close one by one, so the port may answer for some milliseconds more."""
+    """A dying process is detected even if its port still accepts the first probes while its sockets close."""
 
     async def main() -> None:
         detector, _, peers = detector_of(refuses_at)
@@ -51,7 +51,7 @@ def test_a_dying_process_is_found_out(refuses_at: int) -> None:
 
 
 def test_a_process_that_answers_is_no_suspect() -> None:
-    """After some probes it counts as alive, and no request waits for it."""
+    """A node that accepts all probes counts as alive, and delays no request."""
 
     async def main() -> None:
         detector, _, peers = detector_of(None)
@@ -63,7 +63,7 @@ def test_a_process_that_answers_is_no_suspect() -> None:
 
 
 def test_a_request_stops_waiting_when_the_suspect_turns_out_to_be_alive() -> None:
-    """Neither the image nor the leader changes then."""
+    """The wait for suspected nodes ends when the probes show the node is alive, without any metadata change."""
 
     async def main() -> None:
         detector, _, _ = detector_of(None)
@@ -79,7 +79,7 @@ def test_a_request_stops_waiting_when_the_suspect_turns_out_to_be_alive() -> Non
 
 
 def test_the_image_is_settled_when_the_suspect_is_fenced() -> None:
-    """A request for the leaders of partitions waits for that, and no longer."""
+    """The wait for suspected nodes ends as soon as the image shows the dead node as fenced."""
 
     async def main() -> None:
         detector, cluster, _ = detector_of(1)
@@ -95,8 +95,8 @@ def test_the_image_is_settled_when_the_suspect_is_fenced() -> None:
     run(main())
 
 
-def test_a_suspicion_does_not_last() -> None:
-    """Where nobody fences the node, the wait ends by itself; two suspects are waited for until the later one."""
+def test_a_suspicion_expires_if_the_node_is_not_fenced() -> None:
+    """If the suspected nodes are never fenced, the wait ends when the latest suspicion expires."""
 
     async def main() -> None:
         detector, _, _ = detector_of(1)

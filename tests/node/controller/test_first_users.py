@@ -1,4 +1,4 @@
-"""The users that a new cluster has from the beginning."""
+"""Tests of the initial SCRAM users that `--add-scram` gives a new cluster."""
 
 import random
 from dataclasses import replace
@@ -25,7 +25,7 @@ CONFIG = ControllerConfig(session_timeout_s=2.0, leader_rebalance_interval_s=0)
 
 
 def test_a_user_is_given_as_in_kafka(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The password can also be in a file or in the environment."""
+    """`--add-scram` takes Kafka's syntax, with the password inline, in a file, or in an environment variable."""
     (tmp_path / "secret").write_text("a,b]\n")
     monkeypatch.setenv("SECRET", "a,b]")
     for password in ('password="a,b]"', f"passwordfile={tmp_path}/secret", "passwordenv=SECRET"):
@@ -50,14 +50,14 @@ def test_a_user_is_given_as_in_kafka(tmp_path: Path, monkeypatch: pytest.MonkeyP
     ],
 )
 def test_a_refusal_does_not_repeat_the_password(text: str) -> None:
-    """It is printed where others may read it."""
+    """The error for an invalid `--add-scram` value omits the password, because others may read the output."""
     with pytest.raises(ValueError, match="--add-scram") as caught:
         parse_users([text])
     assert "secret" not in str(caught.value)
 
 
 def test_the_store_keeps_credentials_and_no_passwords() -> None:
-    """They are the same after a restart."""
+    """The initial users can be saved to the store and read back, and the stored bytes contain no password."""
     store = SimStore(random.Random(1))
     assert first_users(store).changes == ()
     users = parse_users(["SCRAM-SHA-512=[name=admin,password=secret]", "SCRAM-SHA-256=[name=admin,password=secret]"])
@@ -66,8 +66,8 @@ def test_the_store_keeps_credentials_and_no_passwords() -> None:
     assert b"secret" not in (store.get(KEY) or b"")
 
 
-def test_only_the_first_controller_of_a_cluster_creates_them() -> None:
-    """A later one would restore a user that was deleted, or whose password was changed."""
+def test_only_the_first_controller_creates_the_initial_users() -> None:
+    """Only a cluster's first controller creates the initial users, so a failover cannot undo later changes to them."""
 
     async def main() -> None:
         users = parse_users(["SCRAM-SHA-512=[name=admin,password=secret]"])

@@ -1,4 +1,4 @@
-"""Whether a node may start without authentication in a cluster that has users or ACLs."""
+"""Tests of when a node may start without authentication in a cluster that has users or ACLs."""
 
 import asyncio
 import random
@@ -41,7 +41,10 @@ def image_of(process, listener, access):
 
 
 def start(store, generation, settings, *, before="PLAINTEXT", access=WITH_USER, others=()):
-    """`before` is the name of the listener of the previous process."""
+    """Run a node's startup check for unenforced users and ACLs, and return "refused", "warned" or "started".
+
+    `before` is the listener name of the node's previous process.
+    """
     config = load_config(environment={}, overrides=NODE | settings)
     rules = IgnoredRules(config, store, generation)
     images = [image_of(1, before, access), image_of(2, config.listeners[0].name, access)]
@@ -73,7 +76,10 @@ def test_a_new_node_is_refused_unless_it_enforces_the_rules_or_says_that_it_does
     ],
 )
 def test_an_upgraded_node_stays_open_only_if_it_was(store, before, has_first_user, settings, expected):
-    """The second start has the same result, although the first one has replaced the registration."""
+    """An upgraded node may start without authentication only if it had none before.
+
+    A second start has the same result, although the first one has replaced the registration.
+    """
     if has_first_user:
         save_first_users(store, USERS)
     assert [start(store, OLD, settings, before=name) for name in (before, "PLAINTEXT")] == [expected] * 2
@@ -99,7 +105,7 @@ def test_users_of_an_open_node_stop_it_only_after_it_had_other_settings(store, b
 
 
 @pytest.mark.parametrize(("listener", "is_secured"), [("PLAINTEXT", False), ("SASL_SSL", True), ("CLIENTS", True)])
-def test_a_silent_node_is_judged_by_its_registered_listeners(store, listener, is_secured):
+def test_a_silent_node_is_classified_by_its_registered_listeners(store, listener, is_secured):
     rules = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW)
     image = image_of(1, listener, WITH_USER)
     image = replace(image, brokers=PersistentMap({2: replace(image.brokers[1], node_id=2)}))
@@ -139,8 +145,11 @@ def test_an_open_cluster_with_a_user_starts_again_also_on_a_disk_that_remembers_
 
 @pytest.mark.process
 @pytest.mark.slow
-def test_the_process_ends_with_the_reason(tmp_path):
-    """`quorumlog local` asks for an open cluster by name. The same node without that setting is refused."""
+def test_a_node_that_would_ignore_its_users_exits_with_the_reason(tmp_path):
+    """A node with users but no authentication exits with an error unless `authorization=none` is set.
+
+    `quorumlog local` passes that setting.
+    """
     ports, processes = ReservedPorts(1), LocalProcesses(tmp_path, die_with_parent=True)
     try:
         processes.up(node_count=1, base_port=ports.base_port, format_options=[f"--add-scram={FIRST_USER}"])

@@ -1,4 +1,4 @@
-"""Who creates a topic finds it at every node afterwards."""
+"""Tests of `ImageSpread`, which waits until every node has applied a metadata change."""
 
 import asyncio
 from typing import Any
@@ -31,8 +31,8 @@ def spread_at(network: SimNetwork, node_id: int, index: int, **how: Any) -> tupl
     return view, spread
 
 
-def test_it_waits_for_the_slowest_that_is_not_fenced() -> None:
-    """And for nobody longer than its bound."""
+def test_the_wait_ends_when_the_slowest_unfenced_node_has_caught_up() -> None:
+    """`ImageSpread` waits until the slowest unfenced node has applied the change, up to a timeout."""
 
     async def script() -> None:
         network = SimNetwork()
@@ -58,7 +58,7 @@ def test_it_waits_for_the_slowest_that_is_not_fenced() -> None:
 
 
 def test_a_node_that_is_gone_is_not_waited_for() -> None:
-    """Nobody listens there."""
+    """An unreachable node does not make `ImageSpread` wait beyond its timeout."""
 
     async def script() -> None:
         network = SimNetwork()

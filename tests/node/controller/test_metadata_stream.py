@@ -1,4 +1,4 @@
-"""How a broker that is no voter follows the metadata log."""
+"""Tests of how an observer, a broker that is not a voter, follows the metadata log."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -25,7 +25,7 @@ VOTERS = {1: Address("h", 1), 2: Address("h", 2)}
 
 
 class Voter:
-    """Applies records, and publishes to whoever observes it."""
+    """A stub voter that applies metadata records and publishes them to its observers."""
 
     def __init__(self, network: SimNetwork, node_id: int) -> None:
         self.cluster = ClusterView("test")
@@ -45,7 +45,7 @@ class Voter:
 
 
 class MetadataStreamHarness:
-    """Voters 1 and 2, and node 9, which observes."""
+    """A harness with the voters 1 and 2, and node 9 as an observer of their metadata."""
 
     def __init__(self) -> None:
         self.network = SimNetwork()
@@ -63,22 +63,22 @@ class MetadataStreamHarness:
 
     @property
     def is_same(self) -> bool:
-        """The observer's image is the voters'."""
+        """Whether the observer's image equals the image of voter 2."""
         return self.machine.image == self.voters[2].machine.image
 
 
-def play(script: Callable[[MetadataStreamHarness], Awaitable[None]]) -> None:
+def run_scenario(script: Callable[[MetadataStreamHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = MetadataStreamHarness()
-        await script(stage)
-        await stage.observer.close()
-        await stage.network.stop()
+        harness = MetadataStreamHarness()
+        await script(harness)
+        await harness.observer.close()
+        await harness.network.stop()
 
     run(main())
 
 
-def test_a_snapshot_first_then_each_change() -> None:
-    """What was before it came comes whole, what is after one by one, in order."""
+def test_an_observer_gets_a_snapshot_and_then_each_change() -> None:
+    """A new observer gets a snapshot, and then each later change in order."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
@@ -92,11 +92,11 @@ def test_a_snapshot_first_then_each_change() -> None:
         assert (stage.images, stage.is_same) == ([2, 3, 4, 5], True)
         assert not stage.fatal
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_voter_that_dies_is_left_for_another() -> None:
-    """What was missed comes with the next one's snapshot; nothing is applied twice."""
+    """If its voter dies, an observer catches up from another voter, and applies no entry twice."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
@@ -112,7 +112,7 @@ def test_a_voter_that_dies_is_left_for_another() -> None:
         assert stage.is_same
         assert stage.images == sorted(set(stage.images))
 
-    play(script)
+    run_scenario(script)
 
 
 def test_after_a_change_to_a_named_voter_the_next_one_is_another() -> None:
@@ -126,11 +126,11 @@ def test_after_a_change_to_a_named_voter_the_next_one_is_another() -> None:
             await asyncio.sleep(2.5)  # a voter notices the end of a stream at its next message
             assert [node for node, voter in stage.voters.items() if voter.observers] == [followed]
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_silent_voter_is_given_up() -> None:
-    """A sign of life comes at least every second: without any for three, another voter is asked."""
+    """An observer switches to another voter after three seconds without a message or keepalive."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
@@ -141,11 +141,11 @@ def test_a_silent_voter_is_given_up() -> None:
         await asyncio.sleep(5)
         assert stage.voters[3 - watched].observers == 1
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_voter_without_entries_is_followed() -> None:
-    """Its signs of life have the index 0, as the addresses of voters have."""
+    """An observer stays with a voter whose log is empty, although keepalives then have index 0, like address updates."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.observer.start()
@@ -155,11 +155,11 @@ def test_a_voter_without_entries_is_followed() -> None:
             await asyncio.sleep(0.1)
             assert stage.voters[watched].observers == 1
 
-    play(script)
+    run_scenario(script)
 
 
-def test_a_voter_that_is_behind_does_not_take_us_back() -> None:
-    """It is left for one that knows more."""
+def test_a_lagging_voter_does_not_roll_back_the_observer() -> None:
+    """An observer that reaches a lagging voter keeps its newer image, and switches to an up-to-date voter."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
@@ -174,11 +174,11 @@ def test_a_voter_that_is_behind_does_not_take_us_back() -> None:
         assert stage.machine.image.index == 2
         assert stage.voters[ahead].observers == 1
 
-    play(script)
+    run_scenario(script)
 
 
 def test_an_observer_that_does_not_keep_up_begins_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What waits for it is bounded: then the stream ends, and it comes back for a snapshot."""
+    """If an observer's queue of changes overflows, its stream ends and it catches up from a snapshot."""
     monkeypatch.setattr(metadata_stream, "QUEUED_CHANGES_MAX", 5)
 
     async def script(stage: MetadataStreamHarness) -> None:
@@ -190,11 +190,11 @@ def test_an_observer_that_does_not_keep_up_begins_again(monkeypatch: pytest.Monk
         assert stage.is_same
         assert len(stage.images) < 20
 
-    play(script)
+    run_scenario(script)
 
 
 def test_changes_for_an_observer_that_reads_nothing_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The voter's send is blocked meanwhile. The observer later gets changes without a gap, and then the end of the stream."""
+    """A voter drops an observer that stops reading. The observer later reads a gapless prefix of the changes."""
     monkeypatch.setattr(metadata_stream, "QUEUED_CHANGES_MAX", 5)
 
     async def script(stage: MetadataStreamHarness) -> None:
@@ -209,7 +209,7 @@ def test_changes_for_an_observer_that_reads_nothing_are_limited(monkeypatch: pyt
                 indexes.append(MetadataUpdate.FromString(await stream.receive()).index)
         assert indexes == list(range(len(indexes)))
 
-    play(script)
+    run_scenario(script)
 
 
 def update(**fields) -> bytes:
@@ -221,8 +221,8 @@ def update(**fields) -> bytes:
     [b"", b"\x00" * 8, update(index=100), update(voters={})],
     ids=["empty", "garbage", "no kind", "no voters"],
 )
-def test_what_is_no_metadata_is_not_taken(message: bytes) -> None:
-    """The stream is left, the node goes on, and a sound voter is found."""
+def test_a_malformed_update_makes_the_observer_switch_voters(message: bytes) -> None:
+    """An observer that receives a malformed message keeps running, and switches to another voter."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         async def babble(stream: PeerStream) -> None:
@@ -236,12 +236,12 @@ def test_what_is_no_metadata_is_not_taken(message: bytes) -> None:
         assert stage.is_same
         assert not stage.fatal
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize("message", [update(index=5, records=b"\xff\xff"), update(index=5, snapshot=b"\xff\xff")])
 def test_a_corrupt_log_stops_the_node(message: bytes) -> None:
-    """Records that this version cannot read must not be passed over: what it would serve by is not what was decided."""
+    """Undecodable records or snapshots are fatal for an observer, since skipping them would make its image diverge."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         async def babble(stream: PeerStream) -> None:
@@ -254,11 +254,11 @@ def test_a_corrupt_log_stops_the_node(message: bytes) -> None:
         await asyncio.sleep(1)
         assert [type(error).__name__ for error in stage.fatal] == ["CorruptRecord"]
 
-    play(script)
+    run_scenario(script)
 
 
 def test_observers_learn_where_the_voters_are() -> None:
-    """Those that come later, too. Their image does not change by it."""
+    """An observer receives the voters' addresses when it connects and when they change, without an image change."""
 
     async def script(stage: MetadataStreamHarness) -> None:
         stage.apply(broker_record(1, 1))
@@ -272,7 +272,7 @@ def test_observers_learn_where_the_voters_are() -> None:
         await turns()
         assert (stage.addresses.voters, stage.addresses.of(2), stage.images) == ([1, 2], Address("h", 22), [1])
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize(
@@ -288,7 +288,10 @@ def test_observers_learn_where_the_voters_are() -> None:
 def test_the_next_voter_sends_only_what_was_missed(
     monkeypatch: pytest.MonkeyPatch, level: int, missed: int, is_served: bool, images: list[int]
 ) -> None:
-    """It sends a snapshot if it has not kept these changes, or if it may run an older version."""
+    """After an observer switches voters, the new voter sends only the missed changes.
+
+    It sends a snapshot if it has not kept these changes, or if it may run an older version.
+    """
     monkeypatch.setattr(metadata_stream, "RECENT_RECORDS_MAX", 3)
 
     async def script(stage: MetadataStreamHarness) -> None:
@@ -305,4 +308,4 @@ def test_the_next_voter_sends_only_what_was_missed(
         await turns()
         assert (stage.images, stage.is_same, stage.fatal) == (images, True, [])
 
-    play(script)
+    run_scenario(script)

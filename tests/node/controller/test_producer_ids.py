@@ -1,4 +1,4 @@
-"""Producer ids, taken by the block."""
+"""Tests of `ProducerIdSupply`, which gets producer ids from the controller in blocks."""
 
 import asyncio
 from types import SimpleNamespace
@@ -14,7 +14,7 @@ BLOCK = 3
 
 
 class FakeController:
-    """Gives one block after the other, with gaps as if other nodes asked too."""
+    """A fake controller that allocates blocks of producer ids, with gaps as if other nodes took blocks too."""
 
     def __init__(self) -> None:
         self.requests: list[Request] = []
@@ -36,7 +36,7 @@ def producer_ids() -> tuple[ProducerIdSupply, FakeController]:
 
 
 def test_a_block_is_used_up_before_the_next_is_asked_for() -> None:
-    """No id is given twice, none that is not ours."""
+    """The supply hands out each producer id of a block once, and only then requests the next block."""
 
     async def main() -> None:
         ids, controller = producer_ids()
@@ -46,8 +46,8 @@ def test_a_block_is_used_up_before_the_next_is_asked_for() -> None:
     asyncio.run(main())
 
 
-def test_many_at_once_share_a_block() -> None:
-    """They wait for one answer, and each gets its own id."""
+def test_concurrent_callers_share_a_block() -> None:
+    """Concurrent callers share one block request, and each gets a distinct producer id."""
 
     async def main() -> None:
         ids, controller = producer_ids()
@@ -58,8 +58,8 @@ def test_many_at_once_share_a_block() -> None:
     asyncio.run(main())
 
 
-def test_who_gets_no_block_is_told_and_the_next_one_asks_again() -> None:
-    """A failure uses nothing up."""
+def test_a_failed_block_request_is_retried_by_the_next_caller() -> None:
+    """A failed block request raises an error in its caller, and the next caller requests a block again."""
 
     async def main() -> None:
         ids, controller = producer_ids()

@@ -1,4 +1,4 @@
-"""What the events of the cluster say about the voters, from the entries of the log that name them."""
+"""Tests of the cluster events that are derived from committed voter changes."""
 
 from itertools import pairwise
 from typing import Any
@@ -9,7 +9,7 @@ from quorumlog.raft.voter_configuration import VoterConfiguration
 
 
 def test_changes_of_the_voters_become_events() -> None:
-    """The first leader of a cluster names the voters that it has: that changes nothing. An added voter has not moved."""
+    """Adding, readdressing or removing a voter produces one event each. The initial voter set produces none."""
     ignored: Any = None
     cluster = ClusterView("test")
     listener = QuorumEvents(cluster, lambda call: call(), activate=ignored, deactivate=ignored, on_voters=ignored)

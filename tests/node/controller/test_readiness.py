@@ -1,4 +1,4 @@
-"""When a node says that it is ready, which decides when the next one of a rolling restart may stop."""
+"""Tests of when a node reports itself ready, which paces a rolling restart."""
 
 from dataclasses import dataclass, replace
 
@@ -19,7 +19,7 @@ class FakeSession:
 
 
 class ReadinessHarness:
-    """Node 3, and what it sees."""
+    """A harness with node 3's `Readiness`, a fake broker session, and a replaceable image."""
 
     def __init__(self, *partitions: PartitionState) -> None:
         self.session = FakeSession()
@@ -38,7 +38,7 @@ BEHIND = state((1, 2, 3), (1, 2))
 
 
 def test_a_young_cluster_without_partitions_is_ready() -> None:
-    """Nobody waits for what does not exist."""
+    """A registered node is ready at once if the cluster has no partitions."""
     assert ReadinessHarness().lack() == ""
 
 
@@ -51,7 +51,7 @@ def test_a_young_cluster_without_partitions_is_ready() -> None:
     ],
 )
 def test_a_node_outside_the_cluster_is_not_ready(trouble: FakeSession, words: str) -> None:
-    """Nor one that was in it, and has lost the quorum."""
+    """A node is not ready while it is unregistered, fenced, or unable to reach a controller."""
     stage = ReadinessHarness(WHOLE)
     assert stage.lack() == ""
     stage.readiness = Readiness(3, trouble, lambda: stage.image)  # type: ignore[arg-type]
@@ -59,7 +59,7 @@ def test_a_node_outside_the_cluster_is_not_ready(trouble: FakeSession, words: st
 
 
 def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
-    """Stopping another node before would leave partitions with one replica."""
+    """A node becomes ready only when all its replicas are in the ISR, so that the next node can safely stop."""
     other = replace(BEHIND, partition=1)
     stage = ReadinessHarness(BEHIND, other, replace(WHOLE, partition=2))
     assert stage.lack() == "catching up: 2 replicas here are not in sync yet, events-1 among them"
@@ -72,7 +72,7 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
 
 
 def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
-    """A busy node keeps its clients. After it was shut out it has to catch up again."""
+    """A ready node stays ready if a replica lags, but must catch up again after its session has lapsed."""
     stage = ReadinessHarness(WHOLE)
     assert stage.lack() == ""
     stage.show(BEHIND)
@@ -89,8 +89,8 @@ def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
         replace(BEHIND, adding=(3,)),
     ],
 )
-def test_nodes_do_not_wait_for_each_other(waits_for_others: PartitionState) -> None:
-    """Without a leader nothing can be copied, and a reassignment takes its time."""
+def test_readiness_ignores_leaderless_and_moving_partitions(waits_for_others: PartitionState) -> None:
+    """Readiness ignores leaderless partitions, partitions of other nodes, and replicas that a reassignment is adding."""
     assert ReadinessHarness(waits_for_others).lack() == ""
 
 

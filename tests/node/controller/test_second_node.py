@@ -1,4 +1,4 @@
-"""A process whose node id is in use is refused, now and at each later start. A replacement is not."""
+"""Tests that a process whose node id is already in use is refused, also at later starts."""
 
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -19,7 +19,10 @@ def check_of(node_id, directory, voter_port=1):
 
 @asynccontextmanager
 async def running(check, node_id, registered):
-    """Yields the port. `registered` has the ports of the brokers that the node knows."""
+    """Serve a node's duplicate-id check on loopback, and yield the port.
+
+    `registered` maps the ids of the brokers that the node knows to their ports.
+    """
     brokers = {node: SimpleNamespace(peer=SimpleNamespace(host="127.0.0.1", port=port)) for node, port in registered.items()}
     peers = GrpcPeers(cluster_id="c", node_id=node_id)
     check.serve(peers, SimpleNamespace(image=SimpleNamespace(broker=brokers.get)))

@@ -1,4 +1,4 @@
-"""How the active controller answers other nodes, and how it learns that a process is gone."""
+"""Tests of how `ControllerServer` responds to other nodes and detects dead processes."""
 
 import asyncio
 
@@ -10,13 +10,13 @@ from quorumlog.node.controller.answers import METHOD, SESSION, CommittedReply, N
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import turns
 from tests.metadata.given import broker_record, image_of
-from tests.node.controller.server_harness import REQUEST, Served, served
+from tests.node.controller.server_harness import REQUEST, ControllerServerHarness, run_with_server
 
 
-def test_every_question_gets_an_answer_of_its_kind() -> None:
-    """A reply, a refusal, a pointer to the controller, and a refusal for what is no question."""
+def test_the_server_returns_replies_refusals_and_redirects() -> None:
+    """The server forwards the controller's reply, refusal or redirect, and refuses a malformed request."""
 
-    async def play(made: Served) -> None:
+    async def play(made: ControllerServerHarness) -> None:
         async def ask(data: bytes) -> CommittedReply:
             return read_answer(await made.broker.call(1, METHOD, data, 1.0))
 
@@ -32,13 +32,13 @@ def test_every_question_gets_an_answer_of_its_kind() -> None:
             await ask(encode_request(REQUEST))
         assert elsewhere.value.hint == 3
 
-    served(play)
+    run_with_server(play)
 
 
 def test_a_session_whose_process_dies_is_fenced_at_once() -> None:
-    """The stream ends and the port refuses: there is nothing to wait for."""
+    """A broker is reported dead at once if its session stream ends and its port refuses connections."""
 
-    async def play(made: Served) -> None:
+    async def play(made: ControllerServerHarness) -> None:
         stream = await made.broker.connect(1, SESSION, 1.0)
         await stream.send([encode_request(REQUEST)])
         assert read_answer(await stream.receive()) == CommittedReply(Done(), 4)
@@ -46,13 +46,13 @@ def test_a_session_whose_process_dies_is_fenced_at_once() -> None:
         await asyncio.sleep(0.2)
         assert made.controller.gone == [2]
 
-    served(play)
+    run_with_server(play)
 
 
-def test_a_session_that_ends_is_not_a_death() -> None:
-    """The process answers still, or is back on another stream: the session timeout decides."""
+def test_a_closed_session_stream_does_not_fence_a_reachable_broker() -> None:
+    """A broker whose session stream closes is not reported dead while its process is reachable."""
 
-    async def play(made: Served) -> None:
+    async def play(made: ControllerServerHarness) -> None:
         first = await made.broker.connect(1, SESSION, 1.0)
         await first.close()
         await asyncio.sleep(0.3)
@@ -63,13 +63,13 @@ def test_a_session_that_ends_is_not_a_death() -> None:
         assert made.controller.gone == []
         await third.close()
 
-    served(play)
+    run_with_server(play)
 
 
-def test_a_new_controller_looks_for_those_who_are_silent() -> None:
-    """Brokers that the image counts as live, without a session here: those whose port refuses are fenced at once."""
+def test_a_new_controller_probes_brokers_without_a_session() -> None:
+    """A new controller probes live brokers that have no session, and reports those whose port refuses as dead."""
 
-    async def play(made: Served) -> None:
+    async def play(made: ControllerServerHarness) -> None:
         made.cluster.publish(image_of([1, 2, 3, broker_record(4, 4, fenced=True)]), None)
         made.network.peers(3)
         stream = await made.broker.connect(1, SESSION, 1.0)
@@ -79,4 +79,4 @@ def test_a_new_controller_looks_for_those_who_are_silent() -> None:
         assert made.controller.gone == [3]
         await stream.close()
 
-    served(play)
+    run_with_server(play)

@@ -1,4 +1,4 @@
-"""Topics that are created because somebody asked for them."""
+"""Tests of `TopicAutoCreator`, which creates topics at their first use."""
 
 import asyncio
 from types import SimpleNamespace
@@ -12,7 +12,7 @@ from tests.fakes.virtual_time import run
 
 
 class Controller:
-    """Answers when it is let, or refuses."""
+    """A fake controller that records CreateTopics requests, and replies or refuses once `answers` is set."""
 
     def __init__(self, refusal: ErrorCode | None = None) -> None:
         self.asked: list[list[str]] = []
@@ -27,73 +27,73 @@ class Controller:
         return CreateTopicsReply(())
 
 
-def first_uses(controller: Controller, fatal: list[BaseException], under_way_max: int = 10) -> TopicAutoCreator:
+def make_auto_creator(controller: Controller, fatal: list[BaseException], under_way_max: int = 10) -> TopicAutoCreator:
     link: Any = SimpleNamespace(request=controller.request)
     return TopicAutoCreator(link, Tasks(fatal.append), under_way_max=under_way_max)
 
 
-async def ask(uses: TopicAutoCreator, *names: str) -> None:
-    """Returns when the question has gone to the controller, and its answer has come if it has one."""
+async def request_topics(uses: TopicAutoCreator, *names: str) -> None:
+    """Request the auto-creation of the topics, and let the event loop deliver the request and any ready reply."""
     uses.create(NewTopic(name) for name in names)
     for _ in range(3):
         await asyncio.sleep(0)
 
 
-def test_each_topic_is_asked_for_once_at_a_time() -> None:
-    """Many clients ask for the same topic until it is there; when it is gone again, its next use creates it again."""
+def test_a_topic_has_at_most_one_pending_creation() -> None:
+    """A topic is not requested again while its creation is pending, but can be requested again afterwards."""
 
     async def main() -> None:
         controller = Controller()
-        uses = first_uses(controller, [])
-        await ask(uses, "a", "b")
-        await ask(uses, "b", "c")
-        await ask(uses, "a")
+        uses = make_auto_creator(controller, [])
+        await request_topics(uses, "a", "b")
+        await request_topics(uses, "b", "c")
+        await request_topics(uses, "a")
         assert controller.asked == [["a", "b"], ["c"]]
         controller.answers.set()
-        await ask(uses)
-        await ask(uses, "a")
+        await request_topics(uses)
+        await request_topics(uses, "a")
         assert controller.asked == [["a", "b"], ["c"], ["a"]]
 
     run(main())
 
 
 def test_a_name_that_a_client_repeats_counts_once() -> None:
-    """A Metadata request can name a topic twice. This stopped the node."""
+    """A topic that a Metadata request names twice is requested once, and causes no fatal error."""
 
     async def main() -> None:
         fatal: list[BaseException] = []
         controller = Controller()
         controller.answers.set()
-        await ask(first_uses(controller, fatal), "a", "a", "b")
+        await request_topics(make_auto_creator(controller, fatal), "a", "a", "b")
         assert controller.asked == [["a", "b"]]
         assert fatal == []
 
     run(main())
 
 
-def test_no_more_are_under_way_than_there_is_room_for() -> None:
-    """Those that were too many are asked for again by their clients."""
+def test_the_number_of_pending_creations_is_limited() -> None:
+    """Topics beyond the limit of pending creations are dropped, because their clients will retry."""
 
     async def main() -> None:
         controller = Controller()
-        uses = first_uses(controller, [], under_way_max=3)
-        await ask(uses, "a", "b")
-        await ask(uses, "c", "d")
-        await ask(uses, "e")
+        uses = make_auto_creator(controller, [], under_way_max=3)
+        await request_topics(uses, "a", "b")
+        await request_topics(uses, "c", "d")
+        await request_topics(uses, "e")
         assert controller.asked == [["a", "b"], ["c"]]
 
     run(main())
 
 
-def test_a_refusal_harms_nobody() -> None:
-    """The topic may be asked for again; a node goes on."""
+def test_a_refused_creation_can_be_retried() -> None:
+    """A refused auto-creation is not fatal for the node, and the topic can be requested again."""
 
     async def main() -> None:
         controller, fatal = Controller(ErrorCode.invalid_replication_factor), list[BaseException]()
         controller.answers.set()
-        uses = first_uses(controller, fatal)
-        await ask(uses, "a")
-        await ask(uses, "a")
+        uses = make_auto_creator(controller, fatal)
+        await request_topics(uses, "a")
+        await request_topics(uses, "a")
         assert (controller.asked, fatal) == ([["a"], ["a"]], [])
 
     run(main())

@@ -1,4 +1,4 @@
-"""Where voters are that the configuration does not name, and the message that changes voters."""
+"""Tests of how nodes discover the addresses of voters, and of the encoding of voter changes."""
 
 import asyncio
 import random
@@ -27,7 +27,7 @@ from tests.fakes.virtual_time import run
 
 
 def image(**ports: int) -> Any:
-    """Brokers by name: n2=5 is node 2 at port 5."""
+    """Build a stub image with the brokers' peer ports: `n2=5` puts node 2 at port 5."""
     return SimpleNamespace(
         brokers={
             int(name[1:]): SimpleNamespace(peer=SimpleNamespace(host="h", port=port), fenced=True) for name, port in ports.items()
@@ -35,18 +35,18 @@ def image(**ports: int) -> Any:
     )
 
 
-class Net:
-    """Where nodes listen, and the addresses at which others look for them."""
+class FakeNetwork:
+    """A fake network that holds the real port and the call handler of each node."""
 
     def __init__(self, **ports: int) -> None:
         self.ports = {int(name[1:]): port for name, port in ports.items()}
         self.handlers: dict[int, CallHandler] = {}
 
 
-class Looking(dict[int, int]):
-    """A `Peers` as far as addresses go: the port at which one node looks for each other."""
+class FakePeers(dict[int, int]):
+    """A fake `Peers` that maps each node id to the port at which this node tries to reach it."""
 
-    def __init__(self, net: Net, node_id: int) -> None:
+    def __init__(self, net: FakeNetwork, node_id: int) -> None:
         self._net, self._node_id = net, node_id
 
     def set_address(self, node_id: int, _host: str, port: int) -> None:
@@ -75,10 +75,10 @@ class Looking(dict[int, int]):
 
 
 class SearchingNode:
-    """One node, which is configured to look for the voters at the given ports."""
+    """A harness with one node's `VoterAddresses`, configured with the given ports of the voters."""
 
-    def __init__(self, net: Net, node_id: int, **configured: int) -> None:
-        self.looks = Looking(net, node_id)
+    def __init__(self, net: FakeNetwork, node_id: int, **configured: int) -> None:
+        self.looks = FakePeers(net, node_id)
         self.found: list[tuple[int, ...]] = []
         self.registered: list[str] = []
         addresses = {int(name[1:]): Address("h", port) for name, port in configured.items()}
@@ -102,8 +102,8 @@ class SearchingNode:
         self.addresses.find_voters(tasks, self.looks.reaches, lambda: self.leader, register, lambda: self.is_log_current)
 
 
-def let(seconds: float, *places: SearchingNode) -> None:
-    """Let these nodes search for so long. None of them stops."""
+def run_search(seconds: float, *places: SearchingNode) -> None:
+    """Run the nodes' search for voters for some virtual seconds, and check that no fatal error occurs."""
     fatal: list[BaseException] = []
 
     async def main() -> None:
@@ -118,8 +118,8 @@ def let(seconds: float, *places: SearchingNode) -> None:
 
 
 def test_the_log_says_where_a_voter_is_and_the_image_where_others_are() -> None:
-    """An image from a snapshot can be older than the move of a voter. The log is not: it elects the leader."""
-    place = SearchingNode(Net(n1=1), 1, n1=1, n2=2)
+    """A voter's address comes from the Raft log, since the image may be older. Other addresses come from the image."""
+    place = SearchingNode(FakeNetwork(n1=1), 1, n1=1, n2=2)
     place.addresses.on_image(image(), image(n1=1, n2=8, n3=3), None)
     assert place.looks == {1: 1, 2: 2, 3: 3}
     place.addresses.on_voters((1, 2, 3), {2: "h:9", 3: "h:4"})
@@ -130,33 +130,36 @@ def test_the_log_says_where_a_voter_is_and_the_image_where_others_are() -> None:
 
 
 def test_a_moved_voter_is_found_by_its_registration_while_there_is_a_leader() -> None:
-    """Its first move can be missing in the log. Without a leader, the image can be older than the configuration."""
-    place = SearchingNode(Net(n1=1, n2=9, n3=3), 1, n1=1, n2=2, n3=3)
+    """While there is a leader, a node tries an unreachable voter at the address of its broker registration.
+
+    The log may lack the voter's first move. Without a leader, the image may be older than the configuration.
+    """
+    place = SearchingNode(FakeNetwork(n1=1, n2=9, n3=3), 1, n1=1, n2=2, n3=3)
     place.addresses.on_image(image(), image(n1=1, n2=9, n3=3), None)
     assert place.looks == {1: 1, 2: 2, 3: 3}
     place.leader = 3
-    let(1.0, place)
+    run_search(1.0, place)
     assert place.looks == {1: 1, 2: 9, 3: 3}
 
 
 def test_a_node_requests_the_voters_from_one_that_has_sent_its_address() -> None:
-    """The only configured voter has moved. The leader is another one, which this node does not know from before."""
-    net = Net(n1=9, n2=2, n3=3)
+    """A node whose only configured voter has moved learns all voters from an unknown leader that contacts it."""
+    net = FakeNetwork(n1=9, n2=2, n3=3)
     moved, leader, lost = SearchingNode(net, 1, n1=1), SearchingNode(net, 2, n1=9), SearchingNode(net, 3, n1=1)
     for place in (moved, leader):
         place.addresses.on_voters((1, 2), {1: "h:9", 2: "h:2"})
     leader.leader = 2
     leader.addresses.on_image(image(), image(n3=3), None)
-    let(2.0, leader, lost)
+    run_search(2.0, leader, lost)
     assert lost.looks == {1: 9, 2: 2}
     assert lost.found[-1] == (1, 2)
 
 
 def test_the_address_at_which_a_node_responds_stays() -> None:
-    """The search may have tried the next one while this connection was under way."""
+    """A successful connection keeps its address, even if the search has moved to another address meanwhile."""
 
     async def main() -> None:
-        place = SearchingNode(Net(n1=1, n2=9), 1, n1=1, n2=2)
+        place = SearchingNode(FakeNetwork(n1=1, n2=9), 1, n1=1, n2=2)
         place.addresses.on_image(image(), image(n2=9), None)
         place.addresses._use_another(2, is_lost=True)
         assert place.looks[2] == 9
@@ -170,86 +173,89 @@ def test_the_address_at_which_a_node_responds_stays() -> None:
 
 
 def test_a_learner_finds_the_voters_through_one_that_is_configured() -> None:
-    """The leader may be one that was added later. Of the configured ones, the first does not answer."""
-    net = Net(n1=1, n2=5, n4=4)
+    """A learner discovers voters that were added later through any configured voter that responds."""
+    net = FakeNetwork(n1=1, n2=5, n4=4)
     present, learner = SearchingNode(net, 1, n1=1), SearchingNode(net, 4, n1=1, n9=9)
     present.addresses.on_voters((1, 2), {2: "h:5"})
-    let(1, learner)
+    run_search(1, learner)
     learner.leader = 2
-    let(1, learner)
+    run_search(1, learner)
     assert learner.found == [(1, 9), (1, 2, 9), (1, 9)], "it adds those that it finds, until there is a leader"
     assert learner.looks[2] == 5
 
 
 def test_a_voter_that_has_moved_is_found_and_registers_its_address() -> None:
-    """Nothing but its own configuration has the new address. It tells the others, and has it written into the log once."""
-    net = Net(n1=1, n2=2, n3=33)
+    """A voter with a new address announces it to the other voters, and registers it in the log once."""
+    net = FakeNetwork(n1=1, n2=2, n3=33)
     others = [SearchingNode(net, node, n1=1, n2=2, n3=3) for node in (1, 2)]
     moved = SearchingNode(net, 3, n1=1, n2=2, n3=3)
-    let(3, moved)
+    run_search(3, moved)
     assert [other.looks[3] for other in others] == [33, 33]
     moved.leader = 1
-    let(3, moved)
+    run_search(3, moved)
     assert moved.registered == ["h:33"]
 
 
 def test_a_voter_registers_its_address_again_after_a_refusal() -> None:
-    voter = SearchingNode(Net(n1=1, n2=2), 2, n1=1, n2=2)
+    voter = SearchingNode(FakeNetwork(n1=1, n2=2), 2, n1=1, n2=2)
     voter.addresses.on_voters((1, 2), {2: "other:2"})
     voter.leader, voter.refusals = 1, 2
-    let(5, voter)
+    run_search(5, voter)
     assert voter.registered == ["h:2"]
 
 
 def test_a_voter_corrects_an_address_that_was_logged_while_it_was_down() -> None:
-    voter = SearchingNode(Net(n1=1, n2=2), 2, n1=1, n2=2)
+    voter = SearchingNode(FakeNetwork(n1=1, n2=2), 2, n1=1, n2=2)
     voter.leader, voter.is_log_current = 1, False
-    let(2, voter)
+    run_search(2, voter)
     voter.addresses.on_voters((1, 2), {2: "other:2"})
     voter.is_log_current = True
-    let(2, voter)
+    run_search(2, voter)
     assert voter.registered == ["h:2"]
 
 
 def test_a_leader_that_has_moved_is_found() -> None:
-    """The only voter needs no other node, and the others look for it in vain."""
-    net = Net(n1=11, n2=2)
+    """A sole voter with a new address announces it to the observers, which could not find it otherwise."""
+    net = FakeNetwork(n1=11, n2=2)
     moved, observer = SearchingNode(net, 1, n1=1), SearchingNode(net, 2, n1=1)
     moved.addresses.on_image(image(), image(n1=1, n2=2), None)
     moved.looks[1], moved.leader = 11, 1
-    let(2, moved)
+    run_search(2, moved)
     assert (observer.looks[1], moved.registered) == (11, ["h:11"])
 
 
 def test_a_voter_without_an_address_in_the_log_registers_its_own() -> None:
-    """It was added when the cluster had level 1, and only its own configuration has its address. The log takes it at level 2."""
-    net = Net(n1=1, n2=2)
+    """A voter whose address is not in the log registers it once the cluster's level supports addresses."""
+    net = FakeNetwork(n1=1, n2=2)
     _present, added = SearchingNode(net, 1, n1=1), SearchingNode(net, 2, n1=1)
     added.addresses.on_voters((1, 2), {})
     added.leader, added.level = 1, ADDRESSES - 1
-    let(2, added)
+    run_search(2, added)
     assert added.registered == []
     added.level = ADDRESSES
-    let(5, added)
+    run_search(5, added)
     assert added.registered == ["h:2"]
 
 
 def test_addresses_that_version_0_1_has_kept_are_used() -> None:
-    """Of voters that were added, until the log has them: after a power failure, no other node may be able to name them."""
+    """Voter addresses that version 0.1 saved in the store are used until the log has them.
+
+    After a power failure, no other node may be able to provide them.
+    """
     store = SimStore(random.Random(1))
     assert read_legacy_addresses(store) == {}
     batch = WriteBatch()
     batch.put(b"node/voter-addresses", b'{"3": ["h", 3]}')
     store.write(batch)
-    looks = Looking(Net(n2=2, n3=3), 2)
+    looks = FakePeers(FakeNetwork(n2=2, n3=3), 2)
     VoterAddresses(2, Address("h", 2), {1: Address("h", 1)}, looks, read_legacy_addresses(store)).start()  # type: ignore[arg-type]
     assert looks == {1: 1, 3: 3}
 
 
 @pytest.mark.parametrize("answer", [b"", b"[]", b"7", b'{"2": 7}', b'{"2": [7]}', b'{"2": [null, "x"]}', b'{"x": ["h", 2]}'])
-def test_an_answer_without_addresses_is_none(answer: bytes) -> None:
-    """The next node may know more."""
-    net = Net(n1=1, n2=2, n3=3)
+def test_a_malformed_address_response_is_ignored(answer: bytes) -> None:
+    """A malformed response to a request for voter addresses is ignored."""
+    net = FakeNetwork(n1=1, n2=2, n3=3)
     place = SearchingNode(net, 3, n1=1, n2=22)
     SearchingNode(net, 2, n2=2)
 
@@ -257,23 +263,23 @@ def test_an_answer_without_addresses_is_none(answer: bytes) -> None:
         return answer
 
     net.handlers[1] = babble
-    let(1, place)
+    run_search(1, place)
     assert place.looks == {1: 1, 2: 22}
 
 
 def test_all_nodes_can_move_at_once_by_their_configurations() -> None:
-    """The log names the addresses from before. Without a leader, the others are tried, too."""
-    net = Net(n1=11, n2=22, n3=33)
+    """If all addresses in the log are outdated, the voters find each other at their configured addresses."""
+    net = FakeNetwork(n1=11, n2=22, n3=33)
     places = [SearchingNode(net, node, n1=11, n2=22, n3=33) for node in net.ports]
     for place in places:
         place.addresses.on_voters((1, 2, 3), {1: "h:1", 2: "h:2", 3: "h:3"})
-    let(5, *places)
+    run_search(5, *places)
     assert all(place.looks.reaches(node) for place in places for node in net.ports if node != place.addresses._node_id)
 
 
 def test_an_address_where_the_voter_does_not_respond_is_not_taken() -> None:
-    """A typing error would take it out of the quorum."""
-    place = SearchingNode(Net(n1=1, n2=22), 1, n1=1, n2=2)
+    """A voter's new address is refused unless the voter responds there, since a typo would cut it off."""
+    place = SearchingNode(FakeNetwork(n1=1, n2=22), 1, n1=1, n2=2)
     assert "nothing listens there" in str(asyncio.run(place.addresses.probe(2, "h:3")))
     assert "expected host:port" in str(asyncio.run(place.addresses.probe(2, "h")))
     assert place.looks[2] == 2
@@ -285,8 +291,8 @@ def test_an_address_where_the_voter_does_not_respond_is_not_taken() -> None:
 
 
 def test_a_voter_keeps_its_address_if_the_probe_of_another_is_cancelled() -> None:
-    """As when the client goes away."""
-    place = SearchingNode(Net(n1=1, n2=2), 1, n1=1, n2=2)
+    """Cancelling the probe of a new address, as when the client disconnects, leaves the old address in use."""
+    place = SearchingNode(FakeNetwork(n1=1, n2=2), 1, n1=1, n2=2)
 
     async def hang(*_: object) -> None:
         await asyncio.sleep(60)
@@ -302,7 +308,7 @@ def test_a_voter_keeps_its_address_if_the_probe_of_another_is_cancelled() -> Non
 
 
 @pytest.mark.parametrize("change", [AddVoter(4, "s"), RemoveVoter(3), UpdateVoter(3, "s", "h:1"), UpdateVoter(3, "", "h:1")])
-def test_a_change_arrives_as_it_was_sent(change: VoterChange) -> None:
+def test_a_voter_change_round_trips(change: VoterChange) -> None:
     assert read_change(encode_change(change, 1.5)) == (change, 1.5)
     with pytest.raises(PeerGone):
         read_change(b"\x07" + bytes(8))
@@ -317,20 +323,23 @@ def test_an_outcome_arrives_with_its_reason() -> None:
 
 
 def test_a_voter_that_moved_and_was_removed_is_found_by_one_that_still_counts_it() -> None:
-    """Node 2 lacks the removal, and cannot be elected alone. Node 1 has it, so its answers do not name node 3."""
-    net = Net(n1=1, n2=2, n3=33)
+    """A removed voter with a new address is found by a voter whose log lacks the removal.
+
+    Node 2 lacks the removal, and cannot be elected alone. Node 1 has it, so its answers do not name node 3.
+    """
+    net = FakeNetwork(n1=1, n2=2, n3=33)
     one, two, three = (SearchingNode(net, node_id, n1=1, n2=2, n3=3) for node_id in (1, 2, 3))
     for place, voters in ((one, [2]), (two, [2, 3]), (three, [2])):
         place.addresses.on_voters(voters, {})
-    let(5, one, two, three)
+    run_search(5, one, two, three)
     assert two.looks[3] == 33
 
 
 def test_a_learner_that_became_a_voter_while_it_moved_announces_its_address_to_all():
-    """Its own log lacks the change, and only the leader, which is not the first voter, can send it."""
-    net = Net(n1=1, n2=22, n3=3)
+    """A moved learner that does not know of its promotion announces its address to all voters, not just the first."""
+    net = FakeNetwork(n1=1, n2=22, n3=3)
     one, two, three = (SearchingNode(net, node_id, n1=1, n3=3) for node_id in (1, 2, 3))
     for place in (one, three):
         place.addresses.on_voters([1, 2, 3], {2: "h:2"})
-    let(3, two)
+    run_search(3, two)
     assert three.looks[2] == 22

@@ -1,4 +1,4 @@
-"""Streams between a voter and a learner, which may have two of them for a while."""
+"""Tests of the Raft link between a voter and a learner that briefly has two streams."""
 
 import asyncio
 from types import SimpleNamespace
@@ -22,7 +22,7 @@ async def listen(stream: PeerStream) -> None:
 
 
 def test_a_learner_is_served_as_long_as_one_of_its_streams_lives() -> None:
-    """An attempt that the learner has given up can arrive after the one that succeeded, and ends at once."""
+    """A voter keeps sending to a learner when an abandoned second stream closes, until the last stream ends."""
 
     async def main() -> None:
         network, fatal = SimNetwork(), list[BaseException]()

@@ -1,4 +1,4 @@
-"""Tests of the group coordinator's shell: real partitions on a simulated disk, virtual time, and a follower moved by hand."""
+"""Tests of `GroupCoordinator` with real partitions on a simulated disk, virtual time, and a scripted follower."""
 
 import asyncio
 import random
@@ -47,7 +47,7 @@ NODES = (1, 2)
 
 
 class InlineWorker:
-    """Syncs at once: when a record counts as stored is up to the follower here."""
+    """A flush worker that runs jobs immediately, so that commits depend only on the scripted follower."""
 
     async def run(self, work: Callable[[], T]) -> T:
         return work()
@@ -57,7 +57,7 @@ class InlineWorker:
 
 
 class GroupCoordinatorHarness:
-    """Node 1, which leads both partitions of the offsets topic; node 2 follows, and has what `follow` says."""
+    """A harness with a `GroupCoordinator` on node 1, whose follower acknowledges records only on `follow`."""
 
     def __init__(self) -> None:
         rng, clock = random.Random(1), LoopClock()
@@ -97,7 +97,7 @@ class GroupCoordinatorHarness:
         topics: tuple[str, ...] = ("t",),
         topic_id: UUID = TOPIC_ID,
     ) -> None:
-        """The next image."""
+        """Publish a new image with this leader and ISR for both partitions of the offsets topic."""
         self.epoch += not same_epoch
         old = self.cluster.image
         broker = Broker(1, 7, INCARNATION, UUID(int=20), PLACE, PLACE, None, fenced=False, in_shutdown=False)
@@ -124,7 +124,7 @@ class GroupCoordinatorHarness:
         return self.replicas.partitions[TopicPartition(OFFSETS_TOPIC, index)]
 
     async def follow(self, group: str = GROUP) -> None:
-        """The follower has all that there is now."""
+        """Make the follower acknowledge all records of the group's offsets partition."""
         partition = self.partition(group)
         await turns()
         end, epoch = partition.log_end_offset, partition.leader_epoch
@@ -134,14 +134,14 @@ class GroupCoordinatorHarness:
         await turns()
 
     def commit(self, offset: int, group: str = GROUP) -> Answer:
-        one = SimpleNamespace(partition_index=0, committed_offset=offset, committed_leader_epoch=-1, committed_metadata="")
+        partition = SimpleNamespace(partition_index=0, committed_offset=offset, committed_leader_epoch=-1, committed_metadata="")
         message = SimpleNamespace(
             group_id=group,
             generation_id_or_member_epoch=-1,
             member_id="",
             group_instance_id=None,
             retention_time_ms=-1,
-            topics=[SimpleNamespace(name="t", partitions=[one])],
+            topics=[SimpleNamespace(name="t", partitions=[partition])],
         )
         return self.coordinator.submit(
             group, lambda shard, waiter: shard.commit(_request(waiter, 8, message), self.clock.now(), self.clock.wall_ms())
@@ -170,7 +170,7 @@ class GroupCoordinatorHarness:
         )
 
     def beat(self, epoch: int, member_id: str = "m", group: str = GROUP) -> Answer:
-        """Of a member of KIP-848."""
+        """Submit a ConsumerGroupHeartbeat (KIP-848), and return the future of its response."""
         message = SimpleNamespace(
             group_id=group,
             member_id=member_id,
@@ -198,21 +198,21 @@ def _request(waiter: Waiter, version: int, message: Any) -> GroupRequest:
     return GroupRequest(waiter, version, message, "client", "/10.0.0.1")
 
 
-def staged(scene: Callable[[GroupCoordinatorHarness], Coroutine[Any, Any, None]]) -> None:
-    """The scene on a node that has loaded its shards."""
+def run_scenario(scene: Callable[[GroupCoordinatorHarness], Coroutine[Any, Any, None]]) -> None:
+    """Run an async scenario against a new group coordinator that has loaded its shards."""
 
     async def play() -> None:
-        stage = GroupCoordinatorHarness()
-        stage.show()
+        harness = GroupCoordinatorHarness()
+        harness.show()
         await turns()
-        await scene(stage)
-        await stage.close()
+        await scene(harness)
+        await harness.close()
 
     run(play())
 
 
-async def told(answer: Answer) -> str | Body:
-    """The name of the refusal, or the body; "waits" if there is none yet."""
+async def outcome_of(answer: Answer) -> str | Body:
+    """Return the response's body, the name of its error code, or "waits" if the response is still pending."""
     await turns()
     if not answer.done():
         return "waits"
@@ -221,8 +221,8 @@ async def told(answer: Answer) -> str | Body:
 
 
 async def fetched(stage: GroupCoordinatorHarness, group: str = GROUP) -> int | str:
-    """The committed offset, or why there is none."""
-    body = await told(stage.fetch(group))
+    """Return the group's committed offset (-1 if there is none), the name of the error code, or "waits"."""
+    body = await outcome_of(stage.fetch(group))
     if isinstance(body, str):
         return body
     return int(body["topics"][0]["partitions"][0]["committed_offset"]) if body["topics"] else -1
@@ -237,49 +237,49 @@ COMMITTED = {"topics": [{"name": "t", "partitions": [{"partition_index": 0, "err
 def test_a_commit_is_answered_once_the_follower_has_it() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await stage.follow()
-        assert await told(answer) == COMMITTED
+        assert await outcome_of(answer) == COMMITTED
         assert await fetched(stage) == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_who_reads_what_is_not_committed_yet_waits_for_it() -> None:
+def test_an_offset_fetch_waits_until_the_offset_is_replicated() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         assert await fetched(stage) == -1
         stage.commit(5)
         answer = stage.fetch()
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await stage.follow()
-        assert cast(Body, await told(answer))["topics"][0]["partitions"][0]["committed_offset"] == 5
+        assert cast(Body, await outcome_of(answer))["topics"][0]["partitions"][0]["committed_offset"] == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_refusal_waits_for_what_it_saw() -> None:
+def test_a_refusal_waits_until_the_state_it_depends_on_is_committed() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
         stage.coordinator.submit(GROUP, lambda shard, waiter: shard.delete_group(GROUP, waiter))
         refusal = stage.coordinator.submit(GROUP, lambda shard, waiter: shard.delete_group(GROUP, waiter))
-        assert await told(refusal) == "waits"
+        assert await outcome_of(refusal) == "waits"
         await stage.follow()
-        assert await told(refusal) == "group_id_not_found"
+        assert await outcome_of(refusal) == "group_id_not_found"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_what_is_not_committed_in_time_is_in_doubt() -> None:
+def test_a_commit_that_times_out_may_still_take_effect() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
         await asyncio.sleep(4.9)
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await asyncio.sleep(0.2)
-        assert await told(answer) == "coordinator_not_available"
+        assert await outcome_of(answer) == "coordinator_not_available"
         await stage.follow()
         assert await fetched(stage) == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
 # --- shards come and go
@@ -293,14 +293,14 @@ def test_a_group_is_refused_while_its_shard_is_loaded_and_has_all_after_it() -> 
         assert await fetched(stage) == "not_coordinator"
         stage.show(leader=1)
         answer = stage.commit(6)
-        assert await told(answer) == "coordinator_load_in_progress"
+        assert await outcome_of(answer) == "coordinator_load_in_progress"
         assert await fetched(stage) == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_a_new_coordinator_reads_what_is_above_the_high_watermark() -> None:
-    """A follower hears later of the high watermark than the client of its offset: the record may be committed already."""
+    """A new coordinator also loads records above its high watermark, which the old leader may have acknowledged."""
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
@@ -310,51 +310,51 @@ def test_a_new_coordinator_reads_what_is_above_the_high_watermark() -> None:
         stage.show(leader=1)
         await turns()  # the shard is loaded
         answer = stage.fetch()
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await stage.follow()
-        assert cast(Body, await told(answer))["topics"][0]["partitions"][0]["committed_offset"] == 6
+        assert cast(Body, await outcome_of(answer))["topics"][0]["partitions"][0]["committed_offset"] == 6
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_everybody_who_waits_is_told_when_the_leadership_is_lost() -> None:
+def test_pending_requests_get_not_coordinator_when_leadership_is_lost() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         first = stage.join()
         await stage.follow()
-        member_id = cast(Body, await told(first))["member_id"]
+        member_id = cast(Body, await outcome_of(first))["member_id"]
         parked = stage.join()  # until the first one joins anew
         commit = stage.commit(5, OTHER)
-        assert (await told(parked), await told(commit)) == ("waits", "waits")
+        assert (await outcome_of(parked), await outcome_of(commit)) == ("waits", "waits")
         stage.show(leader=2)
-        assert (await told(parked), await told(commit)) == ("not_coordinator", "not_coordinator")
-        assert await told(stage.join(member_id)) == "not_coordinator"
+        assert (await outcome_of(parked), await outcome_of(commit)) == ("not_coordinator", "not_coordinator")
+        assert await outcome_of(stage.join(member_id)) == "not_coordinator"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_everybody_who_waits_is_told_when_the_node_stops() -> None:
+def test_pending_requests_get_not_coordinator_when_the_node_stops() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         commit = stage.commit(5)
         stage.coordinator.close()
-        assert await told(commit) == "not_coordinator"
+        assert await outcome_of(commit) == "not_coordinator"
         assert await fetched(stage) == "not_coordinator"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_leader_that_leads_on_in_another_epoch_forgets_nobody() -> None:
+def test_pending_requests_survive_a_new_epoch_of_the_same_leader() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         answer = stage.commit(5)
         stage.show(leader=1)
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await stage.follow()
-        assert await told(answer) == COMMITTED
+        assert await outcome_of(answer) == COMMITTED
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_a_decision_that_cannot_be_logged_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    """In doubt, drop and reload: what was decided before the failed append is in the state, and may not stay."""
+    """If an append fails, the coordinator reloads the shard from its log, which discards the unlogged change."""
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
@@ -362,17 +362,17 @@ def test_a_decision_that_cannot_be_logged_is_forgotten(monkeypatch: pytest.Monke
         waiting = stage.commit(6)
         with monkeypatch.context() as patched:
             patched.setattr(Appender, "append", _refuse_append)
-            assert await told(stage.commit(7)) == "not_coordinator"
-        assert await told(waiting) == "not_coordinator"
-        assert await told(stage.commit(8)) == "coordinator_load_in_progress"
+            assert await outcome_of(stage.commit(7)) == "not_coordinator"
+        assert await outcome_of(waiting) == "not_coordinator"
+        assert await outcome_of(stage.commit(8)) == "coordinator_load_in_progress"
         assert await fetched(stage) == "waits"  # for the load
         await asyncio.sleep(1)
         answer = stage.fetch()
-        assert await told(answer) == "waits"  # the sixth is in the log: it may yet be committed
+        assert await outcome_of(answer) == "waits"  # the sixth is in the log: it may yet be committed
         await stage.follow()
         assert await fetched(stage) == 6
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def _refuse_append(*_: Any, **__: Any) -> None:
@@ -393,7 +393,7 @@ def test_a_shard_that_failed_by_a_bug_is_loaded_anew() -> None:
         await asyncio.sleep(1)
         assert await fetched(stage) == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_a_log_that_cannot_be_replayed_is_refused_and_the_others_are_served(caplog: pytest.LogCaptureFixture) -> None:
@@ -407,7 +407,7 @@ def test_a_log_that_cannot_be_replayed_is_refused_and_the_others_are_served(capl
         assert await fetched(stage, OTHER) == -1
         assert "cannot be replayed" in caplog.text
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_a_load_that_fails_after_the_leadership_has_moved_breaks_no_shard() -> None:
@@ -425,7 +425,7 @@ def test_a_load_that_fails_after_the_leadership_has_moved_breaks_no_shard() -> N
             await asyncio.sleep(2)
         assert [led.state for led in shards] == [ShardState.GONE, ShardState.GONE]
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_the_shard_that_is_asked_for_is_loaded_first() -> None:
@@ -444,7 +444,7 @@ def test_the_shard_that_is_asked_for_is_loaded_first() -> None:
             order += [index for index in serving if index not in order]
         assert order == [1, 0]
 
-    staged(scene)
+    run_scenario(scene)
 
 
 # --- what a shard needs
@@ -455,101 +455,110 @@ def test_nothing_is_decided_while_too_few_replicas_are_in_sync() -> None:
         stage.commit(5)
         await stage.follow()
         stage.show(isr=(1,), same_epoch=True)
-        assert await told(stage.commit(6)) == "coordinator_not_available"
+        assert await outcome_of(stage.commit(6)) == "coordinator_not_available"
         assert await fetched(stage) == 5
         stage.show(same_epoch=True)
         stage.commit(7)
         await stage.follow()
         assert await fetched(stage) == 7
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_deposed_leader_that_does_not_know_it_tells_no_old_offsets() -> None:
+def test_a_coordinator_with_a_stale_session_returns_no_offsets() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.is_fresh = False
         answer = stage.fetch()
-        assert await told(answer) == "waits"
+        assert await outcome_of(answer) == "waits"
         await asyncio.sleep(READ_WAIT_MAX_S + READ_PAUSE_S)
-        assert await told(answer) == "not_coordinator"
+        assert await outcome_of(answer) == "not_coordinator"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_who_asks_for_offsets_waits_until_the_leader_is_sure_of_itself() -> None:
-    """librdkafka asks once, and reads nothing ever after a refusal (its issue 5586)."""
+def test_an_offset_fetch_waits_for_a_fresh_session() -> None:
+    """OffsetFetch waits for a fresh broker session instead of failing at once.
+
+    librdkafka does not retry after an error, and then never consumes (its issue 5586).
+    """
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.is_fresh = False
         waiting = stage.fetch()
-        assert await told(waiting) == "waits"
+        assert await outcome_of(waiting) == "waits"
         stage.is_fresh = True
         await asyncio.sleep(READ_PAUSE_S)
-        assert await told(waiting) == {"group_id": GROUP, "topics": []}
+        assert await outcome_of(waiting) == {"group_id": GROUP, "topics": []}
         stage.is_fresh = False
         moved = stage.fetch()
         stage.show(leader=2)
         await asyncio.sleep(READ_PAUSE_S)
-        assert await told(moved) == "not_coordinator"
+        assert await outcome_of(moved) == "not_coordinator"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_record_that_no_batch_may_hold_costs_the_shard_and_is_not_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_record_reloads_the_shard_and_is_not_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         def too_large(shard: GroupShard, waiter: Waiter) -> ShardResult:
             return ShardResult((LogRecord(b"\0\2\0\1x", bytes(2 << 20)),))
 
-        assert await told(stage.coordinator.submit(GROUP, too_large)) == "unknown_server_error"
+        assert await outcome_of(stage.coordinator.submit(GROUP, too_large)) == "unknown_server_error"
         await asyncio.sleep(1)
         assert await fetched(stage) == -1
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_only_so_many_may_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_pending_replies_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorumlog.node.coordination.replies.WAITING_MAX", 2)
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         answers = [stage.commit(offset) for offset in range(3)]
-        assert [await told(answer) for answer in answers] == ["waits", "waits", "coordinator_not_available"]
+        assert [await outcome_of(answer) for answer in answers] == ["waits", "waits", "coordinator_not_available"]
         await stage.follow()
-        assert [await told(answer) for answer in answers[:2]] == [COMMITTED, COMMITTED]
+        assert [await outcome_of(answer) for answer in answers[:2]] == [COMMITTED, COMMITTED]
         assert await fetched(stage) == 1
 
-    staged(scene)
+    run_scenario(scene)
 
 
 # --- time and the cluster
 
 
 @pytest.mark.parametrize("comes_back", ["with a heartbeat", "by time alone"])
-def test_nobody_is_thrown_out_for_the_time_in_which_nothing_could_be_logged(comes_back: str) -> None:
-    """Heartbeats were refused for longer than a session lasts, and so was every other sign of life. In Apache Kafka they pass."""
+def test_sessions_do_not_expire_while_the_isr_is_too_small(comes_back: str) -> None:
+    """A member's session does not expire while the coordinator refuses heartbeats because the ISR is too small.
+
+    Apache Kafka accepts those heartbeats.
+    """
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         joined = stage.beat(0)
         await stage.follow()
-        epoch = cast(Body, await told(joined))["member_epoch"]
+        epoch = cast(Body, await outcome_of(joined))["member_epoch"]
         stage.show(isr=(1,), same_epoch=True)
         for _ in range(20):
             await asyncio.sleep(5)
-            assert await told(stage.beat(epoch)) == "coordinator_not_available"
+            assert await outcome_of(stage.beat(epoch)) == "coordinator_not_available"
         if comes_back == "by time alone":
             stage.show(same_epoch=True)
             await asyncio.sleep(5)
         else:
             stage.show(same_epoch=True)
-        assert cast(Body, await told(stage.beat(epoch)))["member_epoch"] == epoch
+        assert cast(Body, await outcome_of(stage.beat(epoch)))["member_epoch"] == epoch
         await asyncio.sleep(60)
         await stage.follow()
-        assert await told(stage.beat(epoch)) == "unknown_member_id"
+        assert await outcome_of(stage.beat(epoch)) == "unknown_member_id"
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_heartbeat_that_would_change_the_group_costs_no_shard_while_nothing_can_be_logged() -> None:
-    """Of a classic member in a group of KIP-848 that another has left. The shard goes on telling offsets."""
+def test_a_heartbeat_that_cannot_be_logged_does_not_unload_the_shard() -> None:
+    """While the ISR is too small, a heartbeat that needs a write is refused, and the shard still serves offsets.
+
+    The heartbeat comes from a classic member of a KIP-848 group that another member has left.
+    """
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.beat(0)
@@ -557,7 +566,7 @@ def test_a_heartbeat_that_would_change_the_group_costs_no_shard_while_nothing_ca
         joined = stage.join("c")  # as a classic member
         stage.beat(-1, "n")
         await stage.follow()
-        member = cast(Body, await told(joined))
+        member = cast(Body, await outcome_of(joined))
         stage.show(isr=(1,), same_epoch=True)
         message = SimpleNamespace(
             group_id=GROUP, member_id=member["member_id"], generation_id=member["generation_id"], group_instance_id=None
@@ -565,25 +574,25 @@ def test_a_heartbeat_that_would_change_the_group_costs_no_shard_while_nothing_ca
         answer = stage.coordinator.heartbeat(
             GROUP, lambda shard, waiter: shard.heartbeat(_request(waiter, 3, message), stage.clock.now())
         )
-        assert await told(answer) == "coordinator_not_available"
+        assert await outcome_of(answer) == "coordinator_not_available"
         assert await fetched(stage) == -1
 
-    staged(scene)
+    run_scenario(scene)
 
 
-def test_a_member_that_is_silent_leaves_by_time_alone() -> None:
+def test_a_silent_member_is_removed_by_the_timer() -> None:
     async def scene(stage: GroupCoordinatorHarness) -> None:
         first = stage.join()
         await stage.follow()
-        assert cast(Body, await told(first))["generation_id"] == 1
+        assert cast(Body, await outcome_of(first))["generation_id"] == 1
         end = stage.partition().log_end_offset
         await asyncio.sleep(30)
         assert stage.partition().log_end_offset > end
         await stage.follow()
-        (answer,) = [await told(one) for one in stage.coordinator.submit_to_all(_groups)[1:]]
+        (answer,) = [await outcome_of(one) for one in stage.coordinator.submit_to_all(_groups)[1:]]
         assert [(group["group_id"], group["group_state"]) for group in cast(Body, answer)["groups"]] == [(GROUP, "Empty")]
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def _groups(shard: GroupShard, waiter: Waiter) -> ShardResult:
@@ -602,7 +611,7 @@ def test_offsets_of_a_deleted_topic_go_also_when_nothing_could_be_logged_at_that
         await stage.follow()
         assert await fetched(stage) == -1
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_offsets_of_a_topic_that_is_deleted_and_created_again_during_the_load_go() -> None:
@@ -615,7 +624,7 @@ def test_offsets_of_a_topic_that_is_deleted_and_created_again_during_the_load_go
         await stage.follow()
         assert await fetched(stage) == -1
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_offsets_of_a_topic_that_is_created_again_go_also_if_the_first_append_fails() -> None:
@@ -628,11 +637,14 @@ def test_offsets_of_a_topic_that_is_created_again_go_also_if_the_first_append_fa
         await stage.follow()
         assert await fetched(stage) == -1
 
-    staged(scene)
+    run_scenario(scene)
 
 
 def test_a_new_coordinator_leaves_earlier_deletions_to_its_predecessor() -> None:
-    """One snapshot shows the new topic and the new leader. The log can already have offsets of that topic."""
+    """A new coordinator keeps a topic's offsets if the image that elects it also shows the topic recreated.
+
+    The log may already have offsets of the new topic.
+    """
 
     async def scene(stage: GroupCoordinatorHarness) -> None:
         stage.commit(5)
@@ -642,7 +654,7 @@ def test_a_new_coordinator_leaves_earlier_deletions_to_its_predecessor() -> None
         await stage.follow()
         assert await fetched(stage) == 5
 
-    staged(scene)
+    run_scenario(scene)
 
 
 # --- where a group belongs
@@ -653,13 +665,16 @@ def test_a_new_coordinator_leaves_earlier_deletions_to_its_predecessor() -> None
     [("", 0), ("Aa", 2112 % 50), ("BB", 2112 % 50), ("polygenelubricants", 0), ("\U0001f600", 49), ("test", 48)],
 )
 def test_a_group_belongs_where_kafka_puts_it(group_id: str, index: int) -> None:
-    """Java's hash of "polygenelubricants" is the least number of 32 bits, which has no positive; of "test" it is 3556498."""
+    """A group id maps to the same offsets partition as in Kafka.
+
+    Java's hash of "polygenelubricants" is the least number of 32 bits, which has no positive; of "test" it is 3556498.
+    """
     states = {number: PartitionState(OFFSETS_ID, number, (1,), (1,), (), 1, 0, 0) for number in range(50)}
     image = Image("c", topics=PersistentMap({OFFSETS_TOPIC: Topic(OFFSETS_TOPIC, OFFSETS_ID, PersistentMap(states))}))
     assert partition_of(group_id, image, OFFSETS_TOPIC) == index
 
 
-def test_there_is_no_place_without_the_topic() -> None:
+def test_a_group_has_no_partition_without_the_offsets_topic() -> None:
     assert partition_of("g", Image("c"), OFFSETS_TOPIC) is None
 
 
@@ -667,7 +682,7 @@ def test_there_is_no_place_without_the_topic() -> None:
 
 
 def replayed(buffers: list[bytes]) -> list[LogRecord]:
-    """What a shard that is loaded gets to see."""
+    """Return the records that a loading shard would replay from these batches."""
     seen: list[LogRecord] = []
     shard = SimpleNamespace(replay=lambda key, value: seen.append(LogRecord(key, value)))
     replay_batches(buffers, cast(Any, shard))
@@ -683,7 +698,7 @@ def test_records_come_back_from_as_many_batches_as_they_need() -> None:
     assert replayed([b"".join(batches)]) == records
 
 
-def test_no_batch_is_made_of_nothing() -> None:
+def test_no_records_produce_no_batches() -> None:
     assert list(batches_of([], wall_ms=7, bytes_max=400)) == []
 
 
@@ -701,4 +716,4 @@ def test_a_shard_is_loaded_from_a_cold_disk_by_another_thread() -> None:
         await stage.follow()
         assert (await fetched(stage), disk.cold_read_count) == (5, 0)
 
-    staged(scene)
+    run_scenario(scene)

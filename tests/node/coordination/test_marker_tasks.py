@@ -1,4 +1,4 @@
-"""A pause of the markers waits for those under way, ends by itself, and cannot be repeated at once."""
+"""Tests of pausing the tasks that write transaction markers."""
 
 import asyncio
 
@@ -10,7 +10,7 @@ from tests.node.cluster import on_nodes
 
 
 @on_nodes(1)
-async def test_a_pause_whose_node_never_resumes_it_ends_and_is_followed_by_a_rest(cluster):
+async def test_a_pause_times_out_and_cannot_be_repeated_at_once(cluster):
     tasks = cluster[1].node.services.transactions.marker_tasks
     written = []
 

@@ -1,4 +1,4 @@
-"""Markers on their way: a few calls a node at a time with all that waits, and a code for each partition when it is committed."""
+"""Tests of how a coordinator sends transaction markers, and how partition leaders write and acknowledge them."""
 
 import asyncio
 from types import SimpleNamespace
@@ -32,8 +32,8 @@ def order_of(producer_id: int, *places: tuple[UUID, int]) -> MarkerOrder:
 # --- the side of the coordinator
 
 
-class Desk:
-    """Node 1 sends to node 2, which answers when the gate is open."""
+class MarkerSenderHarness:
+    """A harness with a `MarkerSender` on node 1, and a fake node 2 that responds once `gate` is set."""
 
     def __init__(self) -> None:
         self.calls: list[list[MarkerOrder]] = []
@@ -62,10 +62,10 @@ class Desk:
 
 
 def test_no_marker_waits_until_those_of_others_are_committed() -> None:
-    """What is sent in one turn goes in one call, what comes later in the next one, which begins at once."""
+    """Markers of one event loop iteration share a call, and later markers start a new call without waiting."""
 
     async def script() -> None:
-        desk = Desk()
+        desk = MarkerSenderHarness()
         sent = [desk.send(1, 2), desk.send(2)]
         await turns()
         sent += [desk.send(3)]
@@ -78,11 +78,11 @@ def test_no_marker_waits_until_those_of_others_are_committed() -> None:
     run(script())
 
 
-def test_what_waits_goes_in_one_call() -> None:
-    """While as many are under way to that node as may be; not more than a call takes."""
+def test_queued_markers_are_sent_in_batches() -> None:
+    """At the limit of concurrent calls, markers queue up, and are then sent in batches of bounded size."""
 
     async def script() -> None:
-        desk = Desk()
+        desk = MarkerSenderHarness()
         sent = []
         for number in range(CALLS_MAX):
             sent += [desk.send(number)]
@@ -103,11 +103,11 @@ BAD_ANSWERS = [PeerGone("away"), b"", b"\x00", encode_codes([0, 0, 0]), encode_c
 
 
 @pytest.mark.parametrize("answer", BAD_ANSWERS, ids=repr)
-def test_a_node_that_does_not_answer_is_tried_again_by_who_sends(answer: bytes | Exception) -> None:
-    """Whether it is gone or answers with something else; all who wait hear of it, and the next call is a new one."""
+def test_a_failed_call_raises_peer_gone_in_all_its_senders(answer: bytes | Exception) -> None:
+    """If the leader is unreachable or responds with garbage, all senders get PeerGone, and can send again."""
 
     async def script() -> None:
-        desk = Desk()
+        desk = MarkerSenderHarness()
         desk.gate.set()
         desk.answer = answer
         for outcome in await asyncio.gather(desk.send(1), desk.send(2, 1), return_exceptions=True):
@@ -119,9 +119,9 @@ def test_a_node_that_does_not_answer_is_tried_again_by_who_sends(answer: bytes |
     run(script())
 
 
-def test_who_gives_up_does_not_keep_the_others_from_their_answer() -> None:
+def test_a_cancelled_sender_does_not_affect_the_other_senders() -> None:
     async def script() -> None:
-        desk = Desk()
+        desk = MarkerSenderHarness()
         doomed, other = desk.send(1), desk.send(2)
         await turns()
         doomed.cancel()
@@ -135,7 +135,7 @@ def test_who_gives_up_does_not_keep_the_others_from_their_answer() -> None:
 
 def test_our_own_partitions_need_no_call() -> None:
     async def script() -> None:
-        desk = Desk()
+        desk = MarkerSenderHarness()
         assert await desk.send(1, node_id=1) == [ErrorCode.unknown_topic_or_partition]
         assert desk.calls == []
 
@@ -163,7 +163,9 @@ class FakePartition:
         return SimpleNamespace(base_offset=self.log_end_offset - 1)
 
 
-class Leader:
+class MarkerWriterHarness:
+    """A harness with a `MarkerWriter` on a node that leads one fake data partition and one fake offsets partition."""
+
     def __init__(self, refusal: ErrorCode | None = None) -> None:
         self.partition = FakePartition(TopicPartition("t", 0), refusal)
         self.offsets = FakePartition(TopicPartition("__consumer_offsets", 0), None)
@@ -196,7 +198,7 @@ class Leader:
 
 def test_a_marker_is_answered_when_it_is_committed() -> None:
     async def script() -> None:
-        leader = Leader()
+        leader = MarkerWriterHarness()
         answer = leader.write((TOPIC, 0))
         await turns()
         assert (leader.partition.markers, leader.appended) == ([(7, 11)], [leader.partition.tp])
@@ -211,7 +213,7 @@ def test_a_marker_is_answered_when_it_is_committed() -> None:
 
 def test_a_marker_that_is_not_committed_in_time_is_to_be_sent_again() -> None:
     async def script() -> None:
-        leader = Leader()
+        leader = MarkerWriterHarness()
         started = asyncio.get_running_loop().time()
         assert await leader.write((TOPIC, 0)) == [ErrorCode.request_timed_out]
         assert asyncio.get_running_loop().time() - started == COMMIT_TIMEOUT_S
@@ -221,27 +223,27 @@ def test_a_marker_that_is_not_committed_in_time_is_to_be_sent_again() -> None:
 
 
 def test_each_partition_has_its_own_answer() -> None:
-    """One that is not here, of a topic that is or is not; one that refuses; one whose leader leaves meanwhile."""
+    """A marker write returns a separate error code for each unknown, moved or refusing partition."""
 
     async def script() -> None:
-        leader = Leader()
+        leader = MarkerWriterHarness()
         answer = leader.write((GONE, 0), (TOPIC, 0), (ELSEWHERE, 0))
         await turns()
         leader.committed.fail(leader.partition.tp, ClusterError(ErrorCode.not_leader_or_follower, "moved"))
         moved = ErrorCode.not_leader_or_follower
         assert await answer == [ErrorCode.unknown_topic_or_partition, moved, moved]
-        refusing = Leader(ErrorCode.transaction_coordinator_fenced)
+        refusing = MarkerWriterHarness(ErrorCode.transaction_coordinator_fenced)
         assert await refusing.write((TOPIC, 0)) == [ErrorCode.transaction_coordinator_fenced]
         assert refusing.appended == []
 
     run(script())
 
 
-def test_a_marker_among_the_offsets_of_groups_is_told_to_their_coordinator() -> None:
-    """What was committed in the transaction counts from then on."""
+def test_a_marker_in_the_offsets_topic_notifies_the_group_coordinator() -> None:
+    """A marker in `__consumer_offsets` notifies the group coordinator, which applies the transaction's offsets."""
 
     async def script() -> None:
-        leader = Leader()
+        leader = MarkerWriterHarness()
         answer = leader.write((TOPIC, 1))
         await turns()
         assert (leader.ended, leader.offsets.markers) == ([(7, True)], [(7, 11)])

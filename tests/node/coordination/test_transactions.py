@@ -1,4 +1,4 @@
-"""The shell of the coordinator of transactions: what it says when it may have been replaced without knowing."""
+"""Tests of how the transaction coordinator reports fenced producers, also when it may have been deposed."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -16,8 +16,8 @@ from tests.fakes.virtual_time import run
 TP = TopicPartition("t", 0)
 
 
-class Deposed(TransactionCoordinator):
-    """Decides what it is told to, and has lost touch with the controller unless `is_fresh`."""
+class StubTransactionCoordinator(TransactionCoordinator):
+    """A stub transaction coordinator that always decides `outcome`, and has a stale session unless `is_fresh`."""
 
     def __init__(self, outcome: Any, *, is_fresh: bool) -> None:
         self._config: Any = SimpleNamespace(node_id=1)
@@ -37,12 +37,15 @@ ADDED = {"error_code": ErrorCode.none, "codes": {TP: ErrorCode.none}}
 
 
 @pytest.mark.parametrize(("outcome", "is_passed_on"), [(FENCED, False), (ABORTABLE, False), (BUSY, True), (ADDED, True)], ids=str)
-def test_a_coordinator_that_may_be_deposed_ends_no_producer(outcome: Any, is_passed_on: bool) -> None:
-    """The producer may have its epoch from the next coordinator: PRODUCER_FENCED would be wrong, and final."""
+def test_a_coordinator_that_may_be_deposed_fences_no_producer(outcome: Any, is_passed_on: bool) -> None:
+    """A coordinator with a stale session returns NOT_COORDINATOR instead of fencing or aborting a producer.
+
+    The producer may have its epoch from the next coordinator, so PRODUCER_FENCED would be both wrong and fatal.
+    """
 
     async def script() -> None:
         for is_fresh in (True, False):
-            coordinator = Deposed(outcome, is_fresh=is_fresh)
+            coordinator = StubTransactionCoordinator(outcome, is_fresh=is_fresh)
             answer = await coordinator.add_partitions("x", ProducerIdAndEpoch(7, 3), [TP], only_verify=True)
             if is_fresh or is_passed_on:
                 assert answer is outcome
@@ -54,10 +57,10 @@ def test_a_coordinator_that_may_be_deposed_ends_no_producer(outcome: Any, is_pas
 
 
 def test_a_client_in_a_loop_has_one_log_line_a_minute(caplog: pytest.LogCaptureFixture) -> None:
-    """All fenced producers together have a limit, too, and the log says that it is reached."""
+    """A repeated fencing error is logged once per minute. All producers share a further limit, which is also logged."""
 
     async def script() -> None:
-        coordinator = Deposed(FENCED, is_fresh=True)
+        coordinator = StubTransactionCoordinator(FENCED, is_fresh=True)
         for _ in range(5):
             await coordinator.add_partitions("x", ProducerIdAndEpoch(7, 3), [TP])
 

@@ -1,4 +1,4 @@
-"""What leaders ask coordinators: each question once, in order, and answered as the producer's version understands it."""
+"""Tests of how partition leaders verify transactions with their coordinator (KIP-890)."""
 
 import asyncio
 from types import SimpleNamespace
@@ -37,7 +37,7 @@ OK, BUSY = ErrorCode.none, ErrorCode.concurrent_transactions
 
 
 class VerifierHarness:
-    """Node 1 asks node 2, which answers each question with the next of `answers`."""
+    """A harness with a `TransactionVerifier` on node 1, and a fake coordinator that returns `answers` in order."""
 
     def __init__(self, *answers: Any) -> None:
         self.asked: list[VerificationRequest] = []
@@ -67,8 +67,8 @@ class VerifierHarness:
         return self.verifier.verify(tp, guard, "x", PRODUCER, is_adding=is_adding)
 
 
-def test_what_comes_meanwhile_waits_for_the_same_answer() -> None:
-    """One question for a turn of the loop; another guard is another question, for what was said before proves nothing of it."""
+def test_verifications_with_the_same_guard_share_a_request() -> None:
+    """Verifications of one loop iteration share a request, and a later one joins it only if it has the same guard."""
 
     async def story() -> None:
         stage, guard, later = (
@@ -93,12 +93,12 @@ def test_what_comes_meanwhile_waits_for_the_same_answer() -> None:
     run(story())
 
 
-def test_the_coordinator_waits_for_the_end_of_the_last_transaction_where_the_next_begins() -> None:
-    """Not where only the truth is asked for; and not for ever."""
+def test_adding_a_partition_waits_for_the_previous_transaction_to_end() -> None:
+    """Adding a partition retries CONCURRENT_TRANSACTIONS a limited number of times. A plain verification does not."""
     busy, done = ClusterError(BUSY, "it is ending"), {"error_code": OK}
 
     async def told(outcomes: list[Any], *, is_adding: bool) -> tuple[list[ErrorCode], int]:
-        """What the leader that asks is told, and how many outcomes are left."""
+        """Serve one verification request, and return its error codes and the number of unused `outcomes`."""
 
         async def add_partitions(*_: object, **__: object) -> Any:
             return outcomes.pop(0)
@@ -145,8 +145,8 @@ def test_a_coordinator_that_cannot_be_asked_is_tried_again_later() -> None:
         (ErrorCode.invalid_producer_id_mapping, 12, ErrorCode.invalid_producer_id_mapping),
     ],
 )
-def test_a_producer_is_told_what_it_knows(code: ErrorCode, version: int, told: ErrorCode | None) -> None:
-    """By the version of Produce, as Kafka does."""
+def test_verification_errors_depend_on_the_produce_version(code: ErrorCode, version: int, told: ErrorCode | None) -> None:
+    """A failed verification maps to an error code that the client's Produce version supports, as in Kafka."""
     error = refusal(code, TP, knows_abortable=version >= 11, knows_concurrent=version >= 12)
     assert (None if error is None else error.code) is told
 

@@ -1,4 +1,4 @@
-"""From a request to a line of the audit log."""
+"""Tests of the audit log file: which requests are logged, and what each line contains."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
 from tests.node.handlers.acls import acl_for, permit
 from tests.node.handlers.stage import NodeHarness
-from tests.node.kafka.sasl_dialogue import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, Dialogue
+from tests.node.kafka.sasl_dialogue import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, SaslTestClient
 
 METADATA, OFFSET_COMMIT, LEAVE_GROUP, CREATE_TOPICS, DELETE_TOPICS, INIT_PRODUCER_ID = 3, 8, 13, 19, 20, 22
 ALICE = Client("10.0.0.1", "EXTERNAL", Principal("alice"))
@@ -35,8 +35,8 @@ async def delete(_services: Any, call: Call) -> Any:
     return {"responses": [{"name": name, "error_code": codes[name]} for name in call.message.topic_names]}
 
 
-def test_each_event_says_who_did_what_from_where(tmp_path: Path) -> None:
-    """A denial, a failed login, and changes: one that succeeds partly, and one whose client goes away."""
+def test_each_audit_event_names_the_principal_the_host_and_the_action(tmp_path: Path) -> None:
+    """Audit lines for denials, failed logins, and partial or interrupted changes name the client and the result."""
 
     async def main() -> None:
         file = RotatedFile(str(tmp_path / "audit.log"), bytes_max=1 << 20, old_files=1)
@@ -66,8 +66,8 @@ def test_each_event_says_who_did_what_from_where(tmp_path: Path) -> None:
     assert interrupted["result"] == "unknown"
 
 
-def test_a_disk_that_is_full_stops_nothing(tmp_path: Path) -> None:
-    """The lost bytes are counted, and later lines are written again."""
+def test_audit_logging_resumes_after_a_write_error(tmp_path: Path) -> None:
+    """If the audit file cannot be written, the lost bytes are counted, and logging resumes when it can."""
 
     async def main() -> None:
         directory = tmp_path / "logs"
@@ -89,13 +89,13 @@ def test_a_disk_that_is_full_stops_nothing(tmp_path: Path) -> None:
 
 
 def test_without_a_file_there_is_no_audit_log() -> None:
-    """Requests take the same way as without it."""
+    """Without an audit destination, the API handlers are left unwrapped."""
     table = {DELETE_TOPICS: Api(DELETE_TOPICS, range(6), delete, (), audited=True)}
     assert audited(table, Audit(1, LoopClock())) == table
 
 
-def test_a_node_writes_what_its_clients_do(tmp_path: Path) -> None:
-    """A failed and a successful login, and a topic that the user may not create."""
+def test_a_node_audits_logins_and_denials(tmp_path: Path) -> None:
+    """A node writes audit lines for a failed login, a successful login, and a denied topic creation."""
     path = tmp_path / "audit.log"
 
     async def main() -> None:
@@ -104,8 +104,8 @@ def test_a_node_writes_what_its_clients_do(tmp_path: Path) -> None:
         password = salted(SHA_256, "right", salt=b"s", iterations=4096)
         credential = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"s", "salted_password": password}
         await stage.ask(ALTER_CREDENTIALS, 0, {"upsertions": [credential], "deletions": []})
-        await Dialogue(stage).log_in(WRONG)
-        client = Dialogue(stage)
+        await SaslTestClient(stage).log_in(WRONG)
+        client = SaslTestClient(stage)
         await client.log_in(RIGHT)
         await client.ask(CREATE_TOPICS, 5, topics=[{"name": "orders", "num_partitions": 1, "replication_factor": 1}])
         await stage.node.stop()
@@ -128,8 +128,8 @@ def test_each_api_that_needs_the_permission_to_change_is_audited() -> None:
         assert api.audited is True or not any(one.operation in changing for one in api.permissions), api.name
 
 
-def test_changes_and_denials_by_the_apis_of_ordinary_clients(tmp_path: Path) -> None:
-    """Commits and departures of members are no administrative changes."""
+def test_only_administrative_uses_of_client_apis_are_audited_as_changes(tmp_path: Path) -> None:
+    """Topic auto-creation and administrative group changes are audited, but members' own commits and leaves are not."""
     path, admin = tmp_path / "audit.log", Client("10.0.0.9", principal=Principal("admin"))
 
     async def main() -> None:

@@ -1,4 +1,4 @@
-"""The audit log in a topic: what gets there, from which nodes, and what happens if the topic does not take it."""
+"""Tests of writing audit events to a topic, also when the topic is unavailable or refuses them."""
 
 import asyncio
 import json
@@ -27,7 +27,7 @@ SETTINGS = {"authorization": "acl", "audit_topic": "audit", "num_partitions": "1
 
 
 def events(stage: NodeHarness) -> list[dict[str, Any]]:
-    """All that is in the topic's only partition."""
+    """Return all events in the audit topic's only partition, parsed from JSON."""
     partition = stage.node.replicas.partitions[TopicPartition("audit", 0)]
     log = b"".join(map(bytes, partition.reader.read(0, max_bytes=1 << 20).buffers))
     return [
@@ -38,7 +38,7 @@ def events(stage: NodeHarness) -> list[dict[str, Any]]:
 
 
 def test_events_reach_the_topic_and_cause_no_others() -> None:
-    """Nobody has created the topic. Its creation and the writes to it are no events, however long the node runs."""
+    """The audit topic is created automatically, and neither its creation nor writes to it cause audit events."""
 
     async def main() -> None:
         stage = NodeHarness(**SETTINGS)
@@ -57,7 +57,7 @@ def test_events_reach_the_topic_and_cause_no_others() -> None:
 
 
 def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Clients go on while the node hands over. Repeated events are counted until the end of a round, which comes early here."""
+    """A stopping node writes the events from its handover, and the pending counts of repeated events."""
 
     async def main() -> None:
         stage = NodeHarness(**SETTINGS)
@@ -80,7 +80,7 @@ def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The node keeps what it has first, counts what it drops, and sends the rest when the leader, another node, is back."""
+    """While the audit topic's leader is unreachable, a node buffers the oldest events, and counts the dropped bytes."""
     monkeypatch.setattr(audit_topic, "HELD_BYTES_MAX", 10_000)
     monkeypatch.setattr(audit_topic, "BATCH_BYTES_MAX", 3_000)
 
@@ -108,8 +108,8 @@ def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest
     run(main())
 
 
-def test_what_the_topic_refuses_is_dropped_and_the_rest_goes_on() -> None:
-    """A record that is larger than the topic allows."""
+def test_an_oversized_event_is_dropped_and_later_events_are_written() -> None:
+    """An audit event larger than the topic allows is counted as lost, and later events are still written."""
 
     async def main() -> None:
         stage = NodeHarness(**SETTINGS | {"message_max_bytes": "2000"})

@@ -1,4 +1,4 @@
-"""A cancellation works after its topic has grown, at each limit, and in any batch."""
+"""Tests of cancelling delayed records after partitions were added, and at the limits of topics and tenants."""
 
 import asyncio
 from dataclasses import replace
@@ -11,7 +11,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
 from tests.node.features.delayed_records import DELAYS, FULL, TAKEN, THREE_WAIT, later
 from tests.node.features.tenant_limit import limit
-from tests.node.recovery.disaster import Writer, downgrade
+from tests.node.recovery.disaster import TransactionalWriter, downgrade
 from tests.partitions.delays.stage import record
 
 AGAIN = ErrorCode.not_enough_replicas
@@ -26,7 +26,7 @@ def cancel(name, key=b"k"):
 
 
 async def waiting(leader, index=0, topic="t"):
-    """The ids, joined."""
+    """Return the concatenated ids of a partition's waiting delayed records, in order of due time."""
     await asyncio.sleep(0.1)
     table = leader.node.services.delays.runners.get(leader.partition(topic, index)).table()
     return "".join(item.id.decode() for item in table.by_time())
@@ -43,7 +43,7 @@ async def grow(cluster, *replicas, topic="t"):
 
 
 @on_nodes(3)
-async def test_it_finds_the_earlier_records_of_its_key_in_other_partitions(cluster):
+async def test_a_cancellation_finds_the_earlier_records_of_its_key_in_other_partitions(cluster):
     await cluster.create("t", [2, 1], settings=DELAYS)
     await cluster[2].produce("t", [timer("a"), timer("b"), timer("c", b"other"), timer("d", None)])
     await grow(cluster, [3, 1], [2, 1])
@@ -64,7 +64,7 @@ async def test_an_offset_names_only_a_record_with_the_same_key(cluster):
 
 
 @on_nodes(3)
-async def test_it_is_not_acknowledged_before_the_other_partition_has_committed_it(cluster):
+async def test_a_cancellation_is_acknowledged_only_after_the_other_partition_commits_it(cluster):
     await cluster.create("t", [2, 3], settings=DELAYS | {"min.insync.replicas": "2"})
     await cluster[2].produce("t", [timer("a")])
     await grow(cluster, [1, 2])
@@ -80,7 +80,7 @@ async def test_it_is_not_acknowledged_before_the_other_partition_has_committed_i
 
 @on_nodes(1)
 async def test_a_transaction_cancels_after_its_commit_even_if_both_leaders_stop(cluster):
-    writer = await Writer(cluster, "job").begin()
+    writer = await TransactionalWriter(cluster, "job").begin()
     for node_id in (2, 3):
         await cluster.add(node_id)
     await cluster.create("t", [2], settings=DELAYS)

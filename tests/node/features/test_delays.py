@@ -1,4 +1,4 @@
-"""Delayed records on whole nodes: their limit, and what replication, clocks, full disks and deletions mean for them."""
+"""Tests of delayed records on complete nodes: limits, replication, clocks, full disks and deletions."""
 
 import asyncio
 import json
@@ -196,7 +196,7 @@ async def test_a_wrong_clock_of_the_leader_makes_no_record_early_or_much_later(c
 
 
 @on_nodes(2)
-async def test_of_two_clocks_the_one_counts_that_makes_a_record_later(cluster):
+async def test_if_two_clocks_disagree_a_record_is_delivered_at_the_later_time(cluster):
     cluster[1].clock.ahead_ms = 500
     await cluster.create("t", [1], [2], settings=DELAYS)
     for node_id in (1, 2):

@@ -1,4 +1,4 @@
-"""Idle partitions with tiered storage or delayed records cost nothing, and their work is still done in time."""
+"""Tests that idle partitions with tiered storage or delayed records use no CPU, but still meet their deadlines."""
 
 import asyncio
 import cProfile
@@ -18,7 +18,7 @@ TIERED = {"remote.storage.enable": "true"}
 
 
 async def idle_calls(partitions, settings):
-    """By function, for ten seconds of a leader and a follower."""
+    """Profile an idle leader and follower for ten virtual seconds, and return the number of calls per function."""
     async with cluster_of(2, **BUCKET) as cluster:
         await cluster.configure(TENANT, "acme", {"prefix": "acme.", "stored.bytes.max": "1000000"})
         await cluster.create("acme.t", *[[1, 2]] * partitions, settings=settings)

@@ -1,4 +1,4 @@
-"""The lag of groups in the metrics of their coordinator, and the jobs that retention deletes."""
+"""Tests of the metrics for group lag, and for unfinished jobs that retention deletes."""
 
 import asyncio
 import json
@@ -22,7 +22,7 @@ RECORDS, SECONDS, UNKNOWN = "group.lag.records", "group.lag", "group.lag.unknown
 
 
 async def scrape(machine, *names, group="workers"):
-    """The sum of each metric; None if it has no series."""
+    """Measure the lag, and return the group's sum for each named metric, or None for a metric without series."""
     lag = machine.node.features.get(Lag)
     await lag.measure()
     found = [[value for value, labels in lag.observers()[name]() if not labels or labels["group"] == group] for name in names]

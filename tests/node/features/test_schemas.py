@@ -1,4 +1,4 @@
-"""The schema registry of a node: reads do not wait for an examination."""
+"""Tests that the schema registry serves reads while it validates a new schema."""
 
 import json
 import threading

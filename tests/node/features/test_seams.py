@@ -1,4 +1,4 @@
-"""The features use the seams of node/leading/, and get the same behaviour from them."""
+"""Tests of the extension points in node/leading/ through which features write to and observe partitions."""
 
 import ast
 import asyncio
@@ -21,7 +21,7 @@ OFF, TIERED = {"quorumlog.delay.enable": "false"}, {"remote.storage.enable": "tr
 
 
 def test_no_feature_touches_the_appender_or_the_log_of_a_partition():
-    """The import contract cannot see attributes."""
+    """No feature module accesses `partition.appender` or `partition.log`, which the import contract cannot check."""
     found = [
         f"{path.name}:{node.lineno}"
         for path in Path(features.__file__).parent.rglob("*.py")
@@ -56,7 +56,7 @@ async def test_a_batch_of_a_node_gets_another_leader_if_the_disk_is_full(cluster
 
 
 @on_nodes(1)
-async def test_an_ordinary_topic_has_no_step_and_no_duty(cluster):
+async def test_a_topic_without_features_has_no_write_steps_or_partition_tasks(cluster):
     await cluster.create("t", [1])
     leading, partition = cluster[1].node.leading, cluster[1].partition("t")
     for settings, count in (({}, 0), (DELAYS, 1), (OFF, 0)):
@@ -68,7 +68,7 @@ async def test_an_ordinary_topic_has_no_step_and_no_duty(cluster):
 
 
 @on_nodes(3)
-async def test_a_duty_lives_for_one_leadership_and_is_woken_by_commits(cluster):
+async def test_a_partition_task_lives_for_one_leadership_and_is_woken_by_commits(cluster):
     events = []
 
     class Noted(PartitionTask):
@@ -102,7 +102,7 @@ async def test_a_duty_lives_for_one_leadership_and_is_woken_by_commits(cluster):
 
 
 async def at_level_3(cluster):
-    """There, delayed records and tiering conflict."""
+    """Downgrade the cluster to level 3, at which delayed records conflict with tiered storage."""
     await cluster[1].node.controller_client.request(UpdateLevel(3, Direction.SAFE_DOWNGRADE), timeout_s=5.0)
 
 

@@ -1,4 +1,4 @@
-"""A tenant's limit of stored bytes counts all partitions, replicas and nodes, the object store, and records that wait."""
+"""Tests that a tenant's storage limit counts all replicas, the object store, and waiting delayed records."""
 
 import asyncio
 
@@ -17,7 +17,7 @@ TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1", "retention
 
 
 async def check_stored(cluster, size, leader, topic):
-    """Each node has counted about so many bytes, and the leader of the topic refuses batches from there on."""
+    """Check that each node counts about `size` bytes for the tenant, and that the leader enforces limits by that count."""
     await asyncio.sleep(2.1)
     for machine in cluster.values():
         if machine.node is not None:
@@ -61,7 +61,7 @@ async def test_between_two_rounds_a_batch_counts_once_for_each_replica(cluster):
 
 
 @on_nodes(3)
-async def test_nothing_is_taken_before_the_first_round_and_nothing_is_forgotten_during_a_later_one(cluster):
+async def test_writes_wait_for_the_first_usage_count_and_are_counted_during_later_ones(cluster):
     await cluster.create("acme.t", [2])
     cluster.network.cut_both(2, 3)  # each round waits half a second for node 3
     await limit(cluster, 10_000)

@@ -1,4 +1,4 @@
-"""Who may see delayed records, and what a query must look like."""
+"""Tests of the permissions and query validation for listing delayed records."""
 
 import json
 

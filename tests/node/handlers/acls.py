@@ -14,8 +14,8 @@ from tests.node.handlers.stage import NodeHarness
 ALICE = Client("10.0.0.2", principal=Principal("alice"))
 
 
-def guarded_stage() -> NodeHarness:
-    """The stage's own requests are those of a super user."""
+def node_with_acls() -> NodeHarness:
+    """Return a node harness that enforces ACLs, and treats the harness's own requests as a super user's."""
     return NodeHarness(authorization="acl", super_users="User:ANONYMOUS")
 
 
@@ -25,7 +25,7 @@ def acl_for(operation: Operation, resource_type: ResourceType, name: str = WILDC
 
 
 def permit(stage: NodeHarness, acls: Iterable[Acl]) -> None:
-    """From now on, these are the rules."""
+    """Replace the ACLs that the node's authorizer enforces with the given ones."""
     image = Image("", access=AccessImage(acls=PersistentMap(dict.fromkeys(acls, True))))
     stage.node.services.authorizer.image = lambda: image
 

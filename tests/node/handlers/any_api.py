@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from quorumlog.wire.errors import ErrorCode
-from tests.node.handlers.requests_of_all import REQUESTS, Fact
+from tests.node.handlers.requests_of_all import REQUESTS, RuntimeValue
 from tests.node.handlers.stage import NodeHarness
 
 OFFSET_COMMIT, FIND_COORDINATOR, JOIN_GROUP, CREATE_TOPICS, INIT_PRODUCER_ID, END_TXN = 8, 10, 11, 19, 22, 26
@@ -13,8 +13,8 @@ GROUP, TRANSACTION = 0, 1
 Ask = Callable[[int, int, dict[str, Any]], Awaitable[Any]]  # API key, version, request
 
 
-def filled(value: Any, facts: dict[Fact, Any]) -> Any:
-    if isinstance(value, Fact):
+def filled(value: Any, facts: dict[RuntimeValue, Any]) -> Any:
+    if isinstance(value, RuntimeValue):
         return facts[value]
     if isinstance(value, dict):
         return {name: filled(item, facts) for name, item in value.items()}
@@ -33,26 +33,26 @@ async def create(stage: NodeHarness, topic: str) -> None:
     await stage.ask(CREATE_TOPICS, 7, {"topics": [wanted], "timeout_ms": 1_000})
 
 
-async def prepared(stage: NodeHarness) -> dict[Fact, Any]:
-    """A topic, coordinators that have loaded their shards, and a committed offset."""
+async def prepared(stage: NodeHarness) -> dict[RuntimeValue, Any]:
+    """Start the node with a topic, loaded coordinators and a committed offset, and return the placeholder values."""
     await stage.start()
     await create(stage, "t")
     for kind in (GROUP, TRANSACTION):
         await stage.ask(FIND_COORDINATOR, 4, {"key_type": kind, "coordinator_keys": ["any"]})
     await asyncio.sleep(10)
-    facts = {Fact.TOPIC_ID: stage.node.cluster.image.topics["t"].topic_id}
+    facts = {RuntimeValue.TOPIC_ID: stage.node.cluster.image.topics["t"].topic_id}
     await stage.ask(OFFSET_COMMIT, 8, filled(REQUESTS[OFFSET_COMMIT][0], facts))
     return facts
 
 
-async def ordinary(ask: Ask, key: int, version: int, facts: dict[Fact, Any]) -> Any:
-    """The response to the first request of an API; what later requests need of it goes into `facts`."""
+async def send_valid_request(ask: Ask, key: int, version: int, facts: dict[RuntimeValue, Any]) -> Any:
+    """Send an API's valid sample request, add the ids that later requests need to `facts`, and return the response."""
     asked = filled(REQUESTS[key][0], facts)
     body = await ask(key, version, asked)
     if body.get("error_code") == ErrorCode.member_id_required:
         body = await ask(key, version, {**asked, "member_id": body["member_id"]})
     if key == JOIN_GROUP:
-        facts |= {Fact.MEMBER: body["member_id"], Fact.GENERATION: body["generation_id"]}
+        facts |= {RuntimeValue.MEMBER: body["member_id"], RuntimeValue.GENERATION: body["generation_id"]}
     if key == INIT_PRODUCER_ID or (key == END_TXN and version >= 5):  # both give a new epoch
-        facts |= {Fact.PRODUCER: body["producer_id"], Fact.EPOCH: body["producer_epoch"]}
+        facts |= {RuntimeValue.PRODUCER: body["producer_id"], RuntimeValue.EPOCH: body["producer_epoch"]}
     return body

@@ -5,9 +5,9 @@ from typing import Any
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.catalogue import PRODUCE
 from tests.fakes.virtual_time import run
-from tests.node.handlers.acls import ALICE, acl_for, guarded_stage
+from tests.node.handlers.acls import ALICE, acl_for, node_with_acls
 from tests.node.handlers.any_api import prepared
-from tests.node.handlers.requests_of_all import Fact
+from tests.node.handlers.requests_of_all import RuntimeValue
 from tests.node.handlers.stage import NodeHarness
 
 READ_T = acl_for(Operation.READ, ResourceType.TOPIC, "t")
@@ -16,13 +16,13 @@ WANTED = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 100, "curren
 NO_SESSION = {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 100, "isolation_level": 0, "session_id": 0, "session_epoch": -1}
 
 
-def on_stage(main: Any) -> None:
+def run_with_acls(main: Any) -> None:
     """Run a test on a node that enforces ACLs and has the topic `t`."""
 
     async def play() -> None:
-        stage = guarded_stage()
+        stage = node_with_acls()
         facts = await prepared(stage)
-        await main(stage, facts[Fact.TOPIC_ID])
+        await main(stage, facts[RuntimeValue.TOPIC_ID])
         await stage.node.stop()
 
     run(play())

@@ -1,6 +1,6 @@
-"""For each Kafka API with a schema: a request to which a node agrees, and one that it refuses or that names nothing that exists.
+"""Sample requests for each Kafka API: one that a node accepts, and one that is invalid or names nothing.
 
-A test sends them in this order, one version after the other. Each `Fact` stands for a value from an earlier response.
+A test sends them in this order, one version after the other. Each `RuntimeValue` stands for a value from an earlier response.
 """
 
 from enum import Enum, auto
@@ -9,8 +9,8 @@ from typing import Any
 from quorumlog.wire.ids import NO_TOPIC_ID as NO_ID
 
 
-class Fact(Enum):
-    """A value that is known only when the node runs."""
+class RuntimeValue(Enum):
+    """A placeholder in a sample request for a value that is known only at run time, such as a topic id."""
 
     VERSION = auto()
     """A text that contains the version. A topic has this name."""
@@ -25,22 +25,22 @@ class Fact(Enum):
 
 Requests = tuple[dict[str, Any], dict[str, Any]]
 
-TOPIC = {"name": "t", "topic_id": Fact.TOPIC_ID}
+TOPIC = {"name": "t", "topic_id": RuntimeValue.TOPIC_ID}
 COMMITTED = {"partition_index": 0, "committed_offset": 0, "committed_metadata": ""}
 QUOTA_USER = {"entity_type": "user", "entity_name": "alice"}
 JOIN = {
-    "group_id": Fact.VERSION,
+    "group_id": RuntimeValue.VERSION,
     "session_timeout_ms": 30_000,
     "rebalance_timeout_ms": 1_000,
     "protocol_type": "consumer",
     "protocols": [{"name": "range", "metadata": b""}],
 }
-MEMBER = {"group_id": Fact.VERSION, "member_id": Fact.MEMBER, "generation_id": Fact.GENERATION}
-STRANGER = {"group_id": Fact.VERSION, "member_id": "stranger", "generation_id": 1}
-PRODUCER = {"transactional_id": "x", "producer_id": Fact.PRODUCER, "producer_epoch": Fact.EPOCH}
+MEMBER = {"group_id": RuntimeValue.VERSION, "member_id": RuntimeValue.MEMBER, "generation_id": RuntimeValue.GENERATION}
+STRANGER = {"group_id": RuntimeValue.VERSION, "member_id": "stranger", "generation_id": 1}
+PRODUCER = {"transactional_id": "x", "producer_id": RuntimeValue.PRODUCER, "producer_epoch": RuntimeValue.EPOCH}
 ZOMBIE = {"transactional_id": "x", "producer_id": 999, "producer_epoch": 0}
 SHARER = {"group_id": "workers", "member_id": "worker"}
-SHARED = {"topics": [{"topic_id": Fact.TOPIC_ID, "partitions": [{"partition_index": 0}]}]}
+SHARED = {"topics": [{"topic_id": RuntimeValue.TOPIC_ID, "partitions": [{"partition_index": 0}]}]}
 
 MOVED = {
     "listeners": [{"name": "CONTROLLER", "host": "h", "port": 1}],
@@ -57,7 +57,7 @@ ACL_FILTER = {
 
 
 def _topics(partition: Any = 0, *, topics: str = "topics", name: str = "name", partitions: str = "partitions") -> Requests:
-    """The same partition of a topic that exists, and of one that does not."""
+    """Return two request bodies for the partition: one with an existing topic, and one with an unknown topic."""
     return {topics: [{name: "t", partitions: [partition]}]}, {topics: [{name: "nowhere", partitions: [partition]}]}
 
 
@@ -68,24 +68,24 @@ def _resources(**config: Any) -> Requests:
 
 _V3_ADD = {
     "v3_and_below_transactional_id": "x",
-    "v3_and_below_producer_id": Fact.PRODUCER,
-    "v3_and_below_producer_epoch": Fact.EPOCH,
+    "v3_and_below_producer_id": RuntimeValue.PRODUCER,
+    "v3_and_below_producer_epoch": RuntimeValue.EPOCH,
 }
 
 REQUESTS: dict[int, Requests] = {
     # topics
     19: (
-        {"topics": [{"name": Fact.NEW, "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1_000},
+        {"topics": [{"name": RuntimeValue.NEW, "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1_000},
         {"topics": [{"name": "a/b", "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1_000},
     ),
     3: ({"topics": [{"name": "t"}]}, {"topics": [{"name": "a/b"}]}),
     75: ({"topics": [{"name": "t"}], "response_partition_limit": 9}, {"topics": [{"name": "nowhere"}]}),
     37: (
-        {"topics": [{"name": Fact.VERSION, "count": 2}], "timeout_ms": 1_000},
+        {"topics": [{"name": RuntimeValue.VERSION, "count": 2}], "timeout_ms": 1_000},
         {"topics": [{"name": "nowhere", "count": 2}], "timeout_ms": 1_000},
     ),
     20: (
-        {"topics": [{"name": Fact.VERSION}], "topic_names": [Fact.VERSION], "timeout_ms": 1_000},
+        {"topics": [{"name": RuntimeValue.VERSION}], "topic_names": [RuntimeValue.VERSION], "timeout_ms": 1_000},
         {"topics": [{"name": "nowhere"}], "topic_names": ["nowhere"], "timeout_ms": 1_000},
     ),
     2: _topics({"partition_index": 0, "timestamp": -1, "current_leader_epoch": -1}),
@@ -163,7 +163,7 @@ REQUESTS: dict[int, Requests] = {
             **MEMBER,
             "protocol_type": "consumer",
             "protocol_name": "range",
-            "assignments": [{"member_id": Fact.MEMBER, "assignment": b"a"}],
+            "assignments": [{"member_id": RuntimeValue.MEMBER, "assignment": b"a"}],
         },
         STRANGER,
     ),
@@ -188,17 +188,17 @@ REQUESTS: dict[int, Requests] = {
         {"group_id": "offsets", "topics": [{"name": "t", "partitions": [{"partition_index": 0}]}]},
         {"group_id": "nowhere", "topics": [{"name": "t", "partitions": [{"partition_index": 0}]}]},
     ),
-    15: ({"groups": [Fact.VERSION]}, {"groups": [""]}),
+    15: ({"groups": [RuntimeValue.VERSION]}, {"groups": [""]}),
     16: ({}, {"states_filter": ["Odd"]}),
     13: (
-        {"group_id": Fact.VERSION, "member_id": Fact.MEMBER, "members": [{"member_id": Fact.MEMBER}]},
-        {"group_id": Fact.VERSION, "member_id": "stranger", "members": [{"member_id": "stranger"}]},
+        {"group_id": RuntimeValue.VERSION, "member_id": RuntimeValue.MEMBER, "members": [{"member_id": RuntimeValue.MEMBER}]},
+        {"group_id": RuntimeValue.VERSION, "member_id": "stranger", "members": [{"member_id": "stranger"}]},
     ),
-    42: ({"groups_names": [Fact.VERSION]}, {"groups_names": ["nowhere"]}),
+    42: ({"groups_names": [RuntimeValue.VERSION]}, {"groups_names": ["nowhere"]}),
     68: (
         {
             "group_id": "consumer",
-            "member_id": Fact.VERSION,
+            "member_id": RuntimeValue.VERSION,
             "rebalance_timeout_ms": 1_000,
             "subscribed_topic_names": ["t"],
             "topic_partitions": [],
@@ -209,7 +209,7 @@ REQUESTS: dict[int, Requests] = {
     88: (
         {
             "group_id": "application",
-            "member_id": Fact.VERSION,
+            "member_id": RuntimeValue.VERSION,
             "rebalance_timeout_ms": 1_000,
             "topology": {"subtopologies": [{"subtopology_id": "0", "source_topics": ["t"]}]},
             **dict.fromkeys(("active_tasks", "standby_tasks", "warmup_tasks"), ()),
@@ -248,7 +248,15 @@ REQUESTS: dict[int, Requests] = {
     66: ({}, {"state_filters": ["Odd"]}),
     26: ({**PRODUCER, "committed": True}, {**ZOMBIE, "committed": True}),
     27: (
-        {"markers": [{"producer_id": Fact.PRODUCER, "producer_epoch": Fact.EPOCH, **_topics(partitions="partition_indexes")[0]}]},
+        {
+            "markers": [
+                {
+                    "producer_id": RuntimeValue.PRODUCER,
+                    "producer_epoch": RuntimeValue.EPOCH,
+                    **_topics(partitions="partition_indexes")[0],
+                }
+            ]
+        },
         {"markers": [{"producer_id": 999, "producer_epoch": 0, **_topics(partitions="partition_indexes")[1]}]},
     ),
     91: (

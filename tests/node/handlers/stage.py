@@ -1,4 +1,4 @@
-"""A whole node on virtual time, alone in its cluster, which tests ask through its handlers as clients do."""
+"""A harness that runs a single-node cluster on virtual time, and sends it Kafka requests without sockets."""
 
 import inspect
 import random
@@ -26,14 +26,14 @@ SMALL_JOURNAL = {"journal_bytes": str(1 << 20)}  # a node writes the whole file 
 
 
 class Quorum(QuorumOnLoop):
-    """Its rounds run on the test's own loop."""
+    """A Raft driver that runs on the test's own event loop."""
 
     def start(self) -> None:
         self.begin(copy_context())
 
 
 class NodeHarness:
-    """Made and closed by a test."""
+    """A complete node on a simulated disk and virtual time, alone in its cluster. The test starts and stops it."""
 
     def __init__(self, object_store=None, **more_settings: str) -> None:
         self.fatal: list[BaseException] = []
@@ -64,15 +64,15 @@ class NodeHarness:
         await self.node.cluster.wait_until(lambda image: image.is_live(1), timeout_s=10.0)
 
     async def ask(self, key: int, version: int, body: dict[str, Any]) -> Any:
-        """The body that the handler returns."""
+        """Call an API's handler directly, bypassing the dispatcher, and return the response body."""
         api = API_TABLE[key]
         frame = memoryview(encode_request(key, version, body))
         message = api.decode(version, frame, 0) if api.decode is not None else decode_request(key, version, frame)
-        answer = api.handle(self.node.services, Call(version, message, "client", Client("10.0.0.1", "PLAINTEXT")))
-        return await answer if inspect.isawaitable(answer) else answer
+        response = api.handle(self.node.services, Call(version, message, "client", Client("10.0.0.1", "PLAINTEXT")))
+        return await response if inspect.isawaitable(response) else response
 
     async def ask_as(self, client: Client, key: int, version: int, body: dict[str, Any], client_id: str = "client") -> Any:
-        """The response that a client decodes. Its request takes the whole way."""
+        """Send an encoded request through the dispatcher as `client`, and return the decoded response."""
         header = encode_request_header(RequestHeader(key, version, 7, client_id))
         answer = self.node.dispatcher.dispatch(memoryview(header + encode_request(key, version, body)), client)
         response = b"".join((await answer if inspect.isawaitable(answer) else answer).parts)

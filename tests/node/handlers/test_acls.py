@@ -1,4 +1,4 @@
-"""CreateAcls, DescribeAcls and DeleteAcls: what an administrator says is in force when the response arrives."""
+"""Tests of the CreateAcls, DescribeAcls and DeleteAcls handlers."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, on_nodes
-from tests.node.handlers.acls import ALICE, creation, guarded_stage
+from tests.node.handlers.acls import ALICE, creation, node_with_acls
 from tests.node.handlers.any_api import prepared
 from tests.node.handlers.stage import NodeHarness
 
@@ -30,16 +30,16 @@ def selecting(name: str | None, pattern: PatternType = PatternType.ANY) -> dict[
 
 
 async def names(stage: NodeHarness, wanted: dict[str, Any]) -> list[tuple[str, int]]:
-    """The resources that a filter selects, each with the number of its ACLs."""
+    """Return the name and ACL count of each resource that DescribeAcls finds for the filter."""
     found = await stage.ask(DESCRIBE, 3, wanted)
     return [(one["resource_name"], len(one["acls"])) for one in found["resources"]]
 
 
 def test_acls_are_in_force_until_they_are_deleted() -> None:
-    """Each result is at the place of its ACL; a refused one keeps none of the others out."""
+    """ACLs apply as soon as they are created and until they are deleted. An invalid ACL fails only its own entry."""
 
     async def main() -> None:
-        stage = guarded_stage()
+        stage = node_with_acls()
         await prepared(stage)
 
         async def code() -> int:
@@ -63,8 +63,8 @@ def test_acls_are_in_force_until_they_are_deleted() -> None:
     run(main())
 
 
-def test_a_name_selects_what_applies_to_it() -> None:
-    """With MATCH also the rules for its prefixes and for all topics; they can be prepared before they are enforced."""
+def test_a_match_filter_also_selects_prefixed_and_wildcard_acls() -> None:
+    """A MATCH filter also finds the prefixed and wildcard ACLs of a name, even while ACLs are not enforced."""
 
     async def main() -> None:
         stage = NodeHarness(authorization="none")
@@ -78,8 +78,8 @@ def test_a_name_selects_what_applies_to_it() -> None:
     run(main())
 
 
-def test_too_many_are_not_deleted_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The controller would handle nothing else meanwhile."""
+def test_deleting_too_many_acls_at_once_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A DeleteAcls filter that matches too many ACLs is refused, because it would stall the controller."""
     monkeypatch.setattr(acls, "DELETED_AT_ONCE_MAX", 2)
 
     async def main() -> None:
@@ -109,5 +109,5 @@ async def test_a_node_that_is_open_by_default_takes_acls_only_from_our_own_tools
 
 
 @on_nodes(1, authorization="none")
-async def test_acls_can_be_prepared(cluster):
+async def test_acls_can_be_managed_while_authorization_is_off(cluster):
     assert await codes_of_all_three(cluster[1]) == [0, 0, 0]

@@ -1,4 +1,4 @@
-"""What handlers refuse or say by themselves before, or instead of, asking the controller or a coordinator."""
+"""Tests of the validation and responses of admin handlers, with stubs for the controller and coordinators."""
 
 import asyncio
 from types import SimpleNamespace
@@ -30,8 +30,8 @@ from tests.node.asking import UNCHECKED
 SET = 0
 
 
-def ask(handle: Any, services: Any, version: int = 0, **message: Any) -> Any:
-    """The answer of a handler, whether it waits for something or not."""
+def call_handler(handle: Any, services: Any, version: int = 0, **message: Any) -> Any:
+    """Call a sync or async handler with the given request fields, and return its response."""
     answer = handle(services, Call(version, SimpleNamespace(**message), None, Client("10.0.0.1")))
     return asyncio.run(answer) if asyncio.iscoroutine(answer) else answer
 
@@ -40,7 +40,7 @@ def ask(handle: Any, services: Any, version: int = 0, **message: Any) -> Any:
 
 
 class Controller:
-    """Answers with what it was given, and remembers what it was asked."""
+    """A fake controller client that records requests, and returns or raises a fixed answer."""
 
     def __init__(self, answer: Any) -> None:
         self.answer = answer
@@ -58,7 +58,7 @@ REFUSED = CreatedTopic("orders", NO_TOPIC_ID, ErrorCode.topic_already_exists, "t
 
 @pytest.mark.parametrize("answer", [ClusterError(ErrorCode.request_timed_out, "nobody"), CreateTopicsReply((REFUSED,))])
 def test_a_topic_that_was_not_created_has_no_settings_rather_than_null(answer: Any) -> None:
-    """As Kafka answers: null would say that the client may not see them (KIP-525)."""
+    """A failed topic creation returns empty configs, as in Kafka, since null means unauthorized (KIP-525)."""
     services = SimpleNamespace(
         authorizer=UNCHECKED,
         controller=Controller(answer),
@@ -67,7 +67,7 @@ def test_a_topic_that_was_not_created_has_no_settings_rather_than_null(answer: A
         throttling=Throttling(SystemClock()),
     )
     topic = SimpleNamespace(name="orders", num_partitions=1, replication_factor=1, assignments=(), configs=())
-    (told,) = ask(handle_create_topics, services, 7, topics=[topic], validate_only=False, timeout_ms=1000)["topics"]
+    (told,) = call_handler(handle_create_topics, services, 7, topics=[topic], validate_only=False, timeout_ms=1000)["topics"]
     assert (told["error_code"] != ErrorCode.none, told["configs"]) == (True, [])
 
 
@@ -112,7 +112,7 @@ class Partition:
     ],
 )
 def test_records_of_a_topic_that_is_only_compacted_stay(policy: str, leads: bool, code: ErrorCode) -> None:
-    """Kafka refuses to cut off what keeps the last of each key."""
+    """DeleteRecords is refused for a topic whose `cleanup.policy` is only compact, as in Kafka."""
     image = Image(
         "test",
         topics=PersistentMap({"a": Topic("a", UUID(int=1), PersistentMap())}),
@@ -125,15 +125,17 @@ def test_records_of_a_topic_that_is_only_compacted_stay(policy: str, leads: bool
         replicas=SimpleNamespace(get=lambda tp, image: Partition(leads), effects=SimpleNamespace(perform=lambda partition: None)),
     )
     topic = SimpleNamespace(name="a", partitions=[SimpleNamespace(partition_index=0, offset=3)])
-    ((told,),) = (one["partitions"] for one in ask(handle_delete_records, services, topics=[topic], timeout_ms=1000)["topics"])
+    ((told,),) = (
+        one["partitions"] for one in call_handler(handle_delete_records, services, topics=[topic], timeout_ms=1000)["topics"]
+    )
     assert (told["error_code"], told["low_watermark"]) == (code, 3 if code is ErrorCode.none else -1)
 
 
 # --- AlterReplicaLogDirs
 
 
-def test_replicas_are_where_they_can_be() -> None:
-    """A move to the one directory is done; codes are Kafka's for other directories, other nodes' replicas, and no partition."""
+def test_alter_replica_log_dirs_accepts_only_the_data_directory() -> None:
+    """AlterReplicaLogDirs succeeds for a local replica and the only data directory, and else returns Kafka's codes."""
 
     def get(tp: TopicPartition, image: Any) -> None:
         if tp != TopicPartition("a", 0):
@@ -148,7 +150,7 @@ def test_replicas_are_where_they_can_be() -> None:
         return SimpleNamespace(path=path, topics=[SimpleNamespace(name=topic, partitions=partitions)])
 
     dirs = [directory("/else", "a", 0, 2), directory("/data", "a", 0, 1), directory("/data", "b", 0)]
-    told = ask(handle_alter_replica_log_dirs, services, 2, dirs=dirs)["results"]
+    told = call_handler(handle_alter_replica_log_dirs, services, 2, dirs=dirs)["results"]
     assert {(one["topic_name"], each["partition_index"]): each["error_code"] for one in told for each in one["partitions"]} == {
         ("a", 0): ErrorCode.none,  # the last directory counts
         ("a", 1): ErrorCode.replica_not_available,
@@ -161,8 +163,8 @@ def test_replicas_are_where_they_can_be() -> None:
 
 
 @pytest.mark.parametrize(("version", "word"), [(1, "NONE"), (3, "NONE"), (4, ""), (6, "")])
-def test_a_found_coordinator_comes_with_kafkas_words(version: int, word: str) -> None:
-    """Old versions say NONE where nothing is wrong, newer ones nothing; neither says null."""
+def test_find_coordinator_returns_kafkas_success_message(version: int, word: str) -> None:
+    """A successful FindCoordinator has the error message "NONE" before v4, and an empty one from v4 on."""
 
     async def nothing_new() -> None:
         return
@@ -175,7 +177,7 @@ def test_a_found_coordinator_comes_with_kafkas_words(version: int, word: str) ->
         failure_detector=SimpleNamespace(wait_until_no_suspects=nothing_new),
         groups=SimpleNamespace(find=find),
     )
-    answer = ask(handle_find_coordinator, services, version, key="readers", key_type=0, coordinator_keys=["readers"])
+    answer = call_handler(handle_find_coordinator, services, version, key="readers", key_type=0, coordinator_keys=["readers"])
     told = answer["coordinators"][0] if version >= 4 else answer
     assert (told["error_code"], told["error_message"], told["node_id"]) == (ErrorCode.none, word, 2)
 
@@ -187,8 +189,8 @@ def test_a_found_coordinator_comes_with_kafkas_words(version: int, word: str) ->
     ("name", "code"),
     [("", ErrorCode.invalid_request), (" x", ErrorCode.invalid_topic_exception), (".", ErrorCode.invalid_topic_exception)],
 )
-def test_what_no_topic_can_be_called_has_no_settings(name: str, code: ErrorCode) -> None:
-    """It is told apart from a topic that is not there; what else was asked for goes on."""
+def test_altering_the_configs_of_an_invalid_topic_name_is_refused(name: str, code: ErrorCode) -> None:
+    """An invalid topic name in IncrementalAlterConfigs gets its own error, and other resources are still altered."""
     controller = Controller(AlterConfigsReply((ResourceResult("topic", "orders", ErrorCode.none, None),)))  # type: ignore[arg-type]
     change = SimpleNamespace(name="retention.ms", config_operation=SET, value="1")
     resources = [SimpleNamespace(resource_type=2, resource_name=one, configs=[change]) for one in (name, "orders")]
@@ -201,7 +203,7 @@ def test_what_no_topic_can_be_called_has_no_settings(name: str, code: ErrorCode)
         authorizer=UNCHECKED,
         config=SimpleNamespace(broker_defaults={}),
     )
-    told = ask(handle_incremental_alter_configs, services, **message)["responses"]
+    told = call_handler(handle_incremental_alter_configs, services, **message)["responses"]
     assert [(one["resource_name"], one["error_code"]) for one in told] == [(name, code), ("orders", ErrorCode.none)]
     assert [[one.name for one in asked.resources] for asked in controller.asked if isinstance(asked, AlterConfigs)] == [
         ["orders"]
@@ -222,10 +224,10 @@ def test_what_no_topic_can_be_called_has_no_settings(name: str, code: ErrorCode)
         ("orders", 5, 1, ErrorCode.producer_fenced),
     ],
 )
-def test_half_an_identity_is_no_identity(
+def test_init_producer_id_needs_both_id_and_epoch_or_neither(
     transactional_id: str | None, producer_id: int, producer_epoch: int, code: ErrorCode
 ) -> None:
-    """A producer names the id and the epoch that it had, or neither (KIP-360); an empty transactional id is none."""
+    """InitProducerId needs both producer id and epoch or neither (KIP-360), and refuses an empty transactional id."""
 
     async def take(timeout_s: float) -> int:
         return 77
@@ -239,6 +241,6 @@ def test_half_an_identity_is_no_identity(
     )
     message: dict[str, Any] = {"transactional_id": transactional_id, "producer_id": producer_id, "producer_epoch": producer_epoch}
     message["transaction_timeout_ms"] = 60
-    told = ask(handle_init_producer_id, services, 4, **message)
+    told = call_handler(handle_init_producer_id, services, 4, **message)
     given = (77, 0) if code is ErrorCode.none else (-1, -1)
     assert (told.get("error_code", ErrorCode.none), told["producer_id"], told["producer_epoch"]) == (code, *given)

@@ -1,4 +1,4 @@
-"""What admin clients are told of topics, quorum, directories, producers and telemetry: handlers over an image made by hand."""
+"""Tests of the handlers that describe topics, the quorum, log directories and producers, and of client telemetry."""
 
 import asyncio
 from types import SimpleNamespace
@@ -34,7 +34,7 @@ from tests.node.asking import UNCHECKED
 CLIENT = UUID(int=99)
 
 
-def ask(handle: Any, services: Any, version: int = 0, **message: Any) -> Any:
+def call_handler(handle: Any, services: Any, version: int = 0, **message: Any) -> Any:
     return handle(services, Call(version, SimpleNamespace(**message), None, Client("10.0.0.1")))
 
 
@@ -67,7 +67,7 @@ def image_with(**partition_counts: int) -> Image:
 
 def page(image: Image, *names: str, cursor: tuple[str, int] | None = None, room: int = 2000) -> dict[str, Any]:
     answer: dict[str, Any] = asyncio.run(
-        ask(
+        call_handler(
             handle_describe_topic_partitions,
             SimpleNamespace(authorizer=UNCHECKED, image=image, large_requests=LargeRequests(InlineWorker(), lambda: 0.0)),
             topics=[SimpleNamespace(name=name) for name in names],
@@ -81,7 +81,7 @@ def page(image: Image, *names: str, cursor: tuple[str, int] | None = None, room:
 @pytest.mark.parametrize("room", [1, 2, 3, 4, 100])
 @pytest.mark.parametrize("names", [(), ("b", "missing", "a")])
 def test_pages_together_show_everything_once(room: int, names: tuple[str, ...]) -> None:
-    """Whatever the size of a page: each partition, in order, and each topic that does not exist."""
+    """At any page size, DescribeTopicPartitions lists each partition and each unknown topic once, in order."""
     image, cursor = image_with(b=3, a=2, c=1), None
     seen: list[tuple[str, int | None]] = []
     for _ in range(20):
@@ -96,8 +96,8 @@ def test_pages_together_show_everything_once(room: int, names: tuple[str, ...]) 
     assert seen == every + ([("missing", None)] if names else [("c", 0)])
 
 
-def test_a_partition_is_shown_with_who_may_lead_it() -> None:
-    """The eligible replicas of KIP-966 among them, which is what this API came with."""
+def test_a_described_partition_includes_its_elr() -> None:
+    """DescribeTopicPartitions shows a partition's leader, ISR, offline replicas and ELR (KIP-966)."""
     (topic,) = page(image_with(a=1))["topics"]
     (partition,) = topic["partitions"]
     assert (topic["error_code"], topic["topic_id"], topic["is_internal"]) == (ErrorCode.none, UUID(int=1), False)
@@ -106,8 +106,8 @@ def test_a_partition_is_shown_with_who_may_lead_it() -> None:
     assert shown == [(1, 2), (1,), (2,), (2,)]
 
 
-def test_a_cursor_to_nowhere_is_refused() -> None:
-    """It must be of a topic that is asked for; where all are, one that was deleted meanwhile leads to the next."""
+def test_an_invalid_cursor_is_refused() -> None:
+    """A cursor must name a requested topic. In a listing of all topics, a deleted cursor topic is skipped."""
     image = image_with(a=2, b=1)
     for cursor in (("c", 0), ("a", -1)):
         refused = page(image, "a", "b", cursor=cursor)["topics"]
@@ -119,8 +119,8 @@ def test_a_cursor_to_nowhere_is_refused() -> None:
     assert [len(topic["partitions"]) for topic in page(image, cursor=("aa", 1))["topics"]] == [1]
 
 
-def test_names_that_no_topic_could_have_are_told_apart() -> None:
-    """As Metadata does."""
+def test_invalid_and_unknown_topic_names_get_different_errors() -> None:
+    """DescribeTopicPartitions returns different errors for invalid and unknown topic names, as Metadata does."""
     found = [(topic["name"], topic["error_code"]) for topic in page(image_with(), "gone", "no name")["topics"]]
     assert found == [("gone", ErrorCode.unknown_topic_or_partition), ("no name", ErrorCode.invalid_topic_exception)]
 
@@ -128,22 +128,26 @@ def test_names_that_no_topic_could_have_are_told_apart() -> None:
 # --- ListConfigResources
 
 
-def test_what_has_settings_is_listed_by_type() -> None:
-    """v0 knows client metrics only; live brokers, topics, and groups that have some."""
+def test_config_resources_are_listed_by_type() -> None:
+    """ListConfigResources v0 lists only client metrics, while v1 lists the resources of the requested types."""
     services = SimpleNamespace(authorizer=UNCHECKED, image=image_with(b=1, a=1))
-    assert ask(handle_list_config_resources, services)["config_resources"] == [{"resource_name": "all", "resource_type": 16}]
+    assert call_handler(handle_list_config_resources, services)["config_resources"] == [
+        {"resource_name": "all", "resource_type": 16}
+    ]
     everything = [(2, "a"), (2, "b"), (4, "1"), (4, "3"), (8, "1"), (8, "3"), (16, "all"), (32, "readers")]
     for types, expected in (((), everything), ((32, 2), [*everything[:2], everything[7]]), ((8, 16), everything[4:7])):
-        answer = ask(handle_list_config_resources, services, 1, resource_types=types)
+        answer = call_handler(handle_list_config_resources, services, 1, resource_types=types)
         assert [(one["resource_type"], one["resource_name"]) for one in answer["config_resources"]] == expected
-    assert ask(handle_list_config_resources, services, 1, resource_types=(2, 3)) == {"error_code": ErrorCode.unsupported_version}
+    assert call_handler(handle_list_config_resources, services, 1, resource_types=(2, 3)) == {
+        "error_code": ErrorCode.unsupported_version
+    }
 
 
 # --- telemetry
 
 
-class TelemetryScene:
-    """A node with a subscription to all metrics, which a collector receives."""
+class TelemetryHarness:
+    """Stub node services with a subscription to all client metrics, and a fake collector that records pushes."""
 
     def __init__(self) -> None:
         self.passed: list[Push] = []
@@ -159,7 +163,7 @@ class TelemetryScene:
         return self.has_room
 
     def push(self, **change: Any) -> ErrorCode:
-        wanted = ask(handle_get_telemetry_subscriptions, self, client_instance_id=CLIENT)
+        wanted = call_handler(handle_get_telemetry_subscriptions, self, client_instance_id=CLIENT)
         message: dict[str, Any] = {
             "client_instance_id": CLIENT,
             "subscription_id": wanted["subscription_id"],
@@ -167,18 +171,18 @@ class TelemetryScene:
             "metrics": b"x",
             "terminating": False,
         }
-        return ErrorCode(ask(handle_push_telemetry, self, **(message | change))["error_code"])
+        return ErrorCode(call_handler(handle_push_telemetry, self, **(message | change))["error_code"])
 
 
 def test_clients_learn_which_metrics_are_wanted() -> None:
-    """None without a collector. A new client gets an id, and a known one keeps its own."""
-    scene = TelemetryScene()
+    """GetTelemetrySubscriptions returns a client id and the subscribed metrics, or no metrics without a collector."""
+    scene = TelemetryHarness()
     for client_id in (NO_TOPIC_ID, CLIENT):
-        answer = ask(handle_get_telemetry_subscriptions, scene, client_instance_id=client_id)
+        answer = call_handler(handle_get_telemetry_subscriptions, scene, client_instance_id=client_id)
         assert (answer["client_instance_id"], answer["requested_metrics"]) == (CLIENT, ["*"])
         assert answer["push_interval_ms"] == 10_000
     scene.client_metrics.forward = None
-    answer = ask(handle_get_telemetry_subscriptions, scene, client_instance_id=CLIENT)
+    answer = call_handler(handle_get_telemetry_subscriptions, scene, client_instance_id=CLIENT)
     assert (answer["requested_metrics"], answer["push_interval_ms"]) == ([], 300_000)
     assert (scene.push(), scene.passed) == (ErrorCode.none, [])
 
@@ -193,16 +197,16 @@ def test_clients_learn_which_metrics_are_wanted() -> None:
         ({"metrics": bytes((1 << 20) + 1)}, ErrorCode.telemetry_too_large),
     ],
 )
-def test_pushed_metrics_are_judged(change: dict[str, Any], code: ErrorCode) -> None:
-    """A client with an old subscription asks again. What is refused does not reach the collector."""
-    scene = TelemetryScene()
+def test_pushed_metrics_are_validated(change: dict[str, Any], code: ErrorCode) -> None:
+    """An invalid, outdated or oversized PushTelemetry gets a specific error, and does not reach the collector."""
+    scene = TelemetryHarness()
     assert scene.push(**change) == code
     assert [push.metrics for push in scene.passed] == ([b"x"] if code is ErrorCode.none else [])
 
 
-def test_clients_push_no_more_than_is_wanted() -> None:
-    """The next push is early before half of the interval is over, except for the last one of a client that ends."""
-    scene = TelemetryScene()
+def test_early_pushes_are_throttled() -> None:
+    """A metrics push within half of the push interval is throttled, unless the client is terminating."""
+    scene = TelemetryHarness()
     assert [scene.push(), scene.push(), scene.push(terminating=True)] == [
         ErrorCode.none,
         ErrorCode.throttling_quota_exceeded,
@@ -232,7 +236,7 @@ def replica(name: str, number: int, *, size: int = 7, end: int = 10, mark: int =
 
 
 def test_the_one_directory_is_shown_with_its_replicas() -> None:
-    """All, or those that were asked for; the lag is of what is committed elsewhere and not here yet."""
+    """DescribeLogDirs lists all or the requested replicas, with their sizes and lag behind the high watermark."""
     replicas = {one.tp: one for one in (replica("b", 1), replica("b", 0), replica("a", 0, size=9, end=5))}
     services = SimpleNamespace(
         authorizer=UNCHECKED,
@@ -240,7 +244,7 @@ def test_the_one_directory_is_shown_with_its_replicas() -> None:
         config=SimpleNamespace(data_dir="/data"),
         replicas=SimpleNamespace(partitions=replicas),
     )
-    (directory,) = ask(handle_describe_log_dirs, services, 4, topics=None)["results"]
+    (directory,) = call_handler(handle_describe_log_dirs, services, 4, topics=None)["results"]
     assert (directory["log_dir"], directory["total_bytes"], directory["usable_bytes"]) == ("/data", 1000, 400)
     shown = {
         (topic["name"], one["partition_index"]): (one["partition_size"], one["offset_lag"])
@@ -249,12 +253,12 @@ def test_the_one_directory_is_shown_with_its_replicas() -> None:
     }
     assert shown == {("a", 0): (9, 3), ("b", 0): (7, 0), ("b", 1): (7, 0)}
     wanted = [SimpleNamespace(topic="b", partitions=(1, 9)), SimpleNamespace(topic="zzz", partitions=(0,))]
-    (directory,) = ask(handle_describe_log_dirs, services, 4, topics=wanted)["results"]
+    (directory,) = call_handler(handle_describe_log_dirs, services, 4, topics=wanted)["results"]
     assert [(topic["name"], len(topic["partitions"])) for topic in directory["topics"]] == [("b", 1)]
 
 
 def test_producers_are_shown_partition_by_partition() -> None:
-    """Each with the last sequence that it has come to; a partition that is not here is refused by itself."""
+    """DescribeProducers lists each producer's epoch, sequence and transaction, and fails only unknown partitions."""
 
     def get(tp: TopicPartition, _image: object) -> Any:
         if tp.partition:
@@ -263,7 +267,7 @@ def test_producers_are_shown_partition_by_partition() -> None:
 
     services = SimpleNamespace(authorizer=UNCHECKED, replicas=SimpleNamespace(get=get), image=None)
     repeated = [SimpleNamespace(name="a", partition_indexes=indexes) for indexes in ((0, 3, 0), (3,))]
-    (topic,) = ask(handle_describe_producers, services, topics=repeated)["topics"]
+    (topic,) = call_handler(handle_describe_producers, services, topics=repeated)["topics"]
     here, gone = topic["partitions"]
     known = [(one["producer_id"], one["producer_epoch"], one["last_sequence"]) for one in here["active_producers"]]
     assert (here["error_code"], known) == (ErrorCode.none, [(5, 2, 4), (6, 0, -1)])
@@ -303,12 +307,13 @@ async def quorum_answer(state: Any, *topics: tuple[str, tuple[int, ...]]) -> Any
         SimpleNamespace(topic_name=name, partitions=[SimpleNamespace(partition_index=number) for number in numbers])
         for name, numbers in topics
     ]
-    return await ask(handle_describe_quorum, services, 2, topics=wanted)
+    return await call_handler(handle_describe_quorum, services, 2, topics=wanted)
 
 
 def test_the_quorum_is_shown_as_its_leader_sees_it() -> None:
-    """Ends are offsets: one more than the last index; -1 is a voter or an observer of which nothing is known. Voter 5 has another
-    disk than before, and does not count for now.
+    """DescribeQuorum reports each member's log end as its last index plus one, or -1 if the leader does not know it.
+
+    A voter whose disk was replaced is listed as an observer.
     """
 
     async def state(**_: float) -> QuorumState:
@@ -331,14 +336,14 @@ def test_the_quorum_is_shown_as_its_leader_sees_it() -> None:
     assert [(node["node_id"], node["listeners"][0]["port"]) for node in answer["nodes"]] == [(1, 19192), (2, 9092)]
 
 
-def test_other_topics_are_no_quorum() -> None:
-    """Nobody is asked for them."""
+def test_describe_quorum_refuses_ordinary_topics() -> None:
+    """DescribeQuorum refuses topics other than `__cluster_metadata` without contacting the leader."""
     answer = asyncio.run(quorum_answer(None, ("orders", (0, 1))))
     assert [one["error_code"] for one in answer["topics"][0]["partitions"]] == [ErrorCode.unknown_topic_or_partition] * 2
 
 
-def test_without_a_leader_the_answer_says_so() -> None:
-    """At the top, where tools look first."""
+def test_describe_quorum_fails_without_a_leader() -> None:
+    """Without a quorum leader, DescribeQuorum returns a top-level error, which tools check first."""
 
     async def state(**_: float) -> QuorumState:
         raise ClusterError(ErrorCode.request_timed_out, "nobody")
@@ -348,7 +353,7 @@ def test_without_a_leader_the_answer_says_so() -> None:
 
 
 class Voters:
-    """Three voters on one loop, of which `leader` answers; calls that fail are counted."""
+    """A fake network of `QuorumView`s in which one node is the leader. It records the target of each call."""
 
     def __init__(self, leader: int) -> None:
         self.leader = leader
@@ -380,15 +385,15 @@ class Voters:
         return await self.views[target]._on_call(0, request)
 
 
-def test_the_leader_asks_nobody() -> None:
-    """It knows."""
+def test_the_leader_reads_the_quorum_state_locally() -> None:
+    """The quorum's leader returns the quorum state without calling another node."""
     voters = Voters(leader=1)
     assert asyncio.run(voters.view(1, [1]).state(timeout_s=5)) == STATE
     assert voters.calls == []
 
 
-def test_a_follower_asks_on_until_the_leader_answers() -> None:
-    """One that is gone and one that does not lead are passed."""
+def test_a_follower_retries_until_it_reaches_the_leader() -> None:
+    """A follower that requests the quorum state skips dead nodes and non-leaders until it reaches the leader."""
     voters = Voters(leader=1)
     voters.view(1, [1])
     voters.view(5, [5])
@@ -397,8 +402,8 @@ def test_a_follower_asks_on_until_the_leader_answers() -> None:
 
 
 @pytest.mark.parametrize("data", [b"x", bytes(19), bytes(25)])
-def test_bytes_that_are_no_answer_are_a_peer_gone(data: bytes) -> None:
-    """And none at all come from one that does not lead."""
+def test_a_malformed_quorum_state_raises_peer_gone(data: bytes) -> None:
+    """A malformed quorum state raises PeerGone, and an empty one raises NotLeader."""
     with pytest.raises(PeerGone):
         read_state(data)
     with pytest.raises(NotLeader):

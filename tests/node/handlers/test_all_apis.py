@@ -1,4 +1,4 @@
-"""Every API that a node offers, in every version: its response has all fields, whether it agrees or refuses."""
+"""Tests that every version of every API returns all required fields, on success and on error."""
 
 from typing import Any
 
@@ -12,10 +12,10 @@ from tests.node.handlers.any_api import (
     codes_in,
     create,
     filled,
-    ordinary,
     prepared,
+    send_valid_request,
 )
-from tests.node.handlers.requests_of_all import REQUESTS, Fact
+from tests.node.handlers.requests_of_all import REQUESTS, RuntimeValue
 from tests.node.handlers.stage import NodeHarness
 
 ALWAYS_REFUSED = {  # by a node that is alone
@@ -34,20 +34,20 @@ ALWAYS_REFUSED = {  # by a node that is alone
 }
 
 
-def test_the_table_below_knows_each_api() -> None:
-    """A new API needs requests here. Produce, Fetch and ApiVersions have response classes, whose fields mypy checks."""
+def test_each_api_has_sample_requests() -> None:
+    """`REQUESTS` has samples for every API except Produce, Fetch and ApiVersions, whose responses mypy checks."""
     assert sorted(REQUESTS) == sorted(key for key, api in API_TABLE.items() if api.encode is None)
 
 
 def test_no_response_lacks_a_field() -> None:
-    """What a handler forgets would be sent as 0 or as empty."""
+    """No handler omits a required response field, which the encoder would send as 0 or empty."""
     problems: list[str] = []
 
     async def main() -> None:
         stage = NodeHarness(authorization="none")
         facts = await prepared(stage)
         for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
-            facts |= {Fact.VERSION: f"v{version}", Fact.NEW: f"new-{version}"}
+            facts |= {RuntimeValue.VERSION: f"v{version}", RuntimeValue.NEW: f"new-{version}"}
             await create(stage, f"v{version}")
             for key in [key for key in REQUESTS if version in API_TABLE[key].versions]:
                 problems.extend(await problems_of(stage, key, version, facts))
@@ -58,8 +58,8 @@ def test_no_response_lacks_a_field() -> None:
     assert problems == []
 
 
-async def problems_of(stage: NodeHarness, key: int, version: int, facts: dict[Fact, Any]) -> list[str]:
-    agreed = await ordinary(stage.ask, key, version, facts)
+async def problems_of(stage: NodeHarness, key: int, version: int, facts: dict[RuntimeValue, Any]) -> list[str]:
+    agreed = await send_valid_request(stage.ask, key, version, facts)
     refused = await stage.ask(key, version, filled(REQUESTS[key][1], facts))
     for body in (agreed, refused):
         encode_response(key, version, body)
@@ -70,7 +70,7 @@ async def problems_of(stage: NodeHarness, key: int, version: int, facts: dict[Fa
 
 
 def test_a_forgotten_field_is_found() -> None:
-    """Also inside of arrays; where there is an error, the rest may be missing."""
+    """`missing_fields` finds an omitted field inside arrays, unless its struct has an error code."""
     partition = {"partition_index": 0, "error_code": 0, "low_watermark": 3}
     whole = {"topics": [{"name": "t", "partitions": [partition]}]}
     assert missing_fields(21, 2, whole) == []

@@ -1,4 +1,4 @@
-"""ApiVersions on a connection that has begun to authenticate."""
+"""Tests of ApiVersions on a connection that is in the middle of a SASL exchange."""
 
 from unittest.mock import Mock
 
@@ -14,7 +14,7 @@ from .stage import NodeHarness
 
 
 @pytest.mark.parametrize(("is_first", "expected"), [(True, ErrorCode.illegal_sasl_state), (False, ErrorCode.none)])
-def test_it_is_refused_only_during_the_first_authentication(is_first, expected):
+def test_api_versions_is_refused_only_during_the_first_authentication(is_first, expected):
     async def main():
         stage = NodeHarness()
         await stage.start()

@@ -1,4 +1,4 @@
-"""Error codes, values and orders on which the tools of Apache Kafka rely."""
+"""Tests of the error codes, values and orderings on which the tools of Apache Kafka rely."""
 
 from dataclasses import replace
 
@@ -120,7 +120,7 @@ async def test_each_record_with_an_invalid_timestamp_is_listed(cluster):
 
 
 @on_nodes(1)
-async def test_refusals_of_a_client_that_may_only_describe(cluster):
+async def test_a_describe_only_client_can_neither_delete_topics_nor_fetch_as_a_follower(cluster):
     node, denied = cluster[1], ErrorCode.topic_authorization_failed
     await cluster.create("seen", [1])
     await node.ask(ApiKey.CREATE_ACLS, 3, {"creations": [creation(name, Operation.DESCRIBE) for name in ("seen", "missing")]})
@@ -165,7 +165,7 @@ async def test_preferred_elections_beside_unknown_and_unavailable_partitions(clu
 
 
 @on_nodes(2)
-async def test_invalid_reassignments_and_new_partitions(cluster):
+async def test_invalid_reassignments_and_partition_counts_get_kafkas_error_codes(cluster):
     node, invalid, unknown = cluster[1], ErrorCode.invalid_replica_assignment, ErrorCode.unknown_topic_or_partition
     await cluster.create("t", [1], [2])
     assert await reassign(node, [1, 2], may_resize=False) == ErrorCode.invalid_replication_factor

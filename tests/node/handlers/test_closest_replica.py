@@ -1,4 +1,4 @@
-"""Whom a leader sends to a replica in the consumer's own rack, and whom it serves itself."""
+"""Tests of when a leader redirects a consumer to a replica in the consumer's rack."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -14,7 +14,7 @@ RACKS = {1: "a", 2: "b", 3: "c", 4: "b"}
 
 
 class FakeLeader:
-    """On node 1, with records 10 to 19; node 4 has all of them, node 2 not the last."""
+    """A fake leader on node 1 with the offsets 10 to 19. Follower 4 has all of them, and follower 2 lacks the last."""
 
     node_id = 1
     replicated_from = 10
@@ -47,23 +47,23 @@ def chosen(rack: str, offset: int = 15, *, fenced: int | None = None, selector: 
     [("b", 4), ("a", None), ("c", None), ("elsewhere", None), ("", None)],
     ids=["the furthest there", "the leader's own", "nobody in sync there", "nobody there", "untold"],
 )
-def test_the_rack_decides(rack: str, node: int | None) -> None:
-    """A consumer goes where a replica in sync stands in its rack, and stays with the leader otherwise."""
+def test_a_consumer_is_redirected_to_a_replica_in_its_rack(rack: str, node: int | None) -> None:
+    """A consumer is redirected to an in-sync follower in its rack, and otherwise stays with the leader."""
     assert chosen(rack) == node
 
 
 def test_a_fenced_broker_is_no_choice() -> None:
-    """Clients could not reach it; the next one there is named."""
+    """A consumer is redirected to another replica in its rack if the best replica's broker is fenced."""
     assert chosen("b", fenced=4) == 2
 
 
 @pytest.mark.parametrize("offset", [9, 20])
 def test_an_offset_out_of_range_stays_with_the_leader(offset: int) -> None:
-    """Only the leader can say so: a follower may just be behind."""
+    """A fetch with an out-of-range offset is not redirected, since only the leader knows the log's true range."""
     assert chosen("b", offset) is None
 
 
 @pytest.mark.parametrize("selector", ["", LEADER_SELECTOR])
-def test_by_default_everybody_stays(selector: str) -> None:
-    """As in Kafka, where no class is set."""
+def test_by_default_no_consumer_is_redirected(selector: str) -> None:
+    """Without the rack-aware replica selector, all consumers read from the leader, as in Kafka."""
     assert chosen("b", selector=selector) is None

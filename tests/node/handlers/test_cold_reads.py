@@ -1,4 +1,4 @@
-"""A fetch of records that are not in memory waits for another thread, and does not block the event loop."""
+"""Tests that reads of uncached records run in a worker thread, and do not block the event loop."""
 
 import asyncio
 from functools import partial
@@ -13,14 +13,14 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.virtual_time import SlowWorker, run
 from tests.node.handlers.acls import ALICE, permit
-from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, on_stage, produce
+from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, produce, run_with_acls
 from tests.partitions.stage import batch_of
 
 BATCH = batch_of([b"old"])
 
 
-async def cold_stage(stage, disk_s):
-    """One record that is only on a disk that takes so long. Returns the disk."""
+async def produce_cold_record(stage, disk_s):
+    """Produce one record, evict it from the cache, make cold reads take `disk_s` seconds, and return the disk."""
     permit(stage, [READ_T, WRITE_T])
     assert await produce(stage, {"name": "t"}, 9, BATCH) == 0
     stage.node.replicas.partitions[TopicPartition("t", 0)].log.active.file.forget_cached(len(BATCH))
@@ -35,10 +35,10 @@ async def fetch(stage, **session):
 
 @pytest.mark.parametrize("session_epoch", [-1, 0])
 def test_a_producer_is_served_while_a_consumer_waits_for_the_disk(session_epoch) -> None:
-    """The consumer gets the records although it does not want to wait for new ones."""
+    """A fetch waits for a slow disk, even if it would not wait for new records, and producers are served meanwhile."""
 
     async def main(stage, _topic_id) -> None:
-        disk = await cold_stage(stage, 0.1)
+        disk = await produce_cold_record(stage, 0.1)
         read_before = disk.read_bytes
         consumer = asyncio.ensure_future(fetch(stage, session_epoch=session_epoch))
         await asyncio.sleep(0.01)
@@ -46,18 +46,18 @@ def test_a_producer_is_served_while_a_consumer_waits_for_the_disk(session_epoch)
         assert not consumer.done() and disk.read_bytes == read_before
         assert (await consumer)[1] == len(BATCH)
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_disk_that_hangs_gives_an_empty_response_and_the_session_reads_again() -> None:
     async def main(stage, _topic_id) -> None:
-        await cold_stage(stage, cold_reads.WAIT_MAX_S + 1)
+        await produce_cold_record(stage, cold_reads.WAIT_MAX_S + 1)
         answer, size = await fetch(stage, session_epoch=0)
         assert (size, answer["responses"][0]["partitions"][0]["error_code"]) == (0, 0)
         stage.node.services.cold_reads = cold_reads.ColdReads([SlowWorker(0.1)])
         assert (await fetch(stage, session_id=answer["session_id"], session_epoch=1, topics=[]))[1] == len(BATCH)
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_cold_segment_behind_a_warm_one_counts_for_the_minimum_of_bytes() -> None:
@@ -65,18 +65,18 @@ def test_a_cold_segment_behind_a_warm_one_counts_for_the_minimum_of_bytes() -> N
         permit(stage, [READ_T, WRITE_T])
         assert await produce(stage, {"name": "t"}, 9, BATCH) == 0
         stage.node.replicas.partitions[TopicPartition("t", 0)].log.roll(1000)
-        await cold_stage(stage, 0.1)
+        await produce_cold_record(stage, 0.1)
         topics = [{"topic": "t", "partitions": [{**WANTED, "partition_max_bytes": 1000}]}]
         async with asyncio.timeout(1):
             _, size = await fetch(stage, topics=topics, max_bytes=1000, min_bytes=2 * len(BATCH), max_wait_ms=60_000)
         assert size == 2 * len(BATCH)
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_fetch_brings_the_index_and_then_the_segment() -> None:
     async def main(stage, _topic_id) -> None:
-        await cold_stage(stage, 0.1)
+        await produce_cold_record(stage, 0.1)
         assert await produce(stage, {"name": "t"}, 9, BATCH) == 0
         host = stage.node.host
         host.disk.drop_caches()
@@ -85,7 +85,7 @@ def test_a_fetch_brings_the_index_and_then_the_segment() -> None:
         _, size = await fetch(stage, topics=[{"topic": "t", "partitions": [{**WANTED, "fetch_offset": 1}]}])
         assert (size, (host.disk.cold_read_count, host.store.cold_read_count)) == (len(BATCH), before)
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 async def search(stage):
@@ -98,7 +98,7 @@ async def search(stage):
 @pytest.mark.parametrize(("disk_s", "expected"), [(0.1, (0, 0)), (SEARCH_MAX_S + 1, (ErrorCode.request_timed_out, -1))])
 def test_a_producer_is_served_during_a_search_by_time(disk_s, expected) -> None:
     async def main(stage, _topic_id) -> None:
-        disk = await cold_stage(stage, disk_s)
+        disk = await produce_cold_record(stage, disk_s)
         read_before = disk.read_bytes
         searching = asyncio.ensure_future(search(stage))
         await asyncio.sleep(0.01)
@@ -106,7 +106,7 @@ def test_a_producer_is_served_during_a_search_by_time(disk_s, expected) -> None:
         assert not searching.done() and disk.read_bytes == read_before
         assert await searching == expected
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_readers_use_all_workers_and_then_take_turns() -> None:

@@ -1,4 +1,4 @@
-"""Admin requests that name very much are decided in parts."""
+"""Tests that large admin requests are sent to the controller in parts."""
 
 import asyncio
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from tests.fakes.virtual_time import LoopClock, run
 
 
 class Controller:
-    """Takes a second for each request."""
+    """A fake controller client that takes one second per request, and records the topics of each request."""
 
     def __init__(self) -> None:
         self.parts: list[tuple[Any, ...]] = []
@@ -42,8 +42,8 @@ async def decide(names: Sequence[str], *, weight: int = 1, timeout_s: float = 10
 
 
 @given(names=st.lists(st.sampled_from([f"t{number}" for number in range(12)]), max_size=30), weight=st.sampled_from([1, 60, 500]))
-def test_each_thing_is_decided_once_and_those_that_are_named_twice_together(names: list[str], weight: int) -> None:
-    """Parts are as small as their weight demands."""
+def test_each_item_is_submitted_once_and_duplicates_share_a_part(names: list[str], weight: int) -> None:
+    """Each item is submitted once, duplicates share a part, and other parts respect the weight limit."""
 
     async def main() -> None:
         found, controller = await decide(names, weight=weight)
@@ -57,8 +57,8 @@ def test_each_thing_is_decided_once_and_those_that_are_named_twice_together(name
     run(main())
 
 
-def test_what_is_not_begun_in_time_is_refused() -> None:
-    """The parts before keep their answers."""
+def test_parts_not_started_before_the_timeout_are_refused() -> None:
+    """Parts not started before the timeout get REQUEST_TIMED_OUT, while earlier parts keep their replies."""
 
     async def main() -> None:
         found, controller = await decide([f"t{number}" for number in range(5)], weight=PART_WEIGHT, timeout_s=2.0)

@@ -1,4 +1,4 @@
-"""Subscriptions, mirrors and other settings act later with the permissions of a server, so their author must have these."""
+"""Tests that a user who configures a subscription, mirror or similar needs the permissions that it will use."""
 
 import base64
 from dataclasses import replace
@@ -12,7 +12,7 @@ from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.fakes.virtual_time import run
-from tests.node.handlers.acls import ALICE, acl_for, guarded_stage
+from tests.node.handlers.acls import ALICE, acl_for, node_with_acls
 from tests.node.handlers.any_api import create
 
 TOPIC, BROKER, GROUP, MIRROR, TENANT, SUBSCRIPTION = 2, 4, 32, 100, 101, 102
@@ -32,7 +32,7 @@ class SecuredNode:
     """A node that enforces ACLs, with the topic `t`. Its subscription or mirror has the name `s`."""
 
     def __init__(self):
-        self.stage = guarded_stage()
+        self.stage = node_with_acls()
 
     async def permit(self, *acls):
         """Replace all ACLs."""
@@ -69,7 +69,7 @@ class SecuredNode:
         return await self.alter(client, settings | more)
 
     async def describe(self, client=ROOT, keys=None):
-        """Return the settings, or the error code."""
+        """Return the settings of the subscription `s` as the client sees them, or the error code."""
         request = {"resources": [{"resource_type": SUBSCRIPTION, "resource_name": "s", "configuration_keys": keys}]}
         [result] = (await self.stage.ask_as(client, ApiKey.DESCRIBE_CONFIGS, 4, request))["results"]
         return result["error_code"] or {entry["name"]: entry["value"] for entry in result["configs"]}

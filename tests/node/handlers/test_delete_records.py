@@ -1,4 +1,4 @@
-"""What was answered as deleted is gone from the disks of the whole ISR: two nodes with real logs and streams."""
+"""Tests that DeleteRecords responds only when all in-sync replicas have synced the new log start."""
 
 import asyncio
 from types import SimpleNamespace
@@ -17,7 +17,7 @@ from tests.node.replication.stream_harness import FOLLOWER, LEADER, Node, Replic
 def delete(
     stage: ReplicaStreamHarness, *offsets: int, timeout_ms: int = 5000, partition: int = 0, audit_topic: str = ""
 ) -> asyncio.Task[Any]:
-    """Ask the leader's node; the answer is a list of (error code, low watermark)."""
+    """Send DeleteRecords to the leader, and return a task that yields (error code, low watermark) for each offset."""
     config = SimpleNamespace(broker_defaults={"quorumlog.audit.topic": audit_topic})
     services = SimpleNamespace(replicas=stage.leader.replicas, image=stage.leader.replicas.image, config=config)
     wanted = [SimpleNamespace(partition_index=partition, offset=offset) for offset in offsets]
@@ -31,14 +31,14 @@ def delete(
 
 
 async def filled(stage: ReplicaStreamHarness) -> None:
-    """Ten records in one batch, known as committed by both."""
+    """Append a batch of ten records, and wait until both replicas know it is committed."""
     stage.show(image_of())
     end = stage.append(*(b"%d" % number for number in range(10)))
     await stage.until(lambda: stage.leader.partition.high_watermark == stage.follower.partition.high_watermark == end)
 
 
-def after_power_cut(node: Node) -> int:
-    """Where the log would start if the node lost its power now."""
+def durable_log_start(node: Node) -> int:
+    """Return the log start offset that the node would have after a power cut now."""
     unsynced = [list(undo) for undo in node.replicas._store._unsynced]  # type: ignore[attr-defined]
     start = node.partition.log.durable.start_offset
     key = node.partition.log.keys.log_start
@@ -48,19 +48,19 @@ def after_power_cut(node: Node) -> int:
 
 @pytest.mark.parametrize("offset", [8, 10, -1])
 def test_a_deletion_is_answered_when_both_disks_have_it(offset: int) -> None:
-    """Into the middle of a batch, to its end, and to the high watermark."""
+    """When DeleteRecords responds, both replicas have synced the new log start, even in the middle of a batch."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         start = 10 if offset == -1 else offset
         assert await delete(stage, offset) == [(ErrorCode.none, start)]
-        assert [after_power_cut(node) for node in stage.nodes.values()] == [start, start]
+        assert [durable_log_start(node) for node in stage.nodes.values()] == [start, start]
 
     play(script)
 
 
 def test_a_deletion_waits_for_a_follower_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """REQUEST_TIMED_OUT after the client's time; asked again when the follower is back, it is done."""
+    """DeleteRecords times out while an in-sync follower is unreachable, and succeeds once the follower is back."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
@@ -78,7 +78,7 @@ def test_a_deletion_waits_for_a_follower_that_does_not_answer(monkeypatch: pytes
 
 
 def test_a_deletion_ends_with_the_leadership() -> None:
-    """Whether the next leader has heard of it is not known."""
+    """A pending DeleteRecords fails with NOT_LEADER_OR_FOLLOWER at a failover, since the new leader may lack it."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
@@ -95,13 +95,13 @@ def test_the_records_of_the_audit_topic_are_protected() -> None:
     async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)
         assert await delete(stage, 5, audit_topic="orders") == [(ErrorCode.policy_violation, -1)]
-        assert after_power_cut(stage.leader) == 0
+        assert durable_log_start(stage.leader) == 0
 
     play(script)
 
 
 def test_each_partition_has_its_own_answer() -> None:
-    """What is refused does not keep the others from being done."""
+    """An out-of-range offset in DeleteRecords fails only its own entry."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         await filled(stage)

@@ -1,4 +1,4 @@
-"""ApiVersions v5 sends a client back to its bootstrap servers if an address now belongs to another node (KIP-1242)."""
+"""Tests that ApiVersions v5 makes a client rebootstrap if it has reached the wrong node or cluster (KIP-1242)."""
 
 from types import SimpleNamespace
 

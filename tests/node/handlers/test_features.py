@@ -1,4 +1,4 @@
-"""A node lists its features, and changes the one that is its own."""
+"""Tests of the UpdateFeatures handler, which can change only `quorumlog.version`."""
 
 from quorumlog.metadata.levels import FEATURE, FIRST, SUPPORTED
 from quorumlog.node.handlers.api_versions import features_of
@@ -12,8 +12,8 @@ def levels(stage: NodeHarness) -> dict[str, int]:
     return {one.name: one.level for one in features_of(stage.node.services.image)}
 
 
-def test_features_change() -> None:
-    """The level of a new cluster is the newest. A preview changes nothing, and neither does a request with one wrong feature."""
+def test_update_features_changes_the_cluster_level() -> None:
+    """UpdateFeatures lowers and raises the cluster's level, but not in a dry run or if any feature is invalid."""
 
     async def main() -> None:
         stage = NodeHarness()

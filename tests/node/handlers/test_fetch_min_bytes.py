@@ -1,4 +1,4 @@
-"""A fetch waits for `min_bytes` at the end of a log, and never while a partition has a backlog."""
+"""Tests that a fetch waits for `min_bytes` at the end of a log, but never while a partition has a backlog."""
 
 import asyncio
 
@@ -35,7 +35,7 @@ async def produce_to_each_partition(stage: NodeHarness) -> None:
 
 
 async def fetch(stage: NodeHarness, offsets, partition_max_bytes, **fields):
-    """Return the response, the number of batches in it, and the seconds that it took."""
+    """Fetch from the offsets, and return the response, its number of batches, and the seconds that it took."""
     partitions = [
         {"partition": partition, "fetch_offset": offset, "partition_max_bytes": partition_max_bytes}
         for partition, offset in enumerate(offsets)
@@ -63,7 +63,7 @@ async def fetch(stage: NodeHarness, offsets, partition_max_bytes, **fields):
     ],
 )
 def test_only_a_fetch_without_a_backlog_waits(offsets, partition_max_bytes, limits, expected, session_epoch, isolation_level):
-    """The second request takes the path of a session, or of a request that the connection remembers."""
+    """A fetch waits for `min_bytes` only if no partition has a backlog, also when it is repeated or in a session."""
 
     async def main() -> None:
         stage = await node_with_two_partitions()

@@ -1,8 +1,7 @@
-"""Who may say yes alone: acks=1 rests on the controller's word that nobody else leads. It must be recent, and understood. So does
-the answer that records are gone which a reader has seen.
+"""Tests that a leader needs a recently confirmed session to acknowledge acks=1, or to report a truncated log.
 
-The scenario behind all of these: a leader stands still (SIGSTOP), others are elected, it wakes up. tests/cluster/test_pause.py
-plays it with real processes.
+The scenario is a leader that is paused (SIGSTOP), replaced, and then resumed. tests/cluster/test_pause.py runs it with real
+processes.
 """
 
 import asyncio
@@ -52,13 +51,13 @@ def image_with_broker(index: int = 5) -> Image:
 
 
 async def turns(count: int = 20) -> None:
-    """Let everything run that is ready."""
+    """Yield to the event loop `count` times, so that ready tasks can run."""
     for _ in range(count):
         await asyncio.sleep(0)
 
 
 class FakeQuorum:
-    """Holds read barriers back until the test answers them."""
+    """A fake Raft quorum that holds each read barrier until the test completes it."""
 
     def __init__(self) -> None:
         self.barriers: list[ReadDone] = []
@@ -80,7 +79,7 @@ HEARTBEAT = BrokerHeartbeat(node_id=1, broker_epoch=7, caught_up=True, want_shut
 
 
 def test_a_controller_confirms_no_session_before_the_quorum_confirms_the_controller() -> None:
-    """A heartbeat changes nothing, so no commit proves that we still lead: the quorum has to be asked."""
+    """The controller replies to a heartbeat only after a read barrier, since no commit proves that it still leads."""
 
     async def run() -> None:
         quorum = FakeQuorum()
@@ -95,8 +94,8 @@ def test_a_controller_confirms_no_session_before_the_quorum_confirms_the_control
     asyncio.run(run())
 
 
-def test_a_controller_that_slept_through_an_election_says_so() -> None:
-    """The quorum has another leader by now: the heartbeat is refused, not confirmed from memory."""
+def test_a_deposed_controller_refuses_heartbeats() -> None:
+    """A controller whose read barrier fails refuses the heartbeat with NOT_CONTROLLER."""
 
     async def run() -> None:
         quorum = FakeQuorum()
@@ -113,7 +112,7 @@ def test_a_controller_that_slept_through_an_election_says_so() -> None:
 
 
 class FakeControllerClient:
-    """The controller is on this very node, and answers what the test put there."""
+    """A fake client of a local controller that accepts registrations, and gives a fixed reply to other requests."""
 
     def __init__(self, answer: CommittedReply) -> None:
         self.answer = answer
@@ -122,14 +121,17 @@ class FakeControllerClient:
         return 1
 
     def on_wrong_target(self, target: int, hint: int = -1) -> None:
-        """There is only one."""
+        """Ignore the redirect, because there is only one controller."""
 
     async def submit_local(self, request: Request) -> CommittedReply:
         return CommittedReply(RegisterBrokerReply(7), 5) if isinstance(request, RegisterBroker) else self.answer
 
 
 def test_a_session_is_confirmed_only_once_the_image_shows_what_the_controller_knew() -> None:
-    """A broker that was fenced and let in again may lead nothing any more: it must have applied that before it says yes alone."""
+    """A session becomes fresh only when the broker's image reaches the index of the heartbeat reply.
+
+    A broker that was fenced meanwhile may have lost its leaderships, and must know that before it acknowledges acks=1.
+    """
 
     async def run() -> None:
         cluster = ClusterView("c")
@@ -153,8 +155,8 @@ def test_a_session_is_confirmed_only_once_the_image_shows_what_the_controller_kn
     asyncio.run(run())
 
 
-def test_acks_1_is_not_said_by_a_node_that_slept_while_it_synced() -> None:
-    """The append was taken by a leader, the sync ended after a long sleep: another may lead, and the record may be cut."""
+def test_acks_1_is_refused_if_the_session_expires_during_the_sync() -> None:
+    """An acks=1 write is refused if the session expired during its fsync, since a new leader may truncate the record."""
 
     async def run() -> None:
         waits, tp = OffsetWaits(), TopicPartition("orders", 0)
@@ -176,7 +178,7 @@ def test_acks_1_is_not_said_by_a_node_that_slept_while_it_synced() -> None:
 
 
 def services_of_leader(*, is_fresh: bool) -> Any:
-    """A node that leads a partition in epoch 4, which has the records 0 to 2."""
+    """Return stub services of a node that leads, in epoch 4, a partition with the offsets 0 to 2."""
     host = Host()
     partition = host.leader(leader_epoch=4)
     inspect_and_append(partition, batch_of([b"a", b"b", b"c"]), acks=-1, now=0.0, wall_ms=1000)
@@ -214,7 +216,10 @@ def epoch_end(services: Any, epoch: int) -> tuple[int, int]:
 
 
 def test_a_leader_that_was_cut_off_does_not_send_readers_back_to_the_beginning() -> None:
-    """Its successor in epoch 5 has more records, and the reader has read them. It cannot know that they are gone."""
+    """A leader with a stale session returns NOT_LEADER_OR_FOLLOWER for offsets or epochs beyond its log.
+
+    The consumer may have read those records from a newer leader.
+    """
     cut_off = services_of_leader(is_fresh=False)
     moved = ErrorCode.not_leader_or_follower
     assert fetched(cut_off, 5, last_fetched_epoch=-1).error_code == moved  # otherwise OFFSET_OUT_OF_RANGE
@@ -224,8 +229,11 @@ def test_a_leader_that_was_cut_off_does_not_send_readers_back_to_the_beginning()
     assert epoch_end(cut_off, 4) == (ErrorCode.none, 3)
 
 
-def test_a_leader_that_the_controller_confirms_says_that_records_are_gone() -> None:
-    """After an unclean election, or where a topic was created again under its name, a reader must hear of it."""
+def test_a_leader_with_a_fresh_session_reports_truncation() -> None:
+    """A leader with a fresh session reports out-of-range offsets and diverging epochs to consumers.
+
+    Consumers need this after an unclean election, or after the topic was recreated.
+    """
     fresh = services_of_leader(is_fresh=True)
     assert fetched(fresh, 5, last_fetched_epoch=-1).error_code == ErrorCode.offset_out_of_range
     assert fetched(fresh, 3, last_fetched_epoch=5).diverging_epoch.end_offset == 3

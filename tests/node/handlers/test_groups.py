@@ -1,4 +1,4 @@
-"""Tests that every version of every group API is answered in its own shape, whether the coordinator says yes or no."""
+"""Tests that every version of every group API returns a well-formed response, on success and on error."""
 
 import asyncio
 from collections.abc import Callable
@@ -30,7 +30,7 @@ KEYS = (8, 9, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69)
 
 
 def requests_of(key: int, version: int) -> list[dict[str, Any]]:
-    """What may be asked: group g has a committed offset, and no members."""
+    """Return sample request bodies for a group API, given that group `g` has a committed offset and no members."""
     match key:
         case 8:
             return [{"group_id": "g", "member_id": "", "topics": [{**NAMED_TOPIC, "partitions": [COMMITTED]}]}]
@@ -65,8 +65,8 @@ def requests_of(key: int, version: int) -> list[dict[str, Any]]:
             return [MEMBER]
 
 
-class Groups:
-    """A coordinator of one shard that has committed everything at once, or refuses everything."""
+class FakeGroupCoordinator:
+    """A fake group coordinator with one real shard, which commits immediately or fails every request with `refusal`."""
 
     def __init__(self, refusal: ErrorCode | None = None) -> None:
         self.shard = GroupShard(IMAGE, config_of=lambda _: GroupConfig(), new_uuid=lambda: UUID(int=1))
@@ -99,18 +99,18 @@ class Groups:
         return [self.submit("", operation, logs=False)]
 
 
-def ask(groups: Groups, key: int, version: int, body: dict[str, Any]) -> Any:
+def ask(groups: FakeGroupCoordinator, key: int, version: int, body: dict[str, Any]) -> Any:
     services = SimpleNamespace(
         large_requests=LargeRequests(InlineWorker(), lambda: 0.0),
         authorizer=UNCHECKED,
         groups=groups,
         clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 7),
     )
-    return asking.ask(services, key, version, body)
+    return asking.call_api(services, key, version, body)
 
 
-def with_offset() -> Groups:
-    groups = Groups()
+def with_offset() -> FakeGroupCoordinator:
+    groups = FakeGroupCoordinator()
     committed = ask(groups, COMMIT, 8, requests_of(COMMIT, 8)[0])
     assert committed.topics[0].partitions[0].error_code == ErrorCode.none
     return groups
@@ -120,15 +120,15 @@ ALL = [(key, version) for key in KEYS for version in API_TABLE[key].versions]
 
 
 @pytest.mark.parametrize(("key", "version"), ALL)
-def test_every_version_is_answered_in_its_shape(key: int, version: int) -> None:
+def test_every_version_returns_a_well_formed_response(key: int, version: int) -> None:
     for body in requests_of(key, version):
         ask(with_offset(), key, version, body)
 
 
 @pytest.mark.parametrize(("key", "version"), ALL)
-def test_every_version_says_no_in_its_shape(key: int, version: int) -> None:
+def test_every_version_returns_a_well_formed_error(key: int, version: int) -> None:
     for body in requests_of(key, version):
-        codes = codes_in(ask(Groups(ErrorCode.not_coordinator), key, version, body).as_dict())
+        codes = codes_in(ask(FakeGroupCoordinator(ErrorCode.not_coordinator), key, version, body).as_dict())
         assert codes & {ErrorCode.not_coordinator, ErrorCode.invalid_group_id}, codes
 
 
@@ -140,7 +140,7 @@ def codes_in(value: Any) -> set[int]:
 
 
 @pytest.mark.parametrize("version", API_TABLE[FETCH].versions)
-def test_offsets_are_told_in_every_version(version: int) -> None:
+def test_every_offset_fetch_version_returns_the_committed_offset(version: int) -> None:
     for body in requests_of(FETCH, version):
         answer = ask(with_offset(), FETCH, version, body)
         topics = answer.topics if version < 8 else answer.groups[0].topics
@@ -148,15 +148,15 @@ def test_offsets_are_told_in_every_version(version: int) -> None:
         assert (found.committed_offset, found.metadata, found.error_code) == (5, "note", ErrorCode.none)
 
 
-def test_a_coordinator_that_is_not_available_is_looked_for_again_by_who_reads_offsets() -> None:
-    """Consumers before 3.9 know no other code in this answer that makes them ask again, says Kafka."""
+def test_offset_fetch_reports_an_unavailable_coordinator_as_not_coordinator() -> None:
+    """OffsetFetch maps COORDINATOR_NOT_AVAILABLE to NOT_COORDINATOR, as Kafka does, so consumers before 3.9 retry."""
     (body,) = requests_of(FETCH, 8)
-    answer = ask(Groups(ErrorCode.coordinator_not_available), FETCH, 8, body)
+    answer = ask(FakeGroupCoordinator(ErrorCode.coordinator_not_available), FETCH, 8, body)
     assert {group.error_code for group in answer.groups} == {ErrorCode.not_coordinator}
 
 
 def test_a_heartbeat_is_taken_while_the_group_is_loaded() -> None:
-    assert ask(Groups(ErrorCode.coordinator_load_in_progress), HEARTBEAT, 4, MEMBER).error_code == ErrorCode.none
+    assert ask(FakeGroupCoordinator(ErrorCode.coordinator_load_in_progress), HEARTBEAT, 4, MEMBER).error_code == ErrorCode.none
 
 
 def test_each_group_is_deleted_once() -> None:
@@ -173,8 +173,11 @@ def test_a_group_that_is_not_there_is_dead_and_since_version_6_an_error() -> Non
         assert (found.group_state, found.error_code) == ("Dead", code)
 
 
-def test_what_may_be_done_with_a_group_is_told_to_who_asks() -> None:
-    """READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS; the least number of 32 bits where nobody asked."""
+def test_authorized_group_operations_are_returned_on_request() -> None:
+    """DescribeGroups returns the authorized operations on request, and otherwise the minimum int32.
+
+    The operations are READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+    """
     for asked, operations in ((True, 0b1101_0100_1000), (False, -(2**31))):
         body = {"groups": ["g"], "include_authorized_operations": asked}
         assert ask(with_offset(), DESCRIBE, 5, body).groups[0].authorized_operations == operations

@@ -1,4 +1,4 @@
-"""Offsets by time, where the leader has just changed."""
+"""Tests of the ListOffsets handler, especially right after a leader change."""
 
 import asyncio
 from types import SimpleNamespace
@@ -24,7 +24,7 @@ LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
 
 
 class FakePartition:
-    """A new leader that holds 10 records, of which it knows the first 5 to be committed."""
+    """A fake partition of a new leader that knows only its first 5 records to be committed."""
 
     role = ReplicaRole.LEADER
     leader_epoch = 7
@@ -72,7 +72,10 @@ def respond(partition: Any, timestamp: int, version: int, effects: Effects | Non
 
 @pytest.mark.parametrize(("version", "code"), [(4, ErrorCode.leader_not_available), (5, ErrorCode.offset_not_available)])
 def test_a_new_leader_does_not_guess_the_end(version: int, code: ErrorCode) -> None:
-    """The last one may have told readers of a later end (KIP-207); what surely is committed is answered meanwhile."""
+    """A new leader refuses to list the latest offset until its high watermark has caught up (KIP-207).
+
+    The old leader may have reported a later end. Offsets that are known to be committed are listed meanwhile.
+    """
     for timestamp in (LATEST, MAX_TIMESTAMP, 5000) if version >= 7 else (LATEST, 5000):
         refused = ask(FakePartition(), timestamp, version)
         assert (refused["error_code"], refused["offset"]) == (code, -1)
@@ -81,15 +84,18 @@ def test_a_new_leader_does_not_guess_the_end(version: int, code: ErrorCode) -> N
 
 
 def test_each_offset_has_the_epoch_of_its_record() -> None:
-    """A reader that begins there can have it checked by OffsetForLeaderEpoch; the end has the epoch of the leader."""
+    """ListOffsets returns each offset with its record's leader epoch, and the latest offset with the current epoch.
+
+    A consumer that starts there can validate its position with OffsetForLeaderEpoch.
+    """
     partition = FakePartition()
     partition.replica.knows_committed, partition.log_start_offset = True, 2
     assert [ask(partition, timestamp, 7)["leader_epoch"] for timestamp in (LATEST, EARLIEST, MAX_TIMESTAMP)] == [7, 2, 4]
 
 
 @pytest.mark.parametrize(("timestamp", "first"), [(-3, 7), (-4, 8), (-5, 9), (-6, 11), (-7, 99)])
-def test_what_a_version_does_not_know_is_unsupported(timestamp: int, first: int) -> None:
-    """UNSUPPORTED_VERSION, as Kafka says: a client that gets it asks for something else. Nothing is tiered here."""
+def test_a_special_timestamp_is_unsupported_in_older_versions(timestamp: int, first: int) -> None:
+    """A special timestamp that is newer than the ListOffsets version gets UNSUPPORTED_VERSION, as in Kafka."""
     partition = FakePartition()
     partition.replica.knows_committed = True
     for version in range(1, 12):
@@ -98,8 +104,8 @@ def test_what_a_version_does_not_know_is_unsupported(timestamp: int, first: int)
         assert timestamp in (-3, -4) or answer["offset"] == -1
 
 
-def test_once_it_knows_it_answers() -> None:
-    """The end, the newest, and nothing where there is nothing so new."""
+def test_a_leader_lists_offsets_once_its_high_watermark_is_current() -> None:
+    """A caught-up leader lists the latest offset, the offset of the newest record, and -1 for a later timestamp."""
     partition = FakePartition()
     partition.replica.knows_committed = True
     assert [ask(partition, timestamp, 7)["offset"] for timestamp in (LATEST, MAX_TIMESTAMP, 5000)] == [5, 4, -1]
@@ -107,7 +113,7 @@ def test_once_it_knows_it_answers() -> None:
 
 
 def test_damage_that_a_search_by_time_finds_is_reported_at_once() -> None:
-    """Nothing else happens in a quiet partition that would begin the repair."""
+    """Corruption found by a timestamp search is reported at once, since an idle partition has no later trigger."""
 
     async def run() -> None:
         replicas = make_replicas()

@@ -1,4 +1,4 @@
-"""Batches that take so long that other clients must be served in between."""
+"""Tests that expensive batches in a Produce request do not block other clients."""
 
 import asyncio
 import struct
@@ -27,7 +27,7 @@ from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import InlineWorker, LoopClock, VirtualTimeLoop, run
 from tests.node.asking import UNCHECKED, leading, writes
 from tests.node.handlers.acls import ALICE, permit
-from tests.node.handlers.guarded_topic import WRITE_T, on_stage
+from tests.node.handlers.guarded_topic import WRITE_T, run_with_acls
 from tests.node.handlers.stage import NodeHarness
 from tests.wire.mutations import peak_bytes
 
@@ -51,7 +51,7 @@ def call_with(batches: int, client: Client) -> Call:
 
 
 def test_batches_that_take_long_are_appended_in_turns() -> None:
-    """Without turns, one request with thousands of them would stop the node for minutes."""
+    """A Produce request with slow batches yields after each batch, since thousands would block the node for minutes."""
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
@@ -78,7 +78,7 @@ def test_batches_that_take_long_are_appended_in_turns() -> None:
 
 
 def test_a_batch_with_many_decompressed_bytes_is_inspected_beside_the_event_loop(monkeypatch: Any) -> None:
-    """And appended in its place. One that is damaged is refused."""
+    """A batch that decompresses to many bytes is validated in a worker, and then appended in order or refused."""
     runs: list[None] = []
     inspect = Appender.inspect
     monkeypatch.setattr(Appender, "inspect", lambda *given, **named: runs.append(None) or inspect(*given, **named))
@@ -97,7 +97,7 @@ def test_a_batch_with_many_decompressed_bytes_is_inspected_beside_the_event_loop
         assert [(one["error_code"], one["base_offset"]) for one in stored] == expected
         assert len(runs) == 2
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_batch_of_very_many_records_is_not_read_whole_on_the_event_loop(monkeypatch: Any) -> None:
@@ -113,7 +113,7 @@ def test_a_batch_of_very_many_records_is_not_read_whole_on_the_event_loop(monkey
 
 
 def test_refused_batches_do_not_stay_in_memory() -> None:
-    """What was decompressed of each is released before the next one: one request can contain thousands."""
+    """The decompressed bytes of a refused batch are freed before the next batch, since a request can have thousands."""
     size = 1 << 20
 
     def decompress() -> None:

@@ -1,4 +1,4 @@
-"""What Metadata tells of topics and of what a client may do, and with what settings it creates a topic that is asked for."""
+"""Tests of the Metadata handler: topics, brokers, authorized operations, and topic auto-creation."""
 
 import asyncio
 from collections.abc import Iterable
@@ -36,7 +36,7 @@ def a_broker(node_id: int, *, fenced: bool) -> Broker:
 
 
 def an_image(*names: str, leader: int = 1) -> Image:
-    """Node 2 is away."""
+    """Build an image with the named single-partition topics, the live node 1, and the fenced node 2."""
     topics = {}
     for number, name in enumerate(names):
         topic_id = UUID(int=100 + number)
@@ -52,13 +52,13 @@ def an_image(*names: str, leader: int = 1) -> Image:
 
 
 class MetadataHandlerHarness:
-    """A node that notes which topics are created."""
+    """A harness that calls the Metadata handler with stub services, and records the topics that it auto-creates."""
 
     def __init__(self, image: Image) -> None:
         self.asked: list[NewTopic] = []
         cluster = SimpleNamespace(leader=2)
         first_uses = SimpleNamespace(create=self._create)
-        failure_detector = SimpleNamespace(has_suspects=False, wait_until_no_suspects=self._no_news)
+        failure_detector = SimpleNamespace(has_suspects=False, wait_until_no_suspects=self._no_suspects)
         self.services: Any = SimpleNamespace(
             session=SimpleNamespace(is_outdated=False),
             authorizer=UNCHECKED,
@@ -73,8 +73,8 @@ class MetadataHandlerHarness:
             large_requests=LargeRequests(InlineWorker(), LoopClock().now),
         )
 
-    async def _no_news(self) -> None:
-        """Nobody is suspected."""
+    async def _no_suspects(self) -> None:
+        """Return immediately, as the failure detector does when it suspects no node."""
 
     def _create(self, topics: Iterable[NewTopic]) -> None:
         self.asked.extend(topics)
@@ -102,8 +102,8 @@ class MetadataHandlerHarness:
 @pytest.mark.parametrize(
     ("version", "topic", "cluster"), [(7, False, False), (8, True, True), (10, True, True), (12, True, False)]
 )
-def test_operations_are_told_to_who_asks(version: int, topic: bool, cluster: bool) -> None:
-    """All that Kafka knows, for nothing is forbidden here; what a version cannot ask for is left at the default."""
+def test_authorized_operations_are_returned_on_request(version: int, topic: bool, cluster: bool) -> None:
+    """Metadata includes the authorized operations only if the client requests them and its version supports them."""
     answer = MetadataHandlerHarness(an_image("t")).ask(version, topic=True, cluster=True)
     told = answer["topics"][0].get("topic_authorized_operations", NOT_REQUESTED), answer["cluster_authorized_operations"]
     assert told == (TOPIC_OPERATIONS if topic else NOT_REQUESTED, CLUSTER_OPERATIONS if cluster else NOT_REQUESTED)
@@ -112,8 +112,8 @@ def test_operations_are_told_to_who_asks(version: int, topic: bool, cluster: boo
     assert answer["cluster_authorized_operations"] == NOT_REQUESTED
 
 
-def test_a_topic_and_its_partitions() -> None:
-    """Brokers that are away are offline replicas, and no brokers to go to; one without a leader says so."""
+def test_metadata_shows_offline_replicas_and_missing_leaders() -> None:
+    """Metadata lists a fenced broker only as an offline replica, and flags leaderless partitions and internal topics."""
     answer = MetadataHandlerHarness(an_image("__consumer_offsets", "__mine", leader=NO_LEADER)).ask(12)
     assert [(topic["name"], topic["is_internal"]) for topic in answer["topics"]] == [
         ("__consumer_offsets", True),
@@ -127,8 +127,11 @@ def test_a_topic_and_its_partitions() -> None:
 
 
 def test_topics_are_created_on_first_use() -> None:
-    """With the defaults of the cluster; the coordinators' topic as they need it; none by a name that is not allowed. Kafka 4.3.1
-    calls them unknown in this answer yet, and kafka-go's tests ask in this way whether a topic is gone."""
+    """Metadata auto-creates validly named topics, but still reports them as unknown, as Kafka 4.3.1 does.
+
+    kafka-go's tests rely on that to check that a topic is gone. The offsets topic gets its own settings, and other topics get the
+    defaults.
+    """
     stage = MetadataHandlerHarness(an_image("t"))
     answer = stage.ask(12, "t", "orders", "__consumer_offsets", "a/b")
     assert [one["error_code"] for one in answer["topics"]] == [
@@ -147,7 +150,7 @@ def test_topics_are_created_on_first_use() -> None:
 
 
 def test_all_topics_of_a_large_cluster_are_described_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The answer is the same."""
+    """A Metadata response that is built in parts equals the response built in one step."""
     stage = MetadataHandlerHarness(an_image("a", "b", "c"))
     whole = stage.ask(12)
     monkeypatch.setattr(wide_requests, "PART_S", 0.0)
@@ -157,7 +160,7 @@ def test_all_topics_of_a_large_cluster_are_described_in_parts(monkeypatch: pytes
 
 @pytest.mark.parametrize(("version", "error"), [(5, ErrorCode.leader_not_available), (6, ErrorCode.listener_not_found)])
 def test_clients_learn_the_addresses_of_their_own_listener(version: int, error: ErrorCode) -> None:
-    """Without that listener on the leader, neither the leader nor its address is in the response."""
+    """Metadata returns the addresses of the client's listener, and omits a leader that lacks that listener."""
     image = an_image("t")
     listeners = (Listener("INSIDE", "node-1", 9092), Listener("OUTSIDE", "logs.example", 9094))
     broker = replace(a_broker(1, fenced=False), listeners=listeners)
@@ -172,14 +175,14 @@ def test_clients_learn_the_addresses_of_their_own_listener(version: int, error: 
 
 
 def test_a_fenced_leader_is_not_named() -> None:
-    """A large failover replaces it later."""
+    """Metadata reports no leader while the leader is fenced but not yet replaced, as during a large failover."""
     stage = MetadataHandlerHarness(replace(an_image("t"), brokers=PersistentMap({1: a_broker(1, fenced=True)})))
     partition = stage.ask(12, "t")["topics"][0]["partitions"][0]
     assert (partition["leader_id"], partition["error_code"]) == (NO_LEADER, ErrorCode.leader_not_available)
 
 
 def test_an_id_with_an_empty_name_is_looked_up():
-    """Java's consumer sends that for the topics of a pattern that the coordinator evaluates."""
+    """Metadata looks up a topic by id if its name is empty, as Java's consumer sends for server-side patterns."""
     stage = MetadataHandlerHarness(an_image("t"))
     (known,), (unknown,) = (stage.ask(13, "", id_=UUID(int=number))["topics"] for number in (100, 7))
     assert (known["name"], known["error_code"], unknown["error_code"]) == ("t", ErrorCode.none, ErrorCode.unknown_topic_id)
@@ -187,7 +190,7 @@ def test_an_id_with_an_empty_name_is_looked_up():
 
 
 def test_a_cached_topic_follows_its_brokers() -> None:
-    """A large failover fences the leader before it changes all of its topics."""
+    """A cached topic description drops its leader when that broker is fenced, even before the topic itself changes."""
     image = an_image("t")
     stage = MetadataHandlerHarness(image)
     assert stage.ask(12, "t")["topics"][0]["partitions"][0]["leader_id"] == 1

@@ -1,4 +1,4 @@
-"""ACLs that name one resource, or the cluster instead: what a client may do and see with exactly these."""
+"""Tests of what a client may do and see with ACLs for specific resources, or for the cluster."""
 
 import struct
 from uuid import UUID
@@ -9,9 +9,9 @@ from quorumlog.admin.permissions import USER
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.node.handlers.acls import ALICE, acl_for, permit
-from tests.node.handlers.any_api import codes_in, create, filled, ordinary
-from tests.node.handlers.guarded_topic import on_stage, produce
-from tests.node.handlers.requests_of_all import REQUESTS, Fact
+from tests.node.handlers.any_api import codes_in, create, filled, send_valid_request
+from tests.node.handlers.guarded_topic import produce, run_with_acls
+from tests.node.handlers.requests_of_all import REQUESTS, RuntimeValue
 from tests.partitions.transactions import transactional
 
 READ, WRITE, DESCRIBE, DELETE = Operation.READ, Operation.WRITE, Operation.DESCRIBE, Operation.DELETE
@@ -44,7 +44,7 @@ def test_a_topic_that_is_given_by_its_id_needs_the_permission_for_its_name():
             UUID(int=42): ErrorCode.unknown_topic_id,
         }
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 @pytest.mark.parametrize("version", [8, 10], ids=["by name", "by id"])
@@ -67,7 +67,7 @@ def test_a_group_shows_only_the_offsets_of_topics_that_the_client_may_describe(v
         named = [{"name": name, "topic_id": ids_of(stage)[name], "partition_indexes": [0]} for name in ("secret", "t")]
         assert await offsets(named) == {"secret": -1, "t": 7}
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_each_refused_resource_of_a_request_gets_the_error_of_its_type():
@@ -85,7 +85,7 @@ def test_each_refused_resource_of_a_request_gets_the_error_of_its_type():
         permit(stage, [acl_for(Operation.DESCRIBE_CONFIGS, CLUSTER)])
         assert not codes_in(await stage.ask_as(ALICE, ApiKey.DESCRIBE_CONFIGS, 4, {"resources": resources[3:]}))
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_permission_for_the_cluster_is_enough_to_create_and_delete_topics():
@@ -98,7 +98,7 @@ def test_a_permission_for_the_cluster_is_enough_to_create_and_delete_topics():
         assert not codes_in(await stage.ask_as(ALICE, ApiKey.DELETE_TOPICS, 6, deletion))
         assert {"t", "new"}.isdisjoint(ids_of(stage))
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_all_groups_are_listed_only_for_a_client_that_may_describe_the_cluster():
@@ -108,7 +108,7 @@ def test_all_groups_are_listed_only_for_a_client_that_may_describe_the_cluster()
             permit(stage, [acl])
             assert len((await stage.ask_as(ALICE, ApiKey.LIST_GROUPS, 4, {}))["groups"]) == count
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_the_audit_log_names_the_client_and_the_topic_that_a_response_hides():
@@ -121,11 +121,14 @@ def test_the_audit_log_names_the_client_and_the_topic_that_a_response_hides():
         [topic] = (await stage.ask_as(ALICE, ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, request))["topics"]
         assert (topic["name"], denials) == ("t", [(ALICE, DELETE, TOPIC, "t"), (ALICE, DESCRIBE, TOPIC, "t")])
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_the_authorized_operations_are_those_of_the_client_on_that_resource():
-    """Those on the cluster are shown only to a client that may describe it (KIP-430)."""
+    """Responses list exactly the operations that the client's ACLs allow on each resource (KIP-430).
+
+    The cluster's operations are shown only to a client that may describe the cluster.
+    """
 
     async def main(stage, _topic_id):
         async def of_cluster(is_requested=True):
@@ -146,7 +149,7 @@ def test_the_authorized_operations_are_those_of_the_client_on_that_resource():
         permit(stage, [acl_for(Operation.ALTER, CLUSTER)])
         assert (operations_in(await of_cluster()), await of_cluster(False)) == ({Operation.ALTER, DESCRIBE}, -(2**31))
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_transaction_is_written_and_described_with_permissions_for_its_id_and_its_topic():
@@ -155,27 +158,27 @@ def test_a_transaction_is_written_and_described_with_permissions_for_its_id_and_
             response = await stage.ask_as(ALICE, ApiKey.DESCRIBE_TRANSACTIONS, 0, {"transactional_ids": ["x"]})
             return [topic["topic"] for topic in response["transaction_states"][0]["topics"]]
 
-        facts = {Fact.TOPIC_ID: topic_id}
-        await ordinary(stage.ask, ApiKey.INIT_PRODUCER_ID, 4, facts)
+        facts = {RuntimeValue.TOPIC_ID: topic_id}
+        await send_valid_request(stage.ask, ApiKey.INIT_PRODUCER_ID, 4, facts)
         await stage.ask(ApiKey.ADD_PARTITIONS_TO_TXN, 3, filled(REQUESTS[ApiKey.ADD_PARTITIONS_TO_TXN][0], facts))
         permit(stage, [acl_for(WRITE, TRANSACTION, "x")])
         assert await described_topics() == []
         permit(stage, [acl_for(WRITE, TRANSACTION, "x"), acl_for(WRITE, TOPIC, "t")])
         assert await described_topics() == ["t"]
-        batch = transactional([b"a"], producer_id=facts[Fact.PRODUCER])
+        batch = transactional([b"a"], producer_id=facts[RuntimeValue.PRODUCER])
         for name, code in (("y", ErrorCode.transactional_id_authorization_failed), ("x", ErrorCode.none)):
             assert await produce(stage, {"name": "t"}, 9, batch, transactional_id=name) == code
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_client_can_request_the_name_under_which_it_has_logged_in():
-    """The gateway learns the user of a token in this way."""
+    """FindCoordinator with the key type USER returns the client's user name, which the gateway needs for tokens."""
 
     async def main(stage, _topic_id):
         assert (await stage.ask_as(ALICE, ApiKey.FIND_COORDINATOR, 3, {"key_type": USER}))["host"] == "alice"
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_share_group_lists_only_the_topics_that_the_client_may_describe():
@@ -189,11 +192,11 @@ def test_a_share_group_lists_only_the_topics_that_the_client_may_describe():
         )
         assert [topic["topic_name"] for topic in response["groups"][0]["topics"]] == ["t"]
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_user_outside_tenants_joins_a_classic_group_without_permissions_for_its_topics():
-    """As in Kafka. Only its fetches are refused."""
+    """As in Kafka, joining a classic group needs no permission for the subscribed topics, outside tenants."""
 
     async def main(stage, _topic_id):
         permit(stage, [acl_for(READ, GROUP, "own")])
@@ -201,4 +204,4 @@ def test_a_user_outside_tenants_joins_a_classic_group_without_permissions_for_it
         request = {"group_id": "own", "session_timeout_ms": 10_000, "protocol_type": "consumer", "protocols": protocols}
         assert (await stage.ask_as(ALICE, ApiKey.JOIN_GROUP, 5, request))["error_code"] == ErrorCode.member_id_required
 
-    on_stage(main)
+    run_with_acls(main)

@@ -1,4 +1,4 @@
-"""The order of the topics in a response to OffsetFetch."""
+"""Tests of the order of topics in an OffsetFetch response."""
 
 from uuid import UUID
 

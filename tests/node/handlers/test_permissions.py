@@ -1,4 +1,4 @@
-"""What a client may do, for every Kafka API: requests take the whole way through a node that enforces ACLs."""
+"""Tests that a node enforces the declared permissions of every Kafka API and version."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -15,9 +15,9 @@ from quorumlog.wire.catalogue import api_name
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.schema import MessageDirection, all_fields
 from tests.fakes.virtual_time import run
-from tests.node.handlers.acls import ALICE, acl_for, guarded_stage, permit
-from tests.node.handlers.any_api import codes_in, create, filled, ordinary, prepared
-from tests.node.handlers.requests_of_all import REQUESTS, Fact
+from tests.node.handlers.acls import ALICE, acl_for, node_with_acls, permit
+from tests.node.handlers.any_api import codes_in, create, filled, prepared, send_valid_request
+from tests.node.handlers.requests_of_all import REQUESTS, RuntimeValue
 from tests.node.handlers.stage import NodeHarness
 
 PERMISSIONS = {api.name: api.permissions for api in API_TABLE.values()}
@@ -41,15 +41,15 @@ def acls_of(needed: RequiredPermission) -> list[Acl]:
     return [acl_for(needed.operation, kind) for kind in kinds]
 
 
-def data_in(body: Any, asked: set[Any]) -> Iterator[str]:
-    """All values that the client did not know already."""
+def revealed_values(body: Any, asked: set[Any]) -> Iterator[str]:
+    """Yield each value in a response that is not a default, a public field, or a value from the request."""
     if isinstance(body, dict):
         for name, value in body.items():
             if name not in OPEN_FIELDS and not name.endswith("error_code"):
-                yield from (f"{name}: {found}" for found in data_in(value, asked))
+                yield from (f"{name}: {found}" for found in revealed_values(value, asked))
     elif isinstance(body, list):
         for item in body:
-            yield from data_in(item, asked)
+            yield from revealed_values(item, asked)
     elif body not in NOTHING and body not in asked:
         yield repr(body)
 
@@ -61,18 +61,18 @@ def values_in(asked: Any) -> set[Any]:
 
 
 @pytest.mark.parametrize("key", REQUESTS, ids=api_name)
-def test_the_names_are_where_the_table_says(key: int) -> None:
-    """In the request of the API, in the versions to which the row applies."""
+def test_each_permission_refers_to_existing_request_fields(key: int) -> None:
+    """Each field path from which a permission takes resource names exists in the API's request schema."""
     for needed in PERMISSIONS[api_name(key)]:
         for depth, name in enumerate(needed.names):
             assert name in {field.name for field in all_fields(key, MessageDirection.REQUEST, needed.names[:depth])}
 
 
 async def each_request(stage: NodeHarness) -> Any:
-    """Key, version and facts of every API and version, in an order in which a node agrees to each."""
+    """Yield the key, version and placeholder values of each API version, in an order in which all requests succeed."""
     facts = await prepared(stage)
     for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
-        facts |= {Fact.VERSION: f"v{version}", Fact.NEW: f"new-{version}"}
+        facts |= {RuntimeValue.VERSION: f"v{version}", RuntimeValue.NEW: f"new-{version}"}
         await create(stage, f"v{version}")
         for key in [key for key in REQUESTS if version in API_TABLE[key].versions and key not in WITH_OWN_RULES]:
             yield key, version, facts
@@ -87,11 +87,11 @@ def renamed(value: Any, old: str, new: str) -> Any:
 
 
 def test_without_permissions_there_is_no_data() -> None:
-    """Each API and version refuses with an authorization error alone, and a topic that exists as one that does not."""
+    """A client without permissions gets only authorization errors, and cannot tell which topics exist."""
     problems: list[str] = []
 
     async def main() -> None:
-        stage = guarded_stage()
+        stage = node_with_acls()
         async for key, version, facts in each_request(stage):
             asked, title = filled(REQUESTS[key][0], facts), f"{api_name(key)} v{version}"
             body = await stage.ask_as(ALICE, key, version, asked)
@@ -99,10 +99,10 @@ def test_without_permissions_there_is_no_data() -> None:
                 elsewhere = await stage.ask_as(ALICE, key, version, renamed(asked, "t", "nowhere"))
                 if renamed(elsewhere, "nowhere", "t") != renamed(body, "nowhere", "t"):
                     problems.append(f"{title} tells what exists: {body} {elsewhere}")
-                problems.extend(f"{title}: {found}" for found in data_in(body, values_in(asked)))
+                problems.extend(f"{title}: {found}" for found in revealed_values(body, values_in(asked)))
                 if (api_name(key) not in LEFT_OUT and not codes_in(body)) or codes_in(body) - AUTHORIZATION_CODES:
                     problems.append(f"{title} has the errors {codes_in(body)}")
-            await ordinary(stage.ask, key, version, facts)
+            await send_valid_request(stage.ask, key, version, facts)
         await stage.node.stop()
 
     run(main())
@@ -110,15 +110,12 @@ def test_without_permissions_there_is_no_data() -> None:
 
 
 def test_the_listed_permissions_are_enough_and_all_are_needed() -> None:
-    """A client that lacks one is refused with the error for that resource, and the audit log learns of it.
-
-    A client that has exactly these is served.
-    """
+    """Each API serves a client with its declared permissions, and refuses and audits a client that lacks one."""
     problems: list[str] = []
     denied: list[object] = []
 
     async def main() -> None:
-        stage = guarded_stage()
+        stage = node_with_acls()
         stage.node.services.authorizer.on_denied = lambda *denial: denied.append(denial)
         ask = partial(stage.ask_as, ALICE)
         async for key, version, facts in each_request(stage):
@@ -135,7 +132,7 @@ def test_the_listed_permissions_are_enough_and_all_are_needed() -> None:
                 if not lacks(api_name(key), missing, body):
                     problems.append(f"{title} works without {missing}: {body}")
             permit(stage, [acl for one in needs for acl in acls_of(one)])
-            body = await ordinary(ask, key, version, facts)
+            body = await send_valid_request(ask, key, version, facts)
             if codes_in(body) & AUTHORIZATION_CODES:
                 problems.append(f"{title} is refused: {body}")
         await stage.node.stop()
@@ -145,7 +142,7 @@ def test_the_listed_permissions_are_enough_and_all_are_needed() -> None:
 
 
 def lacks(api: str, missing: RequiredPermission, body: Any) -> bool:
-    """Whether the response shows that this permission is missing."""
+    """Return whether the response shows that the client lacks the permission `missing`."""
     if (api, missing.operation) == ("init_producer_id", Operation.IDEMPOTENT_WRITE):
         return True  # the request has a transactional id; the other way has a test of its own
     kinds = (

@@ -1,4 +1,4 @@
-"""Which readers get a placeholder for batches without records, on a whole node."""
+"""Tests of which readers get a placeholder batch instead of stored batches that have no records."""
 
 import asyncio
 
@@ -26,7 +26,7 @@ TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1"}
 
 
 async def started(configs, header) -> NodeHarness:
-    """Offset 0 has a record, and the later offsets have none."""
+    """Start a node whose topic has one visible record at offset 0, followed by batches without visible records."""
     stage = NodeHarness(object_store=MemoryObjects(), remote_storage_url="s3://bucket", retention_check_interval_ms="1000")
     await stage.start()
     given = [{"name": name, "value": value} for name, value in (configs | {"retention.ms": "-1"}).items()]
@@ -42,7 +42,10 @@ async def started(configs, header) -> NodeHarness:
 
 
 async def fetched(stage, offset, *, version=12, client_id="rdkafka", end=None, **how):
-    """Whether each batch is a control batch, and its record count. The batches must reach `end`, or the high watermark."""
+    """Fetch from the offset, and return (is control batch, record count) for each batch.
+
+    Checks that the batches reach `end`, or else the high watermark.
+    """
     frame = encode_request(ApiKey.FETCH, version, fetch_body("t", offset, **{"max_wait_ms": 500, **how}))
     response = handle_fetch(stage.node.services, Call(version, decode_fetch(version, frame), client_id, CLIENT))
     (partition,) = (await response if asyncio.iscoroutine(response) else response).topics[0].partitions

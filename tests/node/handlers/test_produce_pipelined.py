@@ -1,4 +1,4 @@
-"""The response to a batch that an idempotent producer has sent behind one that is not stored."""
+"""Tests of the response to an idempotent producer's batch that is pipelined behind a refused batch."""
 
 import asyncio
 
@@ -85,7 +85,10 @@ def test_the_leader_does_not_name_itself_in_a_refusal():
 
 
 def test_a_real_gap_is_reported():
-    """At once if nothing or a final error came before it, and else when the producer skips the batch that it was to resend."""
+    """A sequence gap gets OUT_OF_ORDER_SEQUENCE_NUMBER unless it directly follows a retriable refusal.
+
+    After such a refusal, the gap is reported once the producer retries without the refused batch.
+    """
 
     async def play(producer):
         assert [await producer.send(sequence) for sequence in (0, 2, 3)] == [OK, GAP, GAP]
@@ -98,7 +101,10 @@ def test_a_real_gap_is_reported():
 
 
 def test_a_log_that_has_forgotten_producers_does_not_take_the_second_batch_first():
-    """Its acknowledgment would count for the first batch, which would be lost."""
+    """After producer state expires, a batch pipelined behind a refused batch is refused too.
+
+    The producer would otherwise count the first batch as acknowledged, and lose it.
+    """
 
     async def play(producer):
         assert await producer.send(0) == OK

@@ -1,4 +1,4 @@
-"""A batch that waits for the word of its transaction's coordinator."""
+"""Tests of transactional batches that wait for the coordinator's verification before they are appended."""
 
 import asyncio
 import inspect
@@ -30,8 +30,8 @@ from tests.fakes.virtual_time import run, turns
 from tests.node.asking import UNCHECKED, leading, writes
 
 
-class Word:
-    """What a coordinator says, when the test wants it."""
+class FakeVerifier:
+    """A fake transaction verifier that confirms the transaction when the test calls `give`."""
 
     def __init__(self, on_fatal: Callable[[BaseException], None] | None = None) -> None:
         self.tasks = SimpleNamespace(on_fatal=on_fatal)
@@ -46,13 +46,13 @@ class Word:
         self.verdict.set_result(ErrorCode.none)
 
 
-def test_a_disk_that_fails_behind_the_answer_stops_the_node() -> None:
-    """Also when nobody waits for the batch any more: its connection went while the coordinator was asked."""
+def test_a_disk_failure_after_verification_stops_the_node() -> None:
+    """A storage error in the append after verification is fatal, even if the client has disconnected."""
 
     async def script() -> None:
         batch = build_batch([Record(value=b"x")], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
         fatal: list[BaseException] = []
-        word = Word(fatal.append)
+        fake_verifier = FakeVerifier(fatal.append)
 
         def fail(*_: object, **__: object) -> None:
             raise StorageError("no more disk")
@@ -60,7 +60,7 @@ def test_a_disk_that_fails_behind_the_answer_stops_the_node() -> None:
         partition = leading(fail, transaction_to_verify=lambda header: VerificationGuard())
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
-            verifier=word,
+            verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
             image=SimpleNamespace(topics={"t": None}, topic_names={}),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
@@ -70,7 +70,7 @@ def test_a_disk_that_fails_behind_the_answer_stops_the_node() -> None:
         answer = handle_produce(services, Call(9, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1")))
         waiting = asyncio.ensure_future(answer)
         await turns()
-        word.give()
+        fake_verifier.give()
         waiting.cancel()
         await turns()
         assert [str(error) for error in fatal] == ["no more disk"]
@@ -79,11 +79,11 @@ def test_a_disk_that_fails_behind_the_answer_stops_the_node() -> None:
 
 
 def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> None:
-    """Alone in its request: the word came, it was appended, and the leader went before whoever waited for the word woke up."""
+    """A verified batch gets NOT_LEADER_OR_FOLLOWER if leadership is lost between its append and the handler's wakeup."""
 
     async def script() -> None:
         batch = build_batch([Record(value=b"x")], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
-        waits, word = OffsetWaits(), Word()
+        waits, fake_verifier = OffsetWaits(), FakeVerifier()
 
         def append(*_: object, **__: object) -> Any:
             asyncio.get_running_loop().call_soon(
@@ -96,7 +96,7 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
         )
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
-            verifier=word,
+            verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition, effects=SimpleNamespace(perform=lambda *_: None), committed=waits),
             image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
@@ -105,7 +105,7 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
         topic = ProduceTopic("t", UUID(int=0), (ProducePartition(0, memoryview(batch)),))
         answer = handle_produce(services, Call(9, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1")))
         waiting = asyncio.ensure_future(answer)
-        word.give()
+        fake_verifier.give()
         answered: Any = await waiting
         assert answered.topics[0].partitions[0].error_code == ErrorCode.not_leader_or_follower
 
@@ -113,12 +113,15 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
 
 
 @pytest.mark.parametrize(("version", "told"), [(11, ErrorCode.not_enough_replicas), (12, ErrorCode.concurrent_transactions)])
-def test_a_batch_whose_question_was_forgotten_is_sent_again(version: int, told: ErrorCode) -> None:
-    """After a change of leadership. Clients below version 12 take CONCURRENT_TRANSACTIONS of a produce for fatal."""
+def test_a_batch_with_an_outdated_verification_gets_a_retriable_error(version: int, told: ErrorCode) -> None:
+    """A batch whose verification is outdated, as after a leader change, gets an error that the client retries.
+
+    Clients below Produce v12 treat CONCURRENT_TRANSACTIONS as fatal, so they get NOT_ENOUGH_REPLICAS.
+    """
 
     async def script() -> None:
         batch = build_batch([Record(value=b"x")], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
-        word = Word()
+        fake_verifier = FakeVerifier()
 
         def append(*_: object, **__: object) -> Any:
             raise ClusterError(ErrorCode.concurrent_transactions, "came too late to count")
@@ -126,7 +129,7 @@ def test_a_batch_whose_question_was_forgotten_is_sent_again(version: int, told: 
         partition = leading(append, transaction_to_verify=lambda header: VerificationGuard())
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
-            verifier=word,
+            verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
             image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
@@ -135,7 +138,7 @@ def test_a_batch_whose_question_was_forgotten_is_sent_again(version: int, told: 
         topic = ProduceTopic("t", UUID(int=0), (ProducePartition(0, memoryview(batch)),))
         call = Call(version, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1"))
         answer: Any = handle_produce(services, call)
-        word.give()
+        fake_verifier.give()
         answered = await answer
         assert answered.topics[0].partitions[0].error_code == told
 
@@ -143,7 +146,10 @@ def test_a_batch_whose_question_was_forgotten_is_sent_again(version: int, told: 
 
 
 def test_no_batch_overtakes_those_that_wait_for_the_coordinator() -> None:
-    """Whenever it arrives. On a busy machine, Flink had batches refused that came with the answer: the next one overtook them."""
+    """Batches are appended in order, even if one arrives together with the coordinator's verification.
+
+    Otherwise a producer such as Flink gets batches refused on a busy machine.
+    """
 
     async def script() -> None:
         appended: list[int] = []

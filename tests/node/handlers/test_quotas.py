@@ -1,4 +1,4 @@
-"""Quotas as clients set and read them: through the controller, and by Kafka's filters."""
+"""Tests of AlterClientQuotas, DescribeClientQuotas, and the controller mutation quota."""
 
 import asyncio
 from typing import Any
@@ -33,7 +33,7 @@ ENTITIES: list[dict[str, str | None]] = [
 
 
 def test_a_filter_selects_as_in_kafka() -> None:
-    """By name, the quota for each, or any name; other types are allowed unless it is strict."""
+    """A quota filter matches an exact, default or any name. A strict filter excludes entities with other components."""
     found: list[list[int]] = []
 
     async def main() -> None:
@@ -69,8 +69,8 @@ def test_a_filter_selects_as_in_kafka() -> None:
         (filter_of(color=(ANY, None)), ErrorCode.unsupported_version),
     ],
 )
-def test_a_filter_without_a_meaning_is_refused(components: Any, code: ErrorCode) -> None:
-    """With Kafka's error codes."""
+def test_an_invalid_quota_filter_is_refused(components: Any, code: ErrorCode) -> None:
+    """DescribeClientQuotas refuses an invalid filter with the same error code as Kafka."""
 
     async def main() -> None:
         assert (await NodeHarness().ask(DESCRIBE, 1, {"components": components}))["error_code"] is code
@@ -79,7 +79,7 @@ def test_a_filter_without_a_meaning_is_refused(components: Any, code: ErrorCode)
 
 
 def test_topics_beyond_the_quota_are_refused() -> None:
-    """Eleven seconds' worth of partitions come at once. Then a client of KIP-599 gets an error, and an older one waits."""
+    """Beyond the mutation quota's burst, a KIP-599 client gets THROTTLING_QUOTA_EXCEEDED, but an older one is served."""
 
     async def main() -> None:
         stage = NodeHarness()
@@ -106,7 +106,7 @@ def test_topics_beyond_the_quota_are_refused() -> None:
 
 
 def test_each_entity_has_its_own_result() -> None:
-    """What is refused changes nothing; the others are set, and removed again. The node applies them at once."""
+    """AlterClientQuotas refuses invalid entries individually, and the node applies the valid ones at once."""
 
     async def main() -> None:
         stage = NodeHarness()

@@ -1,4 +1,4 @@
-"""Permissions where requests have codecs and rules of their own: records, sessions, topics by id, first uses, producer ids."""
+"""Tests of the special permission rules for Produce, Fetch, topic ids, auto-creation and producer ids."""
 
 import asyncio
 from typing import Any
@@ -18,7 +18,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.fakes.virtual_time import count_served
 from tests.node.handlers.acls import ALICE, acl_for, permit
 from tests.node.handlers.any_api import create
-from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, on_stage, produce
+from tests.node.handlers.guarded_topic import NO_SESSION, READ_T, WANTED, WRITE_T, produce, run_with_acls
 from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 from tests.partitions.transactions import transactional
@@ -30,7 +30,7 @@ UNKNOWN_ID = UUID(int=42)
 
 @pytest.mark.parametrize("version", [3, 9, 13])
 def test_writing_needs_permission(version: int) -> None:
-    """By name and by id. A transactional batch also needs that for its transaction; without acks, the connection is closed."""
+    """Produce needs WRITE on the topic, and on the transactional id if any. With acks=0, a denial closes the connection."""
 
     async def main(stage: NodeHarness, topic_id: Any) -> None:
         topic = {"topic_id": topic_id} if version >= 13 else {"name": "t"}
@@ -44,12 +44,12 @@ def test_writing_needs_permission(version: int) -> None:
         refused = await produce(stage, topic, version, of_transaction, transactional_id="x")
         assert refused == ErrorCode.transactional_id_authorization_failed
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 @pytest.mark.parametrize("version", [12, 17])
 def test_a_fetch_session_loses_a_permission_at_once(version: int) -> None:
-    """Also for a partition from which there is nothing new to read; and it reads on when the permission returns."""
+    """A fetch session reports a revoked READ permission at once, even when idle, and recovers when it is restored."""
 
     async def main(stage: NodeHarness, topic_id: Any) -> None:
         name = {"topic_id": topic_id} if version >= 13 else {"topic": "t"}
@@ -70,11 +70,11 @@ def test_a_fetch_session_loses_a_permission_at_once(version: int) -> None:
         permit(stage, [READ_T])
         assert await fetched() == [ErrorCode.none]
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_forbidden_topic_id_looks_like_an_unknown_one() -> None:
-    """Neither Metadata nor DeleteTopics says that there is such a topic, also if it is named twice, or by its name as well."""
+    """Metadata and DeleteTopics respond identically to a forbidden topic id and to an unknown one."""
 
     async def main(stage: NodeHarness, topic_id: UUID) -> None:
         for key, version, answers in ((METADATA, 12, "topics"), (DELETE_TOPICS, 6, "responses")):
@@ -87,11 +87,11 @@ def test_a_forbidden_topic_id_looks_like_an_unknown_one() -> None:
                 assert found[0] == found[1]
         assert "t" in stage.node.cluster.image.topics
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_topic_is_deleted_by_its_id_only_with_permission() -> None:
-    """A client that may describe it learns what it lacks."""
+    """Deleting a topic by id needs DELETE. A client with only DESCRIBE gets TOPIC_AUTHORIZATION_FAILED."""
 
     async def main(stage: NodeHarness, topic_id: UUID) -> None:
         for operation, code in (
@@ -103,11 +103,11 @@ def test_a_topic_is_deleted_by_its_id_only_with_permission() -> None:
             assert (await stage.ask_as(ALICE, DELETE_TOPICS, 6, body))["responses"][0]["error_code"] == code
         assert "t" not in stage.node.cluster.image.topics
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_the_first_use_creates_a_topic_only_with_permission() -> None:
-    """CREATE for the topic or for the cluster; DESCRIBE alone says that it may not be created."""
+    """Topic auto-creation needs CREATE on the topic or the cluster. DESCRIBE alone gets an authorization error."""
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
         describe = acl_for(Operation.DESCRIBE, ResourceType.TOPIC)
@@ -123,11 +123,11 @@ def test_the_first_use_creates_a_topic_only_with_permission() -> None:
         await stage.node.cluster.wait_until(lambda image: {"c", "d"} <= set(image.topics), timeout_s=10.0)
         assert not {"a", "b"} & set(stage.node.cluster.image.topics)
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_producer_id_needs_a_topic_to_write_to() -> None:
-    """Or, as before KIP-679, the permission for idempotent writes."""
+    """An idempotent producer gets an id with WRITE on some topic or, as before KIP-679, with IDEMPOTENT_WRITE."""
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
         body = {"transactional_id": None, "transaction_timeout_ms": 1_000, "producer_id": -1, "producer_epoch": -1}
@@ -140,12 +140,12 @@ def test_a_producer_id_needs_a_topic_to_write_to() -> None:
             permit(stage, acls)
             assert (await stage.ask_as(ALICE, INIT_PRODUCER_ID, 4, body))["error_code"] == code
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 @pytest.mark.parametrize("count", [6, 3_000])
 def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
-    """Also of one so large that it is handled in parts: each topic once, with its own partitions."""
+    """OffsetCommit refuses only the forbidden topics, and lists each topic once, even if handled in parts."""
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
         permit(stage, [acl_for(Operation.READ, ResourceType.GROUP), READ_T, acl_for(Operation.READ, ResourceType.TOPIC, "t3")])
@@ -159,7 +159,7 @@ def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
         assert found.pop("t3") == [ErrorCode.unknown_topic_or_partition] * 2
         assert set(map(tuple, found.values())) == {(ErrorCode.topic_authorization_failed,) * 2}
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
 def test_many_forbidden_topics_do_not_delay_others(
     monkeypatch: pytest.MonkeyPatch, api_key: int, version: int, of_topic: dict[str, Any], more: dict[str, Any], answered: str
 ) -> None:
-    """The event loop turns while they are refused, each of them."""
+    """The node keeps serving other tasks while it refuses thousands of forbidden topics in one request."""
     monkeypatch.setattr(wide_requests, "PARTS_MAX", 1)
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
@@ -186,11 +186,11 @@ def test_many_forbidden_topics_do_not_delay_others(
         assert len(answer[answered]) == count
         assert await others >= count // 500
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_very_large_produce_request_is_stored_in_order() -> None:
-    """In turns, and acknowledged when all of it is committed."""
+    """All 2,500 batches of one Produce request are acknowledged with consecutive offsets."""
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
         count = 2_500
@@ -201,11 +201,11 @@ def test_a_very_large_produce_request_is_stored_in_order() -> None:
         stored = answer["responses"][0]["partition_responses"]
         assert [(one["error_code"], one["base_offset"]) for one in stored] == [(ErrorCode.none, index) for index in range(count)]
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_regular_expression_selects_visible_topics() -> None:
-    """A member with `.*` gets no partitions of topics that it may not describe, and others when it may (KIP-848)."""
+    """A regex subscription is assigned only the topics that the member may currently describe (KIP-848)."""
 
     async def main(stage: NodeHarness, topic_id: Any) -> None:
         await create(stage, "u")
@@ -225,11 +225,11 @@ def test_a_regular_expression_selects_visible_topics() -> None:
                     joining["topic_partitions"] = answer["assignment"]["topic_partitions"]
             assert assigned == expected
 
-    on_stage(main)
+    run_with_acls(main)
 
 
 def test_a_permitted_request_is_handled_before_its_dispatch_returns() -> None:
-    """The connection measures this time, and lets slow requests start only one after another."""
+    """The permission check keeps a request synchronous, so the connection can measure it and pace slow requests."""
 
     async def main(stage: NodeHarness, _topic_id: Any) -> None:
         permit(stage, [READ_T])
@@ -237,4 +237,4 @@ def test_a_permitted_request_is_handled_before_its_dispatch_returns() -> None:
         frame = encode_request_header(RequestHeader(2, 1, 7, "me")) + encode_request(2, 1, {"replica_id": -1, "topics": topics})
         assert isinstance(stage.node.dispatcher.dispatch(memoryview(frame), ALICE), EncodedResponse)
 
-    on_stage(main)
+    run_with_acls(main)

@@ -1,4 +1,4 @@
-"""The permissions that each API declares. `test_permissions.py` checks that a node enforces whatever they are."""
+"""Tests of which permissions each API declares. `test_permissions.py` checks that a node enforces them."""
 
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.permissions import RequiredPermission, ResourceTypeChoice
@@ -59,7 +59,7 @@ def text_of(permission: RequiredPermission) -> str:
 
 
 def test_each_api_requires_the_permissions_that_released_acls_grant_for_it() -> None:
-    """A weaker one would open an API, and a stronger one would lock out existing clients."""
+    """Each API declares exactly the expected permissions: weaker ones would expose it, stronger ones break clients."""
     declared = {api.name: ", ".join(dict.fromkeys(map(text_of, api.permissions))) for api in API_TABLE.values()}
     assert declared == {name: required for required, names in REQUIRED.items() for name in names.split()}
 

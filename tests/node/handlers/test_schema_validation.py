@@ -1,4 +1,4 @@
-"""Topics whose records need schemas (`quorumlog.schema.validation`), as producers see them."""
+"""Tests of producing to topics that validate records against schemas (`quorumlog.schema.validation`)."""
 
 import asyncio
 import json
@@ -24,8 +24,8 @@ def framed(schema_id: int, data: bytes = b"\x02a") -> bytes:
     return b"\0" + schema_id.to_bytes(4, "big") + data
 
 
-class Shop(NodeHarness):
-    """A node with the topic `orders`, which needs schemas, and `other`, which does not."""
+class SchemaValidationHarness(NodeHarness):
+    """A node harness with the topic `orders`, which validates schemas, and the topic `other`, which does not."""
 
     async def start(self) -> None:
         await super().start()
@@ -42,7 +42,7 @@ class Shop(NodeHarness):
         return int(json.loads(answer.body)["id"])
 
     async def produce(self, *batches: bytes, topics: tuple[str, ...] = ("orders",), **more: Any) -> list[Any]:
-        """What is answered for each batch."""
+        """Send one batch to each topic in a single Produce request, and return the result for each batch."""
         data = [
             {"name": name, "partition_data": [{"index": 0, "records": batch}]}
             for name, batch in zip(topics, batches, strict=True)
@@ -52,9 +52,9 @@ class Shop(NodeHarness):
         return [one for topic in answer.topics for one in topic.partitions]
 
 
-def in_shop(main: Any) -> None:
+def run_scenario(main: Any) -> None:
     async def play() -> None:
-        shop = Shop()
+        shop = SchemaValidationHarness()
         await shop.start()
         await main(shop)
         await shop.node.stop()
@@ -64,9 +64,9 @@ def in_shop(main: Any) -> None:
 
 
 def test_refused_records_are_named_and_nothing_of_their_batch_is_stored() -> None:
-    """Batches for other topics are stored. The metrics count the refused records."""
+    """A batch with invalid records is refused with their indexes and counted, while other topics' batches are stored."""
 
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         good = framed(await shop.register(ORDER))
         mixed = build_batch([Record(0, value=good), Record(1, value=b"{}"), Record(2, value=framed(99))])
         refused, other = await shop.produce(mixed, mixed, topics=("orders", "other"))
@@ -77,13 +77,13 @@ def test_refused_records_are_named_and_nothing_of_their_batch_is_stored() -> Non
         (stored,) = await shop.produce(build_batch([Record(value=good)], compression=Compression.LZ4))
         assert (stored.error_code, stored.base_offset) == (ErrorCode.none, 0)
 
-    in_shop(main)
+    run_scenario(main)
 
 
 def test_without_the_registry_only_new_schemas_must_wait() -> None:
-    """The producer sends such a batch again. A schema that was registered just now is never refused."""
+    """While the registry is down, cached schemas still validate, and an uncached schema gets a retriable error."""
 
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         checks, loop = shop.node.features.get(Schemas).checks, asyncio.get_running_loop()
         known = build_batch([Record(value=framed(await shop.register(ORDER)))])
         assert (await shop.produce(known))[0].error_code == ErrorCode.none
@@ -104,13 +104,13 @@ def test_without_the_registry_only_new_schemas_must_wait() -> None:
         await asyncio.sleep(2 * ANSWER_WITHIN_S)
         assert (await shop.produce(new))[0].error_code == ErrorCode.none
 
-    in_shop(main)
+    run_scenario(main)
 
 
 def test_deleted_schemas_are_forgotten() -> None:
-    """But a batch that was stored before is acknowledged when it comes again."""
+    """New records with a deleted schema are refused, but the retry of an already stored batch is acknowledged."""
 
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         value = framed(await shop.register(ORDER))
         first = build_batch([Record(value=value)], producer_id=7, producer_epoch=0, base_sequence=0)
         assert (await shop.produce(first))[0].base_offset == 0
@@ -119,13 +119,13 @@ def test_deleted_schemas_are_forgotten() -> None:
         assert (await shop.produce(build_batch([Record(value=value)])))[0].error_code == ErrorCode.invalid_record
         assert (await shop.produce(first))[0].base_offset == 0
 
-    in_shop(main)
+    run_scenario(main)
 
 
 def test_records_of_transactions_are_checked_too() -> None:
-    """Before and after the coordinator has confirmed the transaction."""
+    """Transactional records are validated both before and after the coordinator has verified the transaction."""
 
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         value = framed(await shop.register(ORDER))
         await shop.ask(FIND_COORDINATOR, 4, {"key_type": 1, "coordinator_keys": ["x"]})
         await asyncio.sleep(10)
@@ -140,13 +140,13 @@ def test_records_of_transactions_are_checked_too() -> None:
             codes.append((await shop.produce(batch, transactional_id="x"))[0].error_code)
         assert codes == [ErrorCode.invalid_record, ErrorCode.none] * 2
 
-    in_shop(main)
+    run_scenario(main)
 
 
 def test_a_large_batch_is_examined_in_a_thread() -> None:
-    """It is stored, or refused, as a small one."""
+    """A batch of 10,000 records is stored or refused by schema validation just like a small batch."""
 
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         value = framed(await shop.register(ORDER))
         records = [Record(index, value=value) for index in range(10_000)]
         assert (await shop.produce(build_batch(records, compression=Compression.ZSTD)))[0].error_code == ErrorCode.none
@@ -154,11 +154,11 @@ def test_a_large_batch_is_examined_in_a_thread() -> None:
         (refused,) = await shop.produce(build_batch(records))
         assert [one.batch_index for one in refused.record_errors] == [7_000]
 
-    in_shop(main)
+    run_scenario(main)
 
 
 def test_a_cancellation_needs_no_schema_whatever_shares_its_batch() -> None:
-    async def main(shop: Shop) -> None:
+    async def main(shop: SchemaValidationHarness) -> None:
         good = framed(await shop.register(ORDER))
         delays = [{"name": "quorumlog.delay.enable", "config_operation": 0, "value": "true"}]
         resources = [{"resource_type": 2, "resource_name": "orders", "configs": delays}]
@@ -170,4 +170,4 @@ def test_a_cancellation_needs_no_schema_whatever_shares_its_batch() -> None:
         (refused,) = await shop.produce(build_batch([cancellation, Record(1, value=b""), Record(2, value=b"", headers=delayed)]))
         assert [one.batch_index for one in refused.record_errors] == [1, 2]
 
-    in_shop(main)
+    run_scenario(main)

@@ -1,4 +1,4 @@
-"""A node creates the internal topics of a streams group as its member could, and keeps the level while the group runs."""
+"""Tests of how streams groups create their internal topics and prevent a level downgrade."""
 
 import asyncio
 
@@ -7,7 +7,7 @@ from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.coordinators.streams.stage import HEARTBEAT, joining, part
 from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
-from tests.node.handlers.two_tenants import GROUP, TENANT, alter, create, on_stage, user
+from tests.node.handlers.two_tenants import GROUP, TENANT, alter, create, run_with_tenants, user
 
 ANN = user("ann")
 
@@ -51,7 +51,7 @@ def test_internal_topics_need_the_members_permissions_and_room_in_its_tenant():
         response = await stage.ask_as(ANN, ApiKey.STREAMS_GROUP_DESCRIBE, 1, {"group_ids": ["acme.acme.log", "acme.acme.more"]})
         assert [group["error_code"] for group in response["groups"]] == [ErrorCode.topic_authorization_failed, ErrorCode.none]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_members_and_settings_prevent_a_downgrade():
@@ -71,4 +71,4 @@ def test_members_and_settings_prevent_a_downgrade():
         assert "features upgrade" in await alter(stage, GROUP, "app", settings)
         assert [group["group_type"] for group in (await stage.ask(ApiKey.LIST_GROUPS, 5, {}))["groups"]] == ["classic"]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)

@@ -1,4 +1,4 @@
-"""The users of a tenant see nothing of the others in any API, although the ACLs allow everything to everybody."""
+"""Tests of tenant isolation and tenant limits in all APIs, with ACLs that otherwise allow everything."""
 
 import asyncio
 import json
@@ -24,9 +24,9 @@ from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
 from quorumlog.wire.reports import LAGS
-from tests.node.handlers.any_api import codes_in, filled, ordinary, prepared
-from tests.node.handlers.requests_of_all import REQUESTS, Fact
-from tests.node.handlers.two_tenants import GROUP, TENANT, TOPIC, alter, create, on_stage, user
+from tests.node.handlers.any_api import codes_in, filled, prepared, send_valid_request
+from tests.node.handlers.requests_of_all import REQUESTS, RuntimeValue
+from tests.node.handlers.two_tenants import GROUP, TENANT, TOPIC, alter, create, run_with_tenants, user
 
 DENIED = set(REFUSALS.values())
 
@@ -91,7 +91,7 @@ def within(value, prefix, field=""):
 
 
 def request_of(key, facts, prefix):
-    topic, topic_id = f"{prefix}t", facts[Fact.TOPIC_ID]
+    topic, topic_id = f"{prefix}t", facts[RuntimeValue.TOPIC_ID]
     if key == ApiKey.PRODUCE:
         return produce_request(topic, topic_id=topic_id)
     if key == ApiKey.FETCH:
@@ -101,20 +101,20 @@ def request_of(key, facts, prefix):
 
 
 def test_each_api_has_a_scope():
-    """Decide what a new API shows to the users of a tenant, and add it to SCOPES."""
+    """Every API is listed in `SCOPES`, so that a new API forces a decision on what it shows to tenants."""
     assert SCOPES.keys() == {api.name for api in API_TABLE.values()}
     for api in API_TABLE.values():
         is_own = all(needed.resource_type in (ResourceType.USER, ResourceType.DELEGATION_TOKEN) for needed in api.permissions)
         assert (SCOPES[api.name] is Scope.OWN) == is_own, api.name
 
 
-def test_no_api_crosses_the_border():
-    """Bob does everything with beta's names. Ann sends the same requests just before, and asks for all lists."""
+def test_no_api_exposes_the_resources_of_another_tenant():
+    """In every API version, a tenant's user can use its own resources, but cannot access or list another tenant's."""
 
     async def scenario(stage):
         facts = await prepared(stage)
         await create(stage, "beta.t")
-        facts[Fact.TOPIC_ID] = stage.node.cluster.image.topics["beta.t"].topic_id
+        facts[RuntimeValue.TOPIC_ID] = stage.node.cluster.image.topics["beta.t"].topic_id
         keys = [key for key in (ApiKey.PRODUCE, ApiKey.FETCH, *REQUESTS) if SCOPES[API_TABLE[key].name] is not Scope.OWN]
         bob, listed = user("bob"), ""
 
@@ -122,13 +122,15 @@ def test_no_api_crosses_the_border():
             return await stage.ask_as(bob, key, version, within(body, "beta."))
 
         for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
-            facts |= {Fact.VERSION: f"beta.v{version}", Fact.NEW: f"beta.new-{version}"}
-            await create(stage, facts[Fact.VERSION])
+            facts |= {RuntimeValue.VERSION: f"beta.v{version}", RuntimeValue.NEW: f"beta.new-{version}"}
+            await create(stage, facts[RuntimeValue.VERSION])
             for key in [key for key in keys if version in API_TABLE[key].versions]:
                 name, body = API_TABLE[key].name, request_of(key, facts, "beta.")
                 image = stage.node.cluster.image
                 foreign = await stage.ask_as(user("ann"), key, version, body)
-                own = await (ordinary(as_bob, key, version, facts) if key in REQUESTS else stage.ask_as(bob, key, version, body))
+                own = await (
+                    send_valid_request(as_bob, key, version, facts) if key in REQUESTS else stage.ask_as(bob, key, version, body)
+                )
                 scope = Scope.CLUSTER if (name, version >= 4) == ("add_partitions_to_txn", True) else SCOPES[name]
                 assert bool(DENIED & set(codes_in(own))) == (scope is Scope.CLUSTER) or not own.get("results", 1), (name, own)
                 if scope is Scope.LISTS:
@@ -146,7 +148,7 @@ def test_no_api_crosses_the_border():
         assert await produce(stage, user("stranger"), "beta.t") == ErrorCode.topic_authorization_failed
         assert await produce(stage, user("stranger"), "t") == ErrorCode.none
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_only_an_acl_for_the_user_shares_a_topic_and_only_for_reading():
@@ -169,7 +171,7 @@ def test_only_an_acl_for_the_user_shares_a_topic_and_only_for_reading():
         await alter(stage, TENANT, "beta", {"user.ann": "true"})
         assert not allows(ann, Operation.READ, kind, "acme.t")
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_only_named_users_keep_permissions_that_reach_into_tenants():
@@ -182,7 +184,7 @@ def test_only_named_users_keep_permissions_that_reach_into_tenants():
         assert allows(stranger, Operation.DELETE, ResourceType.CLUSTER)
         assert "would lose" in await alter(stage, TENANT, "new", {"prefix": "new."}, "stranger")
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_a_tenant_sees_itself_and_changes_nothing():
@@ -197,10 +199,10 @@ def test_a_tenant_sees_itself_and_changes_nothing():
         assert await described("beta", "prefix") == await described("none", "prefix") == ErrorCode.cluster_authorization_failed
         assert "needs the permission" in await alter(stage, TENANT, "acme", {"partitions.max": "9"}, "ann")
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
-def test_prefixes_and_users_are_separate():
+def test_overlapping_prefixes_and_shared_users_are_refused():
     async def scenario(stage):
         await create(stage, "old_t")
         for settings, reason in (
@@ -220,7 +222,7 @@ def test_prefixes_and_users_are_separate():
         assert "collide" in await create(stage, "acme_t")
         assert "the names of its tenant begin with 'acme.'" in await create(stage, "orders", who="ann")
 
-    on_stage(scenario, audit_topic="audit-log")
+    run_with_tenants(scenario, audit_topic="audit-log")
 
 
 def test_each_way_to_more_partitions_is_limited():
@@ -237,7 +239,7 @@ def test_each_way_to_more_partitions_is_limited():
         assert "acme.auto" not in stage.node.cluster.image.topics
         assert "partitions.max is 4" in await alter(stage, TENANT, "acme", {"partitions.max": "4"})
 
-    on_stage(scenario, auto_create_topics="true")
+    run_with_tenants(scenario, auto_create_topics="true")
 
 
 def test_each_way_to_a_longer_retention_is_limited():
@@ -268,7 +270,7 @@ def test_each_way_to_a_longer_retention_is_limited():
         assert await create(stage, "acme.u", 1, {"cleanup.policy": "compact"}, "ann") is None
         assert "acme.u" in await alter(stage, TENANT, "acme", {"retention.exempts.compacted": None})
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_dead_letters_stay_in_the_tenant():
@@ -284,7 +286,7 @@ def test_dead_letters_stay_in_the_tenant():
         with pytest.raises(ClusterError, match=r"stored\.bytes\.max is 0"):
             await stage.node.forwarder.append(TopicPartition("acme.dlq.a", 0), build_batch([Record(0, 1, None, b"letter")]))
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_a_full_tenant_is_refused_until_it_deletes_something():
@@ -303,7 +305,7 @@ def test_a_full_tenant_is_refused_until_it_deletes_something():
         await asyncio.sleep(2)
         assert await produce(stage, ann, "acme.u") == ErrorCode.none
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_users_share_a_rate_that_new_connections_do_not_avoid():
@@ -323,7 +325,7 @@ def test_users_share_a_rate_that_new_connections_do_not_avoid():
         assert await produce(stage, bob, "beta.t", 100_000) == ErrorCode.none
         assert not bob.throttled_until
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_a_fetch_does_not_spare_a_new_connection_the_wait_of_producers():
@@ -336,7 +338,7 @@ def test_a_fetch_does_not_spare_a_new_connection_the_wait_of_producers():
         with pytest.raises(QuotaOverdrawn, match="producer_byte_rate"):
             await produce(stage, ann, "acme.t")
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_users_share_the_rate_of_consumers():
@@ -354,7 +356,7 @@ def test_users_share_the_rate_of_consumers():
         assert 4_000 < await fetch(user("amy"), "acme.t") < 4_500
         assert [await fetch(user("bob"), "beta.t") for _ in range(3)] == [0, 0, 0]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_users_share_the_time_of_requests():
@@ -365,7 +367,7 @@ def test_users_share_the_time_of_requests():
         pauses = [(await stage.ask_as(user(name), *ALL_TOPICS[0]))["throttle_time_ms"] for name in ("amy", "bob")]
         assert pauses == [pytest.approx(500, abs=50), 0]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_users_share_the_rate_of_mutations_which_counts_their_default():
@@ -380,7 +382,7 @@ def test_users_share_the_rate_of_mutations_which_counts_their_default():
         assert "too many partitions" in await create(stage, "acme.u", who="amy")
         assert "acme.auto" in stage.node.cluster.image.topics  # the changed rate has ended the first wait
 
-    on_stage(scenario, auto_create_topics="true")
+    run_with_tenants(scenario, auto_create_topics="true")
 
 
 @pytest.mark.parametrize(("creation", "growth"), [(4, 2), (7, 3)])
@@ -397,7 +399,7 @@ def test_refused_partitions_cost_nothing(creation, growth):
             assert response["throttle_time_ms"] == 0
         assert await create(stage, "acme.u", who="ann") is None
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_a_classic_member_cannot_subscribe_to_the_topics_of_others():
@@ -413,7 +415,7 @@ def test_a_classic_member_cannot_subscribe_to_the_topics_of_others():
         assert await join("beta.t") == await join("beta.u") == ErrorCode.topic_authorization_failed
         assert await join("acme.t") == ErrorCode.member_id_required
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_dead_letters_outlive_their_tenant():
@@ -424,7 +426,7 @@ def test_dead_letters_outlive_their_tenant():
         assert why_unusable(stage.node.cluster.image, "acme.dlq.a", {}) is None
         assert "and compaction" in await alter(stage, TOPIC, "acme.dlq.a", {"cleanup.policy": "compact"})
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_settings_that_would_exhaust_the_nodes_are_refused():
@@ -439,7 +441,7 @@ def test_settings_that_would_exhaust_the_nodes_are_refused():
         assert await create(stage, "acme.u", 1, {"segment.ms": "60000"}, "ann") is None
         assert await create(stage, "other", 1, {"segment.ms": "4"}) is None
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_a_validated_topic_shows_the_settings_that_it_would_get():
@@ -453,7 +455,7 @@ def test_a_validated_topic_shows_the_settings_that_it_would_get():
         assert tried == made
         assert {"90000", "5000"} < {one["value"] for one in tried}
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_the_exemption_covers_the_topics_of_kafka_streams():
@@ -468,7 +470,7 @@ def test_the_exemption_covers_the_topics_of_kafka_streams():
         kept = [own["retention.ms"] for _, own in sorted(stage.node.cluster.image.topic_configs.items())]
         assert kept == ["90000", "-1", "604800000", "-1"]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_the_transactional_id_of_connect_belongs_to_the_tenant_of_its_group():
@@ -478,7 +480,7 @@ def test_the_transactional_id_of_connect_belongs_to_the_tenant_of_its_group():
         assert [one for one in users if allows(user(one), Operation.WRITE, ResourceType.TRANSACTIONAL_ID, name)] == ["ann"]
         assert not allows(user("ann"), Operation.WRITE, ResourceType.TOPIC, name)
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_no_prefix_takes_the_connect_ids_of_other_tenants():
@@ -498,7 +500,7 @@ def test_each_way_to_a_new_group_or_transactional_id_is_limited():
                 is None
             )
 
-        facts = await prepared(stage) | {Fact.VERSION: "acme.v", Fact.NEW: "acme.new"}
+        facts = await prepared(stage) | {RuntimeValue.VERSION: "acme.v", RuntimeValue.NEW: "acme.new"}
         await limit("1")
         for key in (ApiKey.OFFSET_COMMIT, ApiKey.INIT_PRODUCER_ID):
             assert [await is_refused(key, one) for one in ("beta.", "acme.", "acme.2", "beta.2")] == [False, False, True, False]
@@ -516,7 +518,7 @@ def test_each_way_to_a_new_group_or_transactional_id_is_limited():
         await asyncio.sleep(2 * RECOUNT_S)
         assert not await is_refused(ApiKey.OFFSET_COMMIT, "acme.2")
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_retries_of_a_refused_name_do_not_count_all_names_again():
@@ -535,7 +537,7 @@ def test_the_key_of_pseudonyms_outlasts_the_first_node_and_a_snapshot_but_not_it
         assert pseudonym_key_of(later) == pseudonym_key_of(image) != b""
         assert image.pseudonym_key not in dump_image(replay(image, LevelRecord(3)))
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 def test_the_report_of_lags_has_only_the_groups_and_topics_that_the_client_may_see():
@@ -562,7 +564,7 @@ def test_the_report_of_lags_has_only_the_groups_and_topics_that_the_client_may_s
             assert await seen(who, GROUP, own) == [(own, own)]
             assert {await seen(who, GROUP, other), await seen(who, broker, "1")} <= DENIED
 
-    on_stage(scenario)
+    run_with_tenants(scenario)
 
 
 @pytest.mark.parametrize("side", ["leader", "follower"])
@@ -574,4 +576,4 @@ def test_only_an_operator_throttles_replicas(side):
         assert "only an operator" in await alter(stage, TOPIC, "acme.t", {key: "*"}, "ann")
         assert [await alter(stage, TOPIC, "acme.t", {key: "*"}, who) for who in ("ANONYMOUS", "ann")] == [None, None]
 
-    on_stage(scenario)
+    run_with_tenants(scenario)

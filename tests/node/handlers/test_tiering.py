@@ -1,4 +1,4 @@
-"""What Kafka's requests return for a tiered topic, on a whole node."""
+"""Tests of Kafka requests for a tiered topic, on a complete node."""
 
 import asyncio
 import json
@@ -21,7 +21,10 @@ EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -2, -4, -5, -6
 
 
 def on_node(test):
-    """Each of three partitions has the offsets 0 to 9 only in the store, and 10 only on the disk."""
+    """Turn an async scenario into a test that runs on a node with a tiered topic of three partitions.
+
+    Each partition has the offsets 0 to 9 only in the object store, and offset 10 only on the disk.
+    """
 
     def play() -> None:
         async def main() -> None:

@@ -1,4 +1,4 @@
-"""The life of a delegation token through the handlers, and who sees its HMAC."""
+"""Tests of the delegation token handlers, and of which clients can see a token's HMAC."""
 
 import inspect
 from dataclasses import replace
@@ -45,8 +45,8 @@ async def with_tokens() -> NodeHarness:
     return stage
 
 
-def test_the_life_of_a_token() -> None:
-    """Created, seen by its parties, renewed, and ended. An administrator sees it, but cannot use it."""
+def test_a_token_is_created_described_renewed_and_expired() -> None:
+    """A token's owner and renewer can see and manage it, while an administrator sees it without its HMAC."""
 
     async def main() -> None:
         stage = await with_tokens()
@@ -68,8 +68,8 @@ def test_the_life_of_a_token() -> None:
     run(main())
 
 
-def test_clients_that_get_no_token() -> None:
-    """Without a secret, on an open listener, with a token, or for another user without the permission."""
+def test_token_creation_needs_a_secret_a_login_and_permission() -> None:
+    """Token creation needs a configured secret, a login other than by token, and permission for any other owner."""
 
     async def main() -> None:
         stage = await with_tokens()
@@ -98,7 +98,7 @@ def test_clients_that_get_no_token() -> None:
 
 
 def test_the_permission_to_create_tokens_applies_only_to_the_user_that_it_names() -> None:
-    """A permission for the requester's own name allows no token of another user."""
+    """CREATE_TOKENS lets a client create tokens only for the user named in the ACL, besides its own tokens."""
 
     async def main() -> None:
         stage = await with_tokens()
@@ -116,7 +116,7 @@ def test_the_permission_to_create_tokens_applies_only_to_the_user_that_it_names(
 
 
 def test_a_token_is_shown_to_a_client_that_may_describe_it_or_the_tokens_of_its_owner() -> None:
-    """Only its parties get its HMAC, and the requester is one of them."""
+    """A describe permission shows a token without its HMAC, while the token's requester also sees the HMAC."""
 
     async def main() -> None:
         stage = await with_tokens()

@@ -1,5 +1,4 @@
-"""Every version of every API of transactions is answered in its own shape, whether the coordinator says yes or no; and a golden
-script: what a producer and a tool say to them, and hear."""
+"""Tests of the transaction API handlers in every version, on success and on error."""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
@@ -21,7 +20,7 @@ from quorumlog.node.coordination.replies import Answer, Outcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.coordinators.consumer_stage import image_of, topic_id
-from tests.node.asking import UNCHECKED, ask
+from tests.node.asking import UNCHECKED, call_api
 
 IMAGE = image_of({"t": 2, "__consumer_offsets": 1})
 INIT, ADD, ADD_OFFSETS, END, MARKERS, COMMIT, DESCRIBE, LIST = 22, 24, 25, 26, 27, 28, 65, 66
@@ -32,8 +31,8 @@ PRODUCER_ID = 100
 FIRST = ProducerIdAndEpoch(PRODUCER_ID, 0)
 
 
-class Shell:
-    """Coordinators of one shard each that have committed everything at once; or whoever is asked refuses everything."""
+class FakeTransactionServices:
+    """Fake node services whose transaction and group shards commit immediately, or fail every request with `refusal`."""
 
     def __init__(self, refusal: ErrorCode | None = None) -> None:
         self.refusal = refusal
@@ -83,10 +82,10 @@ class Shell:
     def stamp_ms(self) -> int:
         return WALL_MS
 
-    def led_shards(self) -> "list[Shell]":
+    def led_shards(self) -> "list[FakeTransactionServices]":
         return [self]
 
-    def require_led_shard(self, _name: str) -> "Shell":
+    def require_led_shard(self, _name: str) -> "FakeTransactionServices":
         if self.refusal is not None:
             raise ClusterError(self.refusal, "no")
         return self
@@ -101,7 +100,7 @@ class Shell:
         return answer
 
     def complete(self) -> None:
-        """All markers are written."""
+        """Complete every decided transaction, as if all its markers were written."""
         for effect in self.decided:
             self.shard.complete(TransactionRequest(1, effect.transactional_id, effect.transaction.producer), WALL_MS)
         self.decided.clear()
@@ -137,7 +136,7 @@ class Shell:
 
 
 def request_of(key: int, version: int, producer: ProducerIdAndEpoch = FIRST) -> dict[str, Any]:
-    """Of transactional id x, with partitions of topic t."""
+    """Return a sample request body for a transaction API, with the transactional id `x` and the topic `t`."""
     who = {"producer_id": producer.producer_id, "producer_epoch": producer.epoch}
     whose = {"transactional_id": "x", **who}
     topics = [{"name": "t", "partitions": [0, 1]}]
@@ -164,11 +163,11 @@ def request_of(key: int, version: int, producer: ProducerIdAndEpoch = FIRST) -> 
             return {}
 
 
-def begun(version: int = 5) -> Shell:
-    """Transactional id x is in the midst of a transaction on both partitions."""
-    shell = Shell()
-    assert ask(shell, INIT, version, request_of(INIT, version)).error_code == ErrorCode.none
-    assert codes_in(ask(shell, ADD, version, request_of(ADD, version)).as_dict()) == {0}
+def with_open_transaction(version: int = 5) -> FakeTransactionServices:
+    """Return fake services in which the transactional id `x` has an open transaction on both partitions."""
+    shell = FakeTransactionServices()
+    assert call_api(shell, INIT, version, request_of(INIT, version)).error_code == ErrorCode.none
+    assert codes_in(call_api(shell, ADD, version, request_of(ADD, version)).as_dict()) == {0}
     return shell
 
 
@@ -180,16 +179,18 @@ def codes_in(value: Any) -> set[int]:
 
 
 @pytest.mark.parametrize(("key", "version"), ALL)
-def test_every_version_says_yes_in_its_shape(key: int, version: int) -> None:
-    shell = begun() if key != INIT else Shell()
-    codes = codes_in(ask(shell, key, version, request_of(key, version)).as_dict())
+def test_every_version_returns_a_well_formed_response(key: int, version: int) -> None:
+    shell = with_open_transaction() if key != INIT else FakeTransactionServices()
+    codes = codes_in(call_api(shell, key, version, request_of(key, version)).as_dict())
     unknown = {27: {ErrorCode.unknown_topic_or_partition}, 65: {ErrorCode.transactional_id_not_found}}.get(key, set())
     assert codes == {ErrorCode.none} | unknown
 
 
 @pytest.mark.parametrize(("key", "version"), ALL)
-def test_every_version_says_no_in_its_shape(key: int, version: int) -> None:
-    codes = codes_in(ask(Shell(ErrorCode.not_coordinator), key, version, request_of(key, version)).as_dict())
+def test_every_version_returns_a_well_formed_error(key: int, version: int) -> None:
+    codes = codes_in(
+        call_api(FakeTransactionServices(ErrorCode.not_coordinator), key, version, request_of(key, version)).as_dict()
+    )
     if key == LIST:
         assert codes == {ErrorCode.none}, "the other broker lists them"
     else:
@@ -197,10 +198,12 @@ def test_every_version_says_no_in_its_shape(key: int, version: int) -> None:
 
 
 @pytest.mark.parametrize(("key", "knowing_from"), [(INIT, 4), (ADD, 2), (ADD_OFFSETS, 2), (END, 2)])
-def test_only_who_knows_the_code_hears_that_it_is_fenced(key: int, knowing_from: int) -> None:
-    """Older clients know the epoch's code for it, and would stop at the other."""
+def test_old_versions_get_invalid_producer_epoch_instead_of_producer_fenced(key: int, knowing_from: int) -> None:
+    """API versions that predate PRODUCER_FENCED get INVALID_PRODUCER_EPOCH instead."""
     for version in API_TABLE[key].versions:
-        codes = codes_in(ask(Shell(ErrorCode.producer_fenced), key, version, request_of(key, version)).as_dict())
+        codes = codes_in(
+            call_api(FakeTransactionServices(ErrorCode.producer_fenced), key, version, request_of(key, version)).as_dict()
+        )
         expected = ErrorCode.producer_fenced if version >= knowing_from else ErrorCode.invalid_producer_epoch
         assert expected in codes, version
 
@@ -210,22 +213,22 @@ def test_only_who_knows_the_code_hears_that_it_is_fenced(key: int, knowing_from:
     [{"transactional_id": ""}, {"producer_id": 5}, {"producer_epoch": 5}],
     ids=str,
 )
-def test_a_producer_that_cannot_be_is_refused(change: dict[str, Any]) -> None:
-    answer = ask(Shell(), INIT, 5, request_of(INIT, 5) | change)
+def test_init_producer_id_with_invalid_fields_is_refused(change: dict[str, Any]) -> None:
+    answer = call_api(FakeTransactionServices(), INIT, 5, request_of(INIT, 5) | change)
     assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (ErrorCode.invalid_request, -1, -1)
 
 
-def test_one_unknown_partition_keeps_all_out() -> None:
+def test_no_partition_is_added_if_one_is_unknown() -> None:
     body = request_of(ADD, 3)
     body["v3_and_below_topics"] = [{"name": "t", "partitions": [0, 9]}]
-    (topic,) = ask(begun(), ADD, 3, body).results_by_topic_v3_and_below
+    (topic,) = call_api(with_open_transaction(), ADD, 3, body).results_by_topic_v3_and_below
     codes = [(one.partition_index, one.partition_error_code) for one in topic.results_by_partition]
     assert codes == [(0, ErrorCode.operation_not_attempted), (9, ErrorCode.unknown_topic_or_partition)]
 
 
-def test_a_marker_is_ordered_of_the_leaders_and_missed_where_there_is_no_partition() -> None:
-    shell = begun()
-    (marker,) = ask(shell, MARKERS, 2, request_of(MARKERS, 2)).markers
+def test_write_txn_markers_writes_known_partitions_and_refuses_unknown_ones() -> None:
+    shell = with_open_transaction()
+    (marker,) = call_api(shell, MARKERS, 2, request_of(MARKERS, 2)).markers
     codes = [(one.partition_index, one.error_code) for one in marker.topics[0].partitions]
     assert codes == [(1, ErrorCode.none), (7, ErrorCode.unknown_topic_or_partition)]
     (order,) = shell.orders
@@ -234,26 +237,26 @@ def test_a_marker_is_ordered_of_the_leaders_and_missed_where_there_is_no_partiti
     assert [(one.topic_id, one.partition) for one in order.targets] == [(topic_id("t"), 1)]
 
 
-def test_a_golden_script() -> None:
-    """Two transactions of version 2, each with an epoch of its own; between them and after them, what tools see."""
-    shell = Shell()
+def test_a_commit_and_a_fencing_abort_pass_through_the_expected_states() -> None:
+    """A commit and then a fencing abort of version 2 transactions each bump the epoch, and show in the admin APIs."""
+    shell = FakeTransactionServices()
 
     def state() -> tuple[str, int, int]:
-        (told,) = ask(shell, DESCRIBE, 0, {"transactional_ids": ["x"]}).transaction_states
+        (told,) = call_api(shell, DESCRIBE, 0, {"transactional_ids": ["x"]}).transaction_states
         return told.transaction_state, told.producer_epoch, sum(len(topic.partitions) for topic in told.topics)
 
     def listed(**filters: Any) -> list[str]:
-        answer = ask(shell, LIST, 2, {"duration_filter": -1, **filters})
+        answer = call_api(shell, LIST, 2, {"duration_filter": -1, **filters})
         return [one.transaction_state for one in answer.transaction_states]
 
     def end(producer: ProducerIdAndEpoch, *, committed: bool) -> Any:
-        return ask(shell, END, 5, request_of(END, 5, producer) | {"committed": committed})
+        return call_api(shell, END, 5, request_of(END, 5, producer) | {"committed": committed})
 
-    started = ask(shell, INIT, 5, request_of(INIT, 5))
+    started = call_api(shell, INIT, 5, request_of(INIT, 5))
     assert (started.producer_id, started.producer_epoch) == (PRODUCER_ID, 0)
     assert state() == ("Empty", 0, 0)
-    ask(shell, ADD, 5, request_of(ADD, 5))
-    ask(shell, ADD_OFFSETS, 4, request_of(ADD_OFFSETS, 4))
+    call_api(shell, ADD, 5, request_of(ADD, 5))
+    call_api(shell, ADD_OFFSETS, 4, request_of(ADD_OFFSETS, 4))
     assert state() == ("Ongoing", 0, 3)
     assert listed(state_filters=["Ongoing"]) == ["Ongoing"]
     assert listed(transactional_id_pattern="y.*") == []
@@ -267,12 +270,12 @@ def test_a_golden_script() -> None:
     assert end(FIRST, committed=True).producer_epoch == 1, "asked for again"
     assert end(FIRST, committed=False).error_code == ErrorCode.invalid_txn_state
 
-    ask(shell, ADD, 5, request_of(ADD, 5, ProducerIdAndEpoch(PRODUCER_ID, 1)))
-    late = ask(shell, ADD, 5, request_of(ADD, 5, FIRST))
+    call_api(shell, ADD, 5, request_of(ADD, 5, ProducerIdAndEpoch(PRODUCER_ID, 1)))
+    late = call_api(shell, ADD, 5, request_of(ADD, 5, FIRST))
     assert codes_in(late.as_dict()) == {ErrorCode.none, ErrorCode.producer_fenced}, "of the first transaction"
-    second = ask(shell, INIT, 5, request_of(INIT, 5))
+    second = call_api(shell, INIT, 5, request_of(INIT, 5))
     assert second.error_code == ErrorCode.concurrent_transactions, "what the first instance has under way is aborted first"
     assert state()[0] == "PrepareAbort"
     shell.complete()
-    assert ask(shell, INIT, 5, request_of(INIT, 5)).producer_epoch == 3
+    assert call_api(shell, INIT, 5, request_of(INIT, 5)).producer_epoch == 3
     assert end(ProducerIdAndEpoch(PRODUCER_ID, 1), committed=True).error_code == ErrorCode.producer_fenced

@@ -16,8 +16,11 @@ def user(name):
     return Client("10.0.0.2", principal=Principal(name))
 
 
-def on_stage(scenario, **settings):
-    """Everything is allowed to everybody, twice. `ann` belongs to the tenant acme, and `bob` to beta."""
+def run_with_tenants(scenario, **settings):
+    """Run a scenario on a node where `ann` belongs to the tenant acme, and `bob` to beta.
+
+    Both wildcard ACLs and `allow_everyone_if_no_acl_found` allow every operation.
+    """
 
     async def main():
         stage = NodeHarness(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found="true", **settings)
@@ -36,7 +39,7 @@ def on_stage(scenario, **settings):
 
 
 async def alter(stage, kind, name, settings, who="ANONYMOUS"):
-    """The message of a refusal."""
+    """Alter a resource's settings as the given user, and return the error message, or None on success."""
     configs = [{"name": key, "config_operation": int(value is None), "value": value} for key, value in settings.items()]
     body = {"resources": [{"resource_type": kind, "resource_name": name, "configs": configs}]}
     return (await stage.ask_as(user(who), ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"][0]["error_message"]

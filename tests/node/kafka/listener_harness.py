@@ -21,7 +21,7 @@ Dispatch = Callable[[memoryview], EncodedResponse | Awaitable[EncodedResponse]]
 
 
 class FakeTransport:
-    """Takes what is written, unless it is told that the client does not."""
+    """A fake asyncio transport that records writes, and imitates a client that does not read while `stuck` is set."""
 
     def __init__(self) -> None:
         self.written = bytearray()
@@ -52,7 +52,7 @@ class FakeTransport:
                 self.protocol.pause_writing()
 
     def take(self, size: int | None = None) -> None:
-        """The client reads on."""
+        """Let the client read `size` buffered bytes, or all of them, and resume writing once the buffer is empty."""
         self.buffered = 0 if size is None else max(0, self.buffered - size)
         if self.buffered == 0 and self.protocol is not None:
             self.stuck = False
@@ -76,7 +76,7 @@ class FakeTransport:
 
     @property
     def answers(self) -> list[bytes]:
-        """The frames written so far."""
+        """The response frames written to the transport so far, without their size prefixes."""
         frames, rest = [], bytes(self.written)
         while rest:
             size = struct.unpack_from(">i", rest)[0]
@@ -86,7 +86,7 @@ class FakeTransport:
 
 
 class FakeDispatcher(Dispatcher):
-    """Hands each frame to a function of the test."""
+    """A dispatcher that passes each request frame to a function supplied by the test."""
 
     def __init__(self, dispatch: Dispatch) -> None:
         self._dispatch = dispatch
@@ -96,7 +96,7 @@ class FakeDispatcher(Dispatcher):
 
 
 class ListenerHarness:
-    """A listener and its clients."""
+    """A harness with one Kafka listener, a fake dispatcher, and connections over fake transports."""
 
     def __init__(self, dispatch: Dispatch, *, now: Callable[[], float] = lambda: 0.0, **settings: Any) -> None:
         config = NodeConfig(node_id=1, cluster_id="c", data_dir="d", voters="1@h:1", **settings)

@@ -23,8 +23,8 @@ SETTINGS = {
 }
 
 
-class Dialogue:
-    """One client of a node."""
+class SaslTestClient:
+    """A test client that exchanges raw frames with a node's listener over a fake transport."""
 
     def __init__(self, stage: NodeHarness) -> None:
         (listener,) = stage.node.config.listeners
@@ -34,7 +34,7 @@ class Dialogue:
         self.connection.connection_made(self.transport)  # type: ignore[arg-type]
 
     async def send(self, frame: bytes) -> bytes | None:
-        """The reply, or None if there is none within a second."""
+        """Send one frame, and return the response frame, or None if none arrives within a second."""
         before = len(self.transport.answers)
         self.connection.data_received(struct.pack(">i", len(frame)) + frame)
         await asyncio.sleep(1)

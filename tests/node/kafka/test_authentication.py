@@ -1,4 +1,4 @@
-"""A connection of a listener with SASL, byte by byte: what is served before authentication, and how it can end."""
+"""Tests of SASL on a Kafka connection: what is served before authentication, and how sessions end."""
 
 import asyncio
 import base64
@@ -33,14 +33,14 @@ from tests.node.kafka.sasl_dialogue import (
     SETTINGS,
     SHA_256,
     WRONG,
-    Dialogue,
+    SaslTestClient,
 )
 
 CREATE_TOKEN, EXPIRE_TOKEN = 38, 40
 
 
-def on_stage(play: Callable[[NodeHarness], Awaitable[None]], **settings: str) -> None:
-    """With the users alice and bob, whose password is `right`."""
+def run_with_sasl(play: Callable[[NodeHarness], Awaitable[None]], **settings: str) -> None:
+    """Run a scenario on a node with a SASL listener and the users alice and bob, whose password is `right`."""
 
     async def main() -> None:
         stage = NodeHarness(**{**SETTINGS, **settings})
@@ -57,10 +57,10 @@ def on_stage(play: Callable[[NodeHarness], Awaitable[None]], **settings: str) ->
 
 
 def test_a_client_is_served_after_it_has_authenticated() -> None:
-    """Before that it learns the versions and the mechanisms."""
+    """A client can list the API versions and SASL mechanisms before login, and send other requests after it."""
 
     async def play(stage: NodeHarness) -> None:
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         assert (await client.ask(API_VERSIONS, 0)).error_code == ErrorCode.none
         refused = await client.ask(SASL_HANDSHAKE, 1, mechanism="GSSAPI")
         assert (refused.error_code, list(refused.mechanisms)) == (
@@ -74,14 +74,14 @@ def test_a_client_is_served_after_it_has_authenticated() -> None:
         await asyncio.sleep(45)  # longer than the time limit for authentication
         assert not client.transport.closed
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
-def test_nothing_else_is_served_before() -> None:
-    """Neither without authentication, nor after a wrong password, nor to a client that takes too long or sends too much."""
+def test_a_client_that_does_not_authenticate_is_disconnected() -> None:
+    """A connection is closed for a request before login, a wrong password, an oversized frame, or a login timeout."""
 
     async def play(stage: NodeHarness) -> None:
-        hasty, wrong, slow, large = (Dialogue(stage) for _ in range(4))
+        hasty, wrong, slow, large = (SaslTestClient(stage) for _ in range(4))
         assert await hasty.ask(METADATA, 1, topics=None) is None
         assert hasty.transport.closed
         refused = await wrong.log_in(WRONG)
@@ -95,14 +95,14 @@ def test_nothing_else_is_served_before() -> None:
         await asyncio.sleep(20)
         assert slow.transport.closed
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 def test_requests_behind_an_authentication_wait_for_it() -> None:
-    """Otherwise a client could send requests that are handled before its password is found to be wrong."""
+    """A request pipelined behind SaslAuthenticate is not handled if the password is wrong."""
 
     async def play(stage: NodeHarness) -> None:
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         await client.ask(SASL_HANDSHAKE, 1, mechanism="PLAIN")
         metadata = encode_request_header(RequestHeader(METADATA, 1, 8, "c")) + encode_request(METADATA, 1, {"topics": None})
         both = encode_request_header(RequestHeader(SASL_AUTHENTICATE, 0, 7, "c"))
@@ -112,29 +112,29 @@ def test_requests_behind_an_authentication_wait_for_it() -> None:
         assert len(client.transport.answers) == 2
         assert client.transport.closed
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 @pytest.mark.parametrize(("message", "reply"), [(RIGHT, b""), (WRONG, None)])
 def test_old_clients_send_their_messages_without_a_header(message: bytes, reply: bytes | None) -> None:
-    """After SaslHandshake v0 (KIP-43). A failure is the end of the connection."""
+    """After SaslHandshake v0, SASL messages have no Kafka header, and a failure closes the connection (KIP-43)."""
 
     async def play(stage: NodeHarness) -> None:
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         await client.ask(SASL_HANDSHAKE, 0, mechanism="PLAIN")
         assert await client.send(message) == reply
         assert client.transport.closed is (reply is None)
         if reply is not None:
             assert (await client.ask(METADATA, 1, topics=None)).controller_id == 1
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 def test_a_session_ends_unless_the_client_authenticates_again() -> None:
-    """In time, and as the same user (KIP-368)."""
+    """A SASL session ends unless the client reauthenticates in time and as the same user (KIP-368)."""
 
     async def play(stage: NodeHarness) -> None:
-        faithful, idle, traitor = (Dialogue(stage) for _ in range(3))
+        faithful, idle, traitor = (SaslTestClient(stage) for _ in range(3))
         for client in (faithful, idle, traitor):
             await client.log_in()
         await asyncio.sleep(40)
@@ -146,15 +146,15 @@ def test_a_session_ends_unless_the_client_authenticates_again() -> None:
         assert await idle.ask(METADATA, 1, topics=None) is None
         assert idle.transport.closed
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 def test_a_request_that_arrived_in_time_is_served_after_the_end_of_the_session():
-    """It has waited behind a fetch, which is not the client's fault."""
+    """A request that arrives before the session expires is served, even if a long fetch delays it past the expiry."""
 
     async def play(stage):
         await stage.ask(19, 7, {"topics": [{"name": "t", "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1000})
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         await client.log_in()
         await asyncio.sleep(50)
         topics = [{"topic": "t", "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]}]
@@ -166,11 +166,11 @@ def test_a_request_that_arrived_in_time_is_served_after_the_end_of_the_session()
         assert await client.ask(METADATA, 1, topics=None) is None
         assert client.transport.closed
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 def test_all_nodes_invent_the_same_salt_for_an_unknown_user() -> None:
-    """Otherwise a client could compare their first messages, and learn which users exist."""
+    """All nodes send the same fake SCRAM salt for an unknown user, so comparing them cannot reveal which users exist."""
 
     async def play(stage: NodeHarness) -> None:
         node = stage.node
@@ -182,14 +182,14 @@ def test_all_nodes_invent_the_same_salt_for_an_unknown_user() -> None:
             salts.add(session.step(b"n,,n=nobody,r=x").reply.partition(b",")[2])
         assert len(salts) == 1
 
-    on_stage(play, delegation_token_secret="")
+    run_with_sasl(play, delegation_token_secret="")
 
 
-def test_the_end_of_a_user_ends_its_sessions() -> None:
-    """A new password does not: clients receive it one after the other."""
+def test_deleting_a_user_ends_its_sessions() -> None:
+    """Deleting a user closes its connections. A password change does not, since clients adopt it gradually."""
 
     async def play(stage: NodeHarness) -> None:
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         await client.log_in()
         changed = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"t", "salted_password": bytes(32)}
         await stage.ask(ALTER_CREDENTIALS, 0, {"upsertions": [changed], "deletions": []})
@@ -199,14 +199,14 @@ def test_the_end_of_a_user_ends_its_sessions() -> None:
         await asyncio.sleep(1)
         assert client.transport.is_closing()  # without a further request: one could wait for records
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
-def test_the_end_of_a_token_ends_its_sessions() -> None:
-    """Not only when the token would have expired: it may have been stolen."""
+def test_expiring_a_token_ends_its_sessions() -> None:
+    """Expiring a delegation token immediately closes the connections that use it, since it may be stolen."""
 
     async def play(stage: NodeHarness) -> None:
-        owner, worker = Dialogue(stage), Dialogue(stage)
+        owner, worker = SaslTestClient(stage), SaslTestClient(stage)
         await owner.log_in()
         token = await owner.ask(CREATE_TOKEN, 3, renewers=[], max_lifetime_ms=-1)
         await worker.log_in(f"\0{token.token_id}\0{base64.b64encode(token.hmac).decode()}".encode())
@@ -216,11 +216,11 @@ def test_the_end_of_a_token_ends_its_sessions() -> None:
         assert worker.transport.is_closing()
         assert await owner.ask(METADATA, 9, topics=[]) is not None
 
-    on_stage(play)
+    run_with_sasl(play)
 
 
 def test_tokens_of_an_identity_provider_are_accepted(tmp_path: Path) -> None:
-    """Also when the provider has replaced its keys since the node read them. A token is the end of its session."""
+    """OAuth tokens are accepted, also after the provider rotates its keys, and the session ends with the token."""
     path = tmp_path / "keys.json"
 
     def provide() -> RSAKey:
@@ -233,7 +233,7 @@ def test_tokens_of_an_identity_provider_are_accepted(tmp_path: Path) -> None:
         return f"n,,\x01auth=Bearer {jwt.encode({'alg': 'RS256', 'kid': key.kid}, claims, key)}\x01\x01".encode()
 
     async def log_in(stage: NodeHarness, key: RSAKey) -> Any:
-        client = Dialogue(stage)
+        client = SaslTestClient(stage)
         await client.ask(SASL_HANDSHAKE, 1, mechanism="OAUTHBEARER")
         frame = encode_request_header(RequestHeader(SASL_AUTHENTICATE, 1, 7, "c"))
         await client.send(frame + encode_request(SASL_AUTHENTICATE, 1, {"auth_bytes": message(key)}))
@@ -251,12 +251,12 @@ def test_tokens_of_an_identity_provider_are_accepted(tmp_path: Path) -> None:
         assert refused.error_code == ErrorCode.sasl_authentication_failed
 
     old = provide()
-    on_stage(play, sasl_mechanisms="PLAIN,OAUTHBEARER", oauth_keys=str(path))
+    run_with_sasl(play, sasl_mechanisms="PLAIN,OAUTHBEARER", oauth_keys=str(path))
 
 
 @pytest.mark.slow
-def test_no_bytes_get_past_the_gate(caplog: pytest.LogCaptureFixture) -> None:
-    """Whatever a client without a password sends, it stays anonymous, and the node finds no bug of its own."""
+def test_fuzzed_frames_never_authenticate(caplog: pytest.LogCaptureFixture) -> None:
+    """Fuzzed SASL frames never authenticate a client, and cause no internal error in the node."""
     rng = random.Random(5)
 
     def frame() -> bytes:
@@ -274,7 +274,7 @@ def test_no_bytes_get_past_the_gate(caplog: pytest.LogCaptureFixture) -> None:
 
     async def play(stage: NodeHarness) -> None:
         for _ in range(300):
-            client = Dialogue(stage)
+            client = SaslTestClient(stage)
             while not client.transport.closed and rng.random() < 0.9:
                 data = b"".join(struct.pack(">i", len(one)) + one for one in (frame() for _ in range(rng.choice([1, 1, 3]))))
                 client.connection.data_received(data)
@@ -283,5 +283,5 @@ def test_no_bytes_get_past_the_gate(caplog: pytest.LogCaptureFixture) -> None:
         assert sum(stage.node.services.authenticator.results.values()) > 30
         assert all(is_right is False for _, is_right in stage.node.services.authenticator.results)
 
-    on_stage(play)
+    run_with_sasl(play)
     assert "a bug" not in caplog.text

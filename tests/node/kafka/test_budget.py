@@ -1,4 +1,4 @@
-"""The bound on what all clients together make a node hold."""
+"""Tests of `Budget`, which bounds the memory that all clients together can hold on a node."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,7 +10,7 @@ HOLDINGS = st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 50), st.boo
 
 @given(HOLDINGS)
 def test_the_sum_and_the_order_are_those_of_a_list(holdings: list[tuple[str, int, bool]]) -> None:
-    """Against a twin that keeps everything in a list: the sum is what all hold, and first comes who made no progress longest."""
+    """A `Budget` matches a list model in its total, and in ordering owners by their time without progress."""
     budget: Budget[str] = Budget(100)
     twin: list[tuple[str, int]] = []
     for owner, size, progress in holdings:
@@ -29,8 +29,8 @@ def test_the_sum_and_the_order_are_those_of_a_list(holdings: list[tuple[str, int
         assert 0 <= budget.room <= max(0, 100 - budget.bytes)
 
 
-def test_who_works_is_not_the_first_to_go() -> None:
-    """A client whose frames come in full again and again stands behind one that has sent half a frame, however small."""
+def test_a_stalled_client_is_evicted_before_an_active_one() -> None:
+    """A stalled client is first in line for eviction, even if an active client holds more bytes."""
     budget: Budget[str] = Budget(100)
     budget.hold("half a frame", 3)
     for _ in range(3):

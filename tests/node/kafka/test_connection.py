@@ -1,4 +1,4 @@
-"""One client's connection: the order of its answers, its bounds, and who has to go when all clients hold too much."""
+"""Tests of `KafkaConnection`: response order, backpressure, fairness, and eviction under memory limits."""
 
 import asyncio
 import struct
@@ -31,7 +31,7 @@ def echo(frame: memoryview) -> EncodedResponse:
 
 
 def recording(served: list[bytes]) -> Dispatch:
-    """Note the body of each request in `served`. No response."""
+    """Return a dispatch function that appends each request's body to `served`, and sends no response."""
 
     def dispatch(frame: memoryview) -> EncodedResponse:
         served.append(bytes(frame[8:]))
@@ -46,7 +46,7 @@ async def turns(count: int = 10) -> None:
 
 
 def test_answers_leave_in_the_order_of_the_requests() -> None:
-    """However late the first is ready, the second waits for it."""
+    """A ready response is not sent before the response to an earlier request."""
 
     async def run() -> None:
         first: asyncio.Future[EncodedResponse] = asyncio.get_running_loop().create_future()
@@ -62,7 +62,7 @@ def test_answers_leave_in_the_order_of_the_requests() -> None:
     asyncio.run(run())
 
 
-def test_only_a_produce_is_started_while_another_request_waits_and_only_behind_a_produce():
+def test_only_consecutive_produce_requests_are_handled_concurrently():
     async def is_overtaken(first_key, second_key):
         first, started = asyncio.get_running_loop().create_future(), []
 
@@ -86,7 +86,7 @@ def test_only_a_produce_is_started_while_another_request_waits_and_only_behind_a
 
 
 def test_the_time_of_a_request_is_counted_by_phase() -> None:
-    """The second Produce is handled at once, and its response waits. Metadata waits before it is handled."""
+    """A request's time is split into queueing, handling, waiting for its result, and waiting to be sent."""
 
     async def run() -> None:
         now = 0.0
@@ -112,8 +112,8 @@ def test_the_time_of_a_request_is_counted_by_phase() -> None:
     asyncio.run(run())
 
 
-def test_an_empty_answer_is_no_answer() -> None:
-    """A produce with acks=0 takes its turn and says nothing."""
+def test_an_empty_response_is_not_written() -> None:
+    """A Produce with acks=0 writes no response, and the next request is still served."""
 
     async def run() -> None:
         scene = ListenerHarness(lambda frame: EncodedResponse(()) if frame[1] == PRODUCE else echo(frame))
@@ -124,8 +124,8 @@ def test_an_empty_answer_is_no_answer() -> None:
     asyncio.run(run())
 
 
-def test_so_many_requests_are_in_work_at_once() -> None:
-    """The next one is started when an answer has left; meanwhile no more is read."""
+def test_the_number_of_pipelined_requests_is_limited() -> None:
+    """At `pipelined_requests_max`, a connection stops reading, and starts a request only after sending a response."""
 
     async def run() -> None:
         waiting: list[asyncio.Future[EncodedResponse]] = []
@@ -150,7 +150,7 @@ def test_so_many_requests_are_in_work_at_once() -> None:
 
 
 def test_responses_that_are_ready_in_one_turn_leave_in_one_write() -> None:
-    """They do not wait for a later request that is not finished."""
+    """Responses that become ready together are sent in one write, without waiting for later requests."""
 
     async def run() -> None:
         waiting = [asyncio.get_running_loop().create_future() for _ in range(4)]
@@ -166,8 +166,8 @@ def test_responses_that_are_ready_in_one_turn_leave_in_one_write() -> None:
     asyncio.run(run())
 
 
-def test_after_a_fetch_nothing_is_started_until_it_has_been_taken() -> None:
-    """Also when it waits behind another answer: fetches cannot pile up in memory."""
+def test_fetches_wait_until_the_client_has_read_earlier_responses() -> None:
+    """Queued fetches start only when the client has read earlier responses, so responses cannot pile up in memory."""
 
     async def run() -> None:
         first: asyncio.Future[EncodedResponse] = asyncio.get_running_loop().create_future()
@@ -194,7 +194,7 @@ def test_after_a_fetch_nothing_is_started_until_it_has_been_taken() -> None:
 
 
 def test_a_client_that_does_not_read_gets_no_more_work() -> None:
-    """Its requests wait, reading stops, and both go on when it reads again."""
+    """A connection stops reading and handling requests while its client reads no responses, and then resumes."""
 
     async def run() -> None:
         scene = ListenerHarness(lambda _frame: EncodedResponse((b"y" * 100,)), pipelined_requests_max=4)
@@ -214,7 +214,7 @@ def test_a_client_that_does_not_read_gets_no_more_work() -> None:
 
 @pytest.mark.parametrize("waits_for", ["the client", "its turn"])
 def test_a_client_that_is_faster_than_the_node_is_slowed_down(waits_for: str) -> None:
-    """A few large requests must not fill the memory for requests, which would end the connection."""
+    """A connection pauses reading before large queued requests exhaust the request memory and get it closed."""
 
     async def run() -> None:
         served: list[bytes] = []
@@ -236,7 +236,7 @@ def test_a_client_that_is_faster_than_the_node_is_slowed_down(waits_for: str) ->
 
 
 def test_a_flood_of_one_client_lets_the_others_in_between() -> None:
-    """At each turn of the loop only so many requests of one connection are handled."""
+    """A connection handles at most `REQUESTS_PER_TURN` requests per event loop iteration, so others are served."""
 
     async def run() -> None:
         served: list[bytes] = []
@@ -252,7 +252,7 @@ def test_a_flood_of_one_client_lets_the_others_in_between() -> None:
 
 
 def test_many_slow_clients_at_once_do_not_delay_a_quick_one() -> None:
-    """Those that may be slow share the time of a turn. A client whose last request of this kind was quick need not wait."""
+    """Possibly slow requests share a time budget, which a client skips if its last such request was fast."""
 
     async def run() -> None:
         now, served = 0.0, list[bytes]()
@@ -286,7 +286,7 @@ def test_many_slow_clients_at_once_do_not_delay_a_quick_one() -> None:
 
 
 def test_slow_requests_let_the_others_in_between() -> None:
-    """A turn ends early if its first requests have taken long, such as batches that become large when they are decompressed."""
+    """A connection yields to other connections early if its requests take long, as large compressed batches do."""
 
     async def run() -> None:
         served: list[bytes] = []
@@ -313,7 +313,7 @@ def test_slow_requests_let_the_others_in_between() -> None:
     ],
 )
 def test_an_impossible_size_ends_the_connection(data: bytes) -> None:
-    """What follows cannot be told apart, so nothing of it is read."""
+    """A negative or excessive frame size closes the connection, and no later bytes are handled."""
 
     async def run() -> None:
         scene = ListenerHarness(echo, request_bytes_max=1024)
@@ -329,8 +329,8 @@ def test_an_impossible_size_ends_the_connection(data: bytes) -> None:
     asyncio.run(run())
 
 
-def test_what_cannot_be_answered_ends_only_its_connection() -> None:
-    """A refusal is no bug and no failure of the node, at once or later; what was answered before has left."""
+def test_a_bad_request_closes_only_its_connection() -> None:
+    """A BadRequest closes only its own connection, after earlier responses are sent, and is not fatal for the node."""
 
     async def refuse_later() -> EncodedResponse:
         raise BadRequest("later")
@@ -355,7 +355,7 @@ def test_what_cannot_be_answered_ends_only_its_connection() -> None:
 
 
 def test_a_failed_disk_ends_the_node() -> None:
-    """A StorageError in a handler is told to the owner, whether it comes at once or later. No later request is answered."""
+    """A StorageError in a sync or async handler is fatal for the node, and no later request gets a response."""
 
     async def fail_later() -> EncodedResponse:
         raise StorageError("disk gone")
@@ -378,7 +378,7 @@ def test_a_failed_disk_ends_the_node() -> None:
 
 
 def test_any_request_may_be_large() -> None:
-    """What bounds a request is request_bytes_max alone, whatever its API."""
+    """A request of any API, such as Metadata, is limited in size only by `request_bytes_max`."""
 
     async def run() -> None:
         connection, transport = ListenerHarness(lambda _frame: EncodedResponse((b"answer",))).connect()
@@ -389,7 +389,7 @@ def test_any_request_may_be_large() -> None:
 
 
 def test_a_wide_request_is_alone_and_its_frame_is_counted() -> None:
-    """What its client has sent behind it waits, even a Produce: a batch must not overtake an older one."""
+    """While a very large request is handled, its frame counts as used memory, and even a later Produce waits."""
 
     async def run() -> None:
         answer: asyncio.Future[EncodedResponse] = asyncio.get_running_loop().create_future()
@@ -420,8 +420,8 @@ def test_a_wide_request_is_alone_and_its_frame_is_counted() -> None:
     asyncio.run(run())
 
 
-def test_so_many_connections_are_open_at_once() -> None:
-    """One more is closed at once, and there is room again when one goes."""
+def test_the_number_of_connections_is_limited() -> None:
+    """A connection beyond `connections_max` is closed at once, and closing another connection frees a slot."""
 
     async def run() -> None:
         scene = ListenerHarness(echo, connections_max=2)
@@ -438,8 +438,8 @@ def test_so_many_connections_are_open_at_once() -> None:
     asyncio.run(run())
 
 
-def test_an_address_may_have_so_many_connections() -> None:
-    """What counts is the setting of the moment, and that of the address before that of all."""
+def test_the_number_of_connections_per_address_is_limited() -> None:
+    """The connection limit per IP address follows the current settings, and a per-address override takes precedence."""
 
     async def run() -> None:
         scene = ListenerHarness(echo)
@@ -459,7 +459,7 @@ def test_an_address_may_have_so_many_connections() -> None:
 
 
 def test_one_client_cannot_fill_the_log(caplog: pytest.LogCaptureFixture) -> None:
-    """Each of its frames can be wrong in another way. The reasons of others are still logged."""
+    """One address's refusals are rate-limited in the log even if they differ, and other addresses are still logged."""
 
     async def run() -> None:
         clients = ListenerHarness(echo).clients
@@ -472,7 +472,7 @@ def test_one_client_cannot_fill_the_log(caplog: pytest.LogCaptureFixture) -> Non
 
 
 def test_an_ipv4_client_has_the_same_address_on_an_ipv6_socket() -> None:
-    """ACLs, quotas and limits for its address would not apply otherwise."""
+    """An IPv4-mapped IPv6 address is converted to IPv4, so that the ACLs, quotas and limits for that address apply."""
 
     async def main() -> None:
         scene = ListenerHarness(echo)
@@ -484,8 +484,8 @@ def test_an_ipv4_client_has_the_same_address_on_an_ipv6_socket() -> None:
     asyncio.run(main())
 
 
-def test_half_frames_beyond_the_bound_go_oldest_first() -> None:
-    """Many clients with unfinished frames fill the memory for requests: they go, and one that works stays."""
+def test_clients_with_partial_frames_are_evicted_oldest_first() -> None:
+    """When partial frames exhaust the request memory, the oldest stalled clients are closed, and active ones stay."""
 
     async def run() -> None:
         scene = ListenerHarness(echo, request_bytes_total_max=1 << 20)
@@ -505,8 +505,8 @@ def test_half_frames_beyond_the_bound_go_oldest_first() -> None:
     asyncio.run(run())
 
 
-def test_answers_that_nobody_takes_go_oldest_first() -> None:
-    """Clients that do not read fill the memory for answers: they go, one that reads stays, and answers become smaller before."""
+def test_clients_with_unread_responses_are_evicted_oldest_first() -> None:
+    """As unread responses fill the memory, new responses get less room, and the oldest stalled clients are closed."""
 
     async def run() -> None:
         scene = ListenerHarness(lambda _frame: EncodedResponse((bytes(100_000),)), response_bytes_total_max=1 << 20)
@@ -532,7 +532,7 @@ def test_answers_that_nobody_takes_go_oldest_first() -> None:
 
 
 def test_a_slow_reader_counts_as_working() -> None:
-    """Who takes a little of its answer at a time is behind one who takes nothing."""
+    """A client that reads nothing is evicted before a client that reads its response slowly."""
 
     async def run() -> None:
         scene = ListenerHarness(lambda _frame: EncodedResponse((bytes(300_000),)), response_bytes_total_max=1 << 20)
@@ -551,7 +551,7 @@ def test_a_slow_reader_counts_as_working() -> None:
 
 
 def test_a_silent_connection_is_closed() -> None:
-    """One that is heard stays, and so does one that waits for an answer of ours."""
+    """An idle connection is closed, unless it has just sent a request or is waiting for a response."""
 
     async def run() -> None:
         never: asyncio.Future[EncodedResponse] = asyncio.get_running_loop().create_future()
@@ -571,7 +571,7 @@ def test_a_silent_connection_is_closed() -> None:
 
 @pytest.mark.parametrize("uses_tls", [False, True])
 def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed(uses_tls):
-    """A producer with acks=0 closes its connection as soon as it has written its last request."""
+    """All acks=0 requests are handled even if the producer closes its connection right after writing them."""
 
     async def scenario():
         served = []
@@ -589,8 +589,8 @@ def test_produce_requests_without_a_response_are_handled_although_the_client_has
     asyncio.run(scenario())
 
 
-def test_a_client_that_goes_before_its_work_has_begun() -> None:
-    """What a handler left to wait for is put in order all the same, not dropped unheard."""
+def test_a_handler_is_cleaned_up_if_its_client_disconnects_before_it_starts() -> None:
+    """A handler's cleanup runs even if the client disconnects before the handler's coroutine has started."""
 
     async def run() -> None:
         in_order = asyncio.Event()
@@ -614,8 +614,8 @@ def test_a_client_that_goes_before_its_work_has_begun() -> None:
     asyncio.run(run())
 
 
-def test_a_client_that_goes_takes_its_work_along() -> None:
-    """Its waiting requests are cancelled, and nothing of it is held any more."""
+def test_a_disconnect_cancels_pending_requests() -> None:
+    """A disconnect cancels the client's pending requests and releases their memory."""
 
     async def run() -> None:
         cancelled = asyncio.Event()

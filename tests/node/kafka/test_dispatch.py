@@ -1,4 +1,4 @@
-"""From a frame to a handler and back."""
+"""Tests of `Dispatcher`, which decodes a request frame, calls its handler, and encodes the response."""
 
 import asyncio
 import struct
@@ -72,7 +72,7 @@ def joined(response: Any) -> bytes:
 
 @pytest.mark.parametrize("version", range(1, 6))
 def test_an_answer_has_the_form_of_its_request(version: int) -> None:
-    """Header and body in the version that was asked, with the number of the request."""
+    """A response is encoded in the version of its request, with the request's correlation id."""
     answer = joined(dispatch(dispatcher(), frame_of(DELETE_TOPICS, version, {"topic_names": ["a", "b"]})))
     correlation_id, position = read_response_header(answer, DELETE_TOPICS, version)
     assert correlation_id == 77
@@ -80,7 +80,7 @@ def test_an_answer_has_the_form_of_its_request(version: int) -> None:
 
 
 def test_a_handler_may_answer_later() -> None:
-    """The answer is the same, only not there yet."""
+    """An async handler yields the same response bytes as a sync handler."""
 
     async def run() -> None:
         frame = frame_of(DELETE_TOPICS, 3, {"topic_names": ["a"]})
@@ -91,22 +91,22 @@ def test_a_handler_may_answer_later() -> None:
     asyncio.run(run())
 
 
-def test_whoever_wants_no_answer_gets_none() -> None:
-    """Neither a body nor a header."""
+def test_a_handler_that_returns_none_sends_no_response() -> None:
+    """If a handler returns None, neither a response header nor a body is sent."""
     assert joined(dispatch(dispatcher(lambda _services, _call: None), frame_of(DELETE_TOPICS, 1, {}))) == b""
 
 
 @pytest.mark.parametrize(("key", "version"), [(OTHER, 2), (999, 0), (-1, 0), (DELETE_TOPICS, 0), (DELETE_TOPICS, 6)])
-def test_what_is_not_offered_is_refused(key: int, version: int) -> None:
-    """An unknown API, one that is not in the table, and a version beside its range; the sentence says which are offered."""
+def test_an_unsupported_api_or_version_is_refused(key: int, version: int) -> None:
+    """An unsupported API or version raises BadRequest, which lists the supported versions of a known API."""
     frame = memoryview(struct.pack(">hhih", key, version, 1, -1) + b"\x00" * 20)
     what = dispatcher()
     with pytest.raises(BadRequest, match=r"versions 1 to 5 are" if key == DELETE_TOPICS else "is not offered"):
         dispatch(what, frame)
 
 
-def test_only_api_versions_answers_what_it_does_not_know() -> None:
-    """In version 0, so that a newer client can choose another; what else is in the frame is not looked at."""
+def test_an_unknown_api_versions_version_gets_a_v0_error() -> None:
+    """An unknown ApiVersions version gets UNSUPPORTED_VERSION in v0 format, so that a newer client can downgrade."""
     answer = joined(dispatch(dispatcher(), memoryview(struct.pack(">hhih", API_VERSIONS, 99, 5, -1) + b"\xff" * 30)))
     assert struct.unpack(">ihh", answer) == (5, 0, ErrorCode.unsupported_version)
     answer = joined(dispatch(dispatcher(), frame_of(API_VERSIONS, 3, {"client_software_name": "x"})))
@@ -114,7 +114,7 @@ def test_only_api_versions_answers_what_it_does_not_know() -> None:
 
 
 def test_a_broken_frame_reaches_no_handler() -> None:
-    """Neither a cut header nor a cut body."""
+    """A frame with a truncated header or body raises DecodeError before any handler runs."""
 
     def handle(_services: Any, _call: Call) -> Any:
         raise AssertionError("called")
@@ -126,7 +126,7 @@ def test_a_broken_frame_reaches_no_handler() -> None:
 
 
 def test_requests_are_counted_by_name() -> None:
-    """Also those whose version is refused; what has no name in the table is not counted."""
+    """Requests are counted per API, including refused versions, but not for APIs that the node does not offer."""
     what = dispatcher()
     dispatch(what, frame_of(DELETE_TOPICS, 1, {}))
     with pytest.raises(BadRequest):

@@ -1,4 +1,4 @@
-"""Fetch sessions: what a step tells, what it may leave out, who gets room, and how many there may be."""
+"""Tests of incremental fetch sessions: response contents, fairness between partitions, limits and eviction."""
 
 import asyncio
 import random
@@ -35,7 +35,7 @@ TOPIC_ID = UUID(int=7)
 
 @dataclass
 class FakePartition:
-    """Batches of one record, all committed."""
+    """A fake partition of committed single-record batches, which counts its reads."""
 
     topic_id: UUID = TOPIC_ID
     end: int = 0
@@ -62,7 +62,7 @@ class FakePartition:
 
 @dataclass
 class FetchSessionHarness:
-    """A node with partitions of one topic, and a client of it that has one session."""
+    """A harness that calls the Fetch handler on fake partitions, as a client with one fetch session."""
 
     count: int = 3
     version: int = 12
@@ -106,7 +106,7 @@ class FetchSessionHarness:
     def send(
         self, offsets: dict[int, int], *, forget: tuple[int, ...] = (), max_bytes: int = ROOM, wait_ms: int = 0, **how: Any
     ) -> Any:
-        """The handler's result for the client's next request."""
+        """Pass the session's next Fetch request to the handler, and return the response or an awaitable of it."""
         name, topic_id = (None, TOPIC_ID) if self.version >= 13 else ("t", NO_TOPIC_ID)
         wanted = tuple(FetchPartition(index, offset, how.pop("each", ROOM)) for index, offset in offsets.items())
         request = FetchRequest(
@@ -126,7 +126,7 @@ class FetchSessionHarness:
         return handle_fetch(self.services, Call(how.get("version", self.version), request, None, Client("10.0.0.1")))
 
     def ask(self, offsets: dict[int, int], **how: Any) -> dict[int, FetchedPartition]:
-        """What the answer tells, by partition."""
+        """Send a Fetch that completes immediately, and return its results by partition index."""
         return self.take(self.send(offsets, **how))
 
     def take(self, answer: FetchResponse) -> dict[int, FetchedPartition]:
@@ -135,8 +135,8 @@ class FetchSessionHarness:
         return {one.partition: one for topic in answer.topics for one in topic.partitions}
 
 
-def test_a_step_tells_only_what_is_new() -> None:
-    """The first answer has all; after it come new records, a new start of the log, and errors for as long as they hold."""
+def test_an_incremental_fetch_returns_only_changes() -> None:
+    """After the first full response, a session lists only partitions with records, errors, or a cleared error."""
     stage = FetchSessionHarness()
     assert sorted(stage.ask({0: 0, 1: 0, 2: 0})) == [0, 1, 2]
     assert stage.session_id > 0
@@ -152,8 +152,8 @@ def test_a_step_tells_only_what_is_new() -> None:
     assert stage.ask({}) == {}
 
 
-def test_a_quiet_partition_is_not_looked_at() -> None:
-    """That is what makes a thousand partitions cheap: neither named, nor read, nor told."""
+def test_an_unchanged_partition_is_not_read() -> None:
+    """An incremental fetch of a thousand partitions reads and returns only the partition that changed."""
     stage = FetchSessionHarness(count=1000)
 
     async def begin() -> None:
@@ -167,8 +167,8 @@ def test_a_quiet_partition_is_not_looked_at() -> None:
     assert sum(partition.reads for partition in stage.partitions.values()) == before + 1
 
 
-def test_partitions_come_and_go() -> None:
-    """A step adds what it names and drops what it forgets; with the last one the session ends."""
+def test_an_incremental_fetch_adds_and_forgets_partitions() -> None:
+    """An incremental fetch can add and forget partitions, and forgetting the last partition closes the session."""
     stage = FetchSessionHarness()
     stage.ask({0: 0})
     assert stage.ask({1: 0}).keys() == {1}
@@ -180,8 +180,8 @@ def test_partitions_come_and_go() -> None:
     assert stage.reads.callbacks == {}, "nobody is called for it any more"
 
 
-def test_errors_of_sessions() -> None:
-    """An unknown session, another epoch than the next, and names where the session has ids: each has its code."""
+def test_invalid_session_requests_get_specific_error_codes() -> None:
+    """An unknown session id, a wrong epoch, and a switch to topic ids each get an error and leave the session intact."""
     stage = FetchSessionHarness()
     stage.ask({0: 0})
     assert stage.send({}, session_id=stage.session_id + 1).error_code == ErrorCode.fetch_session_id_not_found
@@ -192,7 +192,7 @@ def test_errors_of_sessions() -> None:
 
 @pytest.mark.parametrize(("epoch", "has_session"), [(0, True), (-1, False)])
 def test_a_full_fetch_ends_the_session_before(epoch: int, has_session: bool) -> None:
-    """With epoch 0 another begins, with -1 none."""
+    """A full fetch closes the client's old session, and opens a new one with epoch 0 but not with epoch -1."""
     stage = FetchSessionHarness()
     stage.ask({0: 0})
     before = stage.session_id
@@ -202,8 +202,8 @@ def test_a_full_fetch_ends_the_session_before(epoch: int, has_session: bool) -> 
     assert len(stage.sessions) == has_session
 
 
-def test_a_request_by_id_waits_for_its_name() -> None:
-    """A topic that is not known yet is an error until it is; another topic's partition under the name is not taken for it."""
+def test_a_session_reports_unknown_and_inconsistent_topic_ids() -> None:
+    """A session reports UNKNOWN_TOPIC_ID until the id is known, and INCONSISTENT_TOPIC_ID if the topic is replaced."""
     stage = FetchSessionHarness(version=13)
     del stage.names[TOPIC_ID]
     assert stage.ask({0: 0})[0].error_code == ErrorCode.unknown_topic_id
@@ -215,8 +215,8 @@ def test_a_request_by_id_waits_for_its_name() -> None:
     assert stage.ask({})[0].error_code == ErrorCode.inconsistent_topic_id
 
 
-def test_nobody_starves() -> None:
-    """Where an answer has room for one partition only, all get their turn, however busy they are."""
+def test_no_partition_of_a_session_starves() -> None:
+    """If a response has room for only one partition, a session serves its busy partitions in rotation."""
     stage = FetchSessionHarness(count=5)
     offsets = dict.fromkeys(range(5), 0)
     stage.ask(offsets, max_bytes=len(RECORD))
@@ -231,8 +231,8 @@ def test_nobody_starves() -> None:
     assert {index: served.count(index) for index in range(5)} == dict.fromkeys(range(5), 2)
 
 
-def test_a_step_waits_for_records() -> None:
-    """It is woken by the partition that has them, of a thousand, and looks at that one alone."""
+def test_an_incremental_fetch_waits_for_records() -> None:
+    """A waiting incremental fetch wakes when a partition gets records, and reads only that partition."""
 
     async def main() -> None:
         stage = FetchSessionHarness(count=1000)
@@ -251,7 +251,7 @@ def test_a_step_waits_for_records() -> None:
 
 @pytest.mark.parametrize("epoch", [-1, 0])
 def test_a_fetch_of_very_many_partitions_lets_others_in_between(epoch: int) -> None:
-    """It answers and waits as any other."""
+    """A fetch of very many partitions yields to other tasks, and otherwise responds and waits like a small fetch."""
 
     async def main() -> None:
         stage = FetchSessionHarness(count=3 * STRUCTS_AT_ONCE_MAX, epoch=epoch)
@@ -280,8 +280,8 @@ def test_a_fetch_of_very_many_partitions_lets_others_in_between(epoch: int) -> N
     ("ending", "code"),
     [("another request", ErrorCode.invalid_fetch_session_epoch), ("eviction", ErrorCode.fetch_session_id_not_found)],
 )
-def test_a_waiting_step_ends_with_its_session(ending: str, code: ErrorCode) -> None:
-    """Who waits in a session that goes, or that went on without him, is told so at once."""
+def test_a_waiting_fetch_ends_with_its_session(ending: str, code: ErrorCode) -> None:
+    """A waiting fetch fails immediately if its session is evicted or advanced by another request."""
 
     async def main() -> None:
         stage = FetchSessionHarness()
@@ -300,8 +300,8 @@ def test_a_waiting_step_ends_with_its_session(ending: str, code: ErrorCode) -> N
 
 
 @given(st.data())
-def test_with_a_session_as_without(data: st.DataObject) -> None:
-    """After any history, a client that believes what its session told it knows what a full fetch would tell."""
+def test_incremental_responses_add_up_to_a_full_fetch(data: st.DataObject) -> None:
+    """After random changes, the state built from incremental responses equals the response to a full fetch."""
     stage = FetchSessionHarness(count=3)
     view = {index: _seen(one) for index, one in stage.ask({0: 0, 1: 0, 2: 0}).items()}
     offsets = {0: 0, 1: 0, 2: 0}
@@ -363,8 +363,8 @@ def lives(sessions: FetchSessions, session: FetchSession, now: float) -> bool:
         return False
 
 
-def test_the_one_at_rest_makes_room() -> None:
-    """Kafka's rule: within two minutes of its last use nobody is sent away; then the one that rests longest is."""
+def test_the_longest_idle_session_is_evicted() -> None:
+    """As in Kafka, a full cache evicts its least recently used session once that was idle for two minutes."""
     sessions = some_sessions(sessions_max=2)
     first, second = begin(sessions, 1, now=0.0), begin(sessions, 1, now=0.0)
     assert first is not None and second is not None
@@ -375,8 +375,8 @@ def test_the_one_at_rest_makes_room() -> None:
     assert lives(sessions, first, now=121.0) and not lives(sessions, second, now=121.0)
 
 
-def test_the_smallest_old_one_makes_room_for_a_larger() -> None:
-    """Who is in use, but began long ago, goes only for one that has at least as many partitions, for that saves more."""
+def test_the_smallest_old_session_is_evicted_for_a_larger_one() -> None:
+    """An active session older than two minutes is evicted only for a new session with at least as many partitions."""
     sessions = some_sessions(sessions_max=2)
     large, small = begin(sessions, 5, now=0.0), begin(sessions, 3, now=0.0)
     assert large is not None and small is not None
@@ -388,7 +388,7 @@ def test_the_smallest_old_one_makes_room_for_a_larger() -> None:
 
 
 def test_partitions_of_all_sessions_are_bounded() -> None:
-    """A session that would hold too many is not begun; one that grows over the bound ends, and its client begins anew."""
+    """A session that would exceed the total partition limit is not opened, and one that grows past it is closed."""
     sessions = some_sessions(partitions_max=10)
     session = begin(sessions, 6, now=0.0)
     assert session is not None
@@ -399,15 +399,15 @@ def test_partitions_of_all_sessions_are_bounded() -> None:
     assert (len(sessions), sessions.partition_count) == (0, 0)
 
 
-def test_without_places_there_are_no_sessions() -> None:
-    """A full fetch is then answered with session 0, and the client names all partitions each time."""
+def test_a_limit_of_zero_disables_sessions() -> None:
+    """With a session limit of 0, a full fetch is served with the session id 0."""
     stage = FetchSessionHarness(sessions_max=0)
     assert stage.ask({0: 0}).keys() == {0}
     assert stage.session_id == 0
 
 
-def test_the_epoch_begins_again_after_the_greatest() -> None:
-    """As in Kafka it goes on with 1: 0 would mean a full fetch."""
+def test_the_session_epoch_wraps_around_to_one() -> None:
+    """The session epoch wraps from its maximum to 1, as in Kafka, because 0 means a full fetch."""
     sessions = some_sessions()
     session = begin(sessions, 1, now=0.0)
     assert session is not None

@@ -1,4 +1,4 @@
-"""Requests that name very many things: who may work on them when, and that others are served meanwhile."""
+"""Tests that requests with very many items are admitted in order, and do not block other clients."""
 
 import asyncio
 import struct
@@ -31,8 +31,8 @@ SERVICES: Any = SimpleNamespace(
 )
 
 
-class Visitor:
-    """Stays in its place until it is told to go."""
+class ReservationHolder:
+    """A task that reserves bytes of `LargeRequests`, and holds the reservation until `go` is called."""
 
     def __init__(self, large: LargeRequests, size: int) -> None:
         self.is_in = False
@@ -51,11 +51,11 @@ class Visitor:
 
 
 def test_wide_requests_wait_for_room_in_the_order_of_arrival() -> None:
-    """So many bytes are in work at a time, or one request that is larger; a small one does not overtake it."""
+    """Large requests are admitted in arrival order within a byte limit. A request above the limit runs alone."""
 
     async def main() -> None:
         large = LargeRequests(InlineWorker(), LoopClock().now, bytes_at_once_max=100)
-        visitors = [Visitor(large, size) for size in (60, 40, 500, 10)]
+        visitors = [ReservationHolder(large, size) for size in (60, 40, 500, 10)]
         await turns()
         assert [one.is_in for one in visitors] == [True, True, False, False]
         await visitors[0].go()
@@ -70,12 +70,12 @@ def test_wide_requests_wait_for_room_in_the_order_of_arrival() -> None:
 
 
 @pytest.mark.parametrize("turns_before", [0, 1, 2])
-def test_clients_that_go_leave_their_place(turns_before: int) -> None:
-    """Also at the moment at which they are let in."""
+def test_a_cancelled_request_releases_its_reservation(turns_before: int) -> None:
+    """A cancelled request releases its reservation, even if it is cancelled just as it is admitted."""
 
     async def main() -> None:
         large = LargeRequests(InlineWorker(), LoopClock().now, bytes_at_once_max=100)
-        first, gone, last = (Visitor(large, 100) for _ in range(3))
+        first, gone, last = (ReservationHolder(large, 100) for _ in range(3))
         await turns()
         first._done.set()
         for _ in range(turns_before):
@@ -84,7 +84,7 @@ def test_clients_that_go_leave_their_place(turns_before: int) -> None:
         await turns()
         assert last.is_in
         await last.go()
-        after = Visitor(large, 100)
+        after = ReservationHolder(large, 100)
         await turns()
         assert after.is_in
         await after.go()
@@ -104,7 +104,7 @@ def frame_of(topics: dict[str, int]) -> memoryview:
 
 
 def test_a_wide_request_is_handled_in_parts_between_which_others_are_served(monkeypatch: pytest.MonkeyPatch) -> None:
-    """And answered in one piece."""
+    """A request with thousands of partitions is handled in parts that let others run, and gets a single response."""
     sizes = []
     monkeypatch.setattr("quorumlog.node.kafka.large_requests.PARTS_MAX", 1)
 
@@ -136,8 +136,8 @@ def test_a_wide_request_is_handled_in_parts_between_which_others_are_served(monk
     run(main())
 
 
-def test_a_request_for_more_than_is_served_is_refused_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    """In the form of its API; the connection stays."""
+def test_a_request_with_too_many_items_gets_an_error_for_each(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A request with more than `ITEMS_MAX` items gets a normal response with INVALID_REQUEST for each item."""
     monkeypatch.setattr(dispatch, "ITEMS_MAX", 3_000)
 
     async def main() -> None:
@@ -154,15 +154,15 @@ def test_a_request_for_more_than_is_served_is_refused_by_name(monkeypatch: pytes
 
 
 def test_a_claim_of_items_that_are_not_there_is_refused_at_once() -> None:
-    """Before any of them is made, and without waiting for a place."""
+    """An array length that exceeds the frame's remaining bytes raises DecodeError before any allocation or wait."""
     dispatcher = Dispatcher(SERVICES, {DELETE_RECORDS: Api(DELETE_RECORDS, range(3), lambda *_: None, ())})
     header = encode_request_header(RequestHeader(DELETE_RECORDS, 0, 7, "me"))
     with pytest.raises(DecodeError, match="topics claims 2147483647 items, but only 100 bytes are left"):
         dispatcher.dispatch(memoryview(header + struct.pack(">i", 2**31 - 1) + bytes(100)), Client("10.0.0.1"))
 
 
-def test_the_weight_of_an_answer_is_judged_by_its_first_items() -> None:
-    """Of each array; what is no struct weighs one."""
+def test_the_weight_of_a_response_is_estimated_from_its_first_items() -> None:
+    """`weight_of` estimates a response from the first item of each array, and counts a plain item as one."""
     partition = {"partition_index": 1, "replicas": (1, 2, 3)}
     topics = [{"name": "a", "partitions": [partition] * 10}] * 100
     assert weight_of({"error_code": 0, "topics": topics, "brokers": []}) == 1 + 100 * (1 + 10 * (1 + 3))
@@ -170,7 +170,7 @@ def test_the_weight_of_an_answer_is_judged_by_its_first_items() -> None:
 
 
 def test_a_large_answer_is_encoded_beside_the_event_loop() -> None:
-    """Also one to a small request."""
+    """A large response is encoded by a worker, even if its request was small."""
     worker = CountingWorker()
 
     def handle(_services: Any, call: Call) -> Any:
@@ -203,7 +203,7 @@ class CountingWorker(InlineWorker):
 
 
 def test_the_last_thread_restores_the_interval_of_switches() -> None:
-    """They overlap: the second one begins while it is short."""
+    """With overlapping uses of `ShortTurns`, only the last exit restores Python's thread switch interval."""
     ordinary_s, turns = sys.getswitchinterval(), ShortTurns()
     with turns:
         with turns:

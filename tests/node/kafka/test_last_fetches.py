@@ -1,4 +1,4 @@
-"""A connection without a fetch session gets the responses of the plain path, and pays only for what has changed."""
+"""Tests that the cache for fetches without a session gives unchanged responses, and rereads only changes."""
 
 import asyncio
 import random
@@ -23,7 +23,7 @@ from quorumlog.wire.fetch import VERSIONS, decode_fetch
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.packed_fetch import decode_packed_fetch
 from tests.fakes.virtual_time import run
-from tests.node.features.shares.stage import Queue
+from tests.node.features.shares.stage import QueueHarness
 from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 from tests.sorting import slow_except
@@ -32,7 +32,7 @@ ANY_ID = {"a": UUID(int=1), "b": UUID(int=2)}
 
 
 def request_of(wanted, ids=ANY_ID, **fields):
-    """`wanted`: topic, partition, offset and leader epoch of each."""
+    """Build a sessionless Fetch body from (topic, partition, offset, leader epoch) tuples."""
     names = ("partition", "fetch_offset", "current_leader_epoch")
     topics = [
         {
@@ -45,7 +45,7 @@ def request_of(wanted, ids=ANY_ID, **fields):
     return {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 10_000, "session_epoch": -1, "topics": topics} | fields
 
 
-class RepeatedFetchHarness(Queue):
+class RepeatedFetchHarness(QueueHarness):
     async def fetch(self, version, body):
         topics = (await self.ask(ApiKey.FETCH, version, body))["responses"]
         found = [(str(topic.get("topic") or topic["topic_id"]), one) for topic in topics for one in topic["partitions"]]
@@ -94,7 +94,7 @@ class RepeatedFetchHarness(Queue):
 
 
 @asynccontextmanager
-async def scene_with(partitions):
+async def harness_with(partitions):
     stage = NodeHarness(authorization="acl", allow_everyone_if_no_acl_found="true")
     await stage.start()
     scene = RepeatedFetchHarness(stage)
@@ -106,11 +106,11 @@ async def scene_with(partitions):
 
 @pytest.mark.parametrize("version", slow_except([4, 12, 18], VERSIONS))
 def test_each_response_equals_that_of_the_plain_path(version):
-    """Records, log starts, leaders, epochs, topics and ACLs change. The client rotates, omits and repeats partitions."""
+    """Cached and uncached fetches give equal responses while logs, leaders, ACLs and requests change at random."""
 
     async def script():
         rng, wanted = random.Random(version), [(topic, index, 0, -1) for topic in "ab" for index in range(3)]
-        async with scene_with(3) as scene:
+        async with harness_with(3) as scene:
             for step in range(100):
                 await scene.change(rng, *rng.choice(wanted)[:2])
                 moved = scene.node.replicas.partitions[TopicPartition(*wanted.pop(rng.choice((0, 0, 3)))[:2])]
@@ -127,7 +127,7 @@ def test_each_response_equals_that_of_the_plain_path(version):
 def test_a_new_record_costs_one_read_whatever_the_number_of_partitions():
     async def script():
         wanted = [(topic, index, 0, -1) for topic in "ab" for index in range(130)]
-        async with scene_with(130) as scene:
+        async with harness_with(130) as scene:
             await scene.fetch(16, request_of(wanted, scene.ids))
             with patch.object(PartitionReader, "read", autospec=True, side_effect=PartitionReader.read) as read:
                 waiting = asyncio.create_task(scene.fetch(16, request_of(wanted[1:] + wanted[:1], scene.ids, max_wait_ms=60_000)))
@@ -162,11 +162,11 @@ def test_a_large_request_is_cached_up_to_the_limit_of_a_connection():
 @pytest.mark.parametrize("version", [4, 12, 18])
 @pytest.mark.parametrize(("room", "at_once"), [(0, 100), (3, 100), (5, 100), (2, 1)])
 def test_only_the_partitions_without_room_are_read_again(version, room, at_once):
-    """A record wakes the fetch whether its partition is cached or not."""
+    """A repeated fetch rereads only its uncached partitions, and a new record in any partition wakes it."""
 
     async def script():
         wanted = [(topic, index, 0, -1) for topic in "ab" for index in range(3)]
-        async with scene_with(3) as scene:
+        async with harness_with(3) as scene:
             scene.node.services.last_fetches = LastFetches(scene.node.replicas.reads, partitions_max=room)
             first = await scene.fetch(version, request_of(wanted, scene.ids))
             with patch.object(PartitionReader, "read", autospec=True, side_effect=PartitionReader.read) as read:

@@ -1,4 +1,4 @@
-"""Where the keys of an identity provider come from, and how often they are read."""
+"""Tests of how an identity provider's signing keys are downloaded and refreshed."""
 
 import asyncio
 import itertools
@@ -16,7 +16,7 @@ from tests.fakes.virtual_time import InlineWorker, run
 
 
 class Provider(BaseHTTPRequestHandler):
-    """Answers by the path."""
+    """A mock identity provider that serves a redirect, an oversized body or an empty JSON object, depending on the path."""
 
     def do_GET(self) -> None:
         self.send_response(302 if self.path == "/moved" else 200)
@@ -25,12 +25,12 @@ class Provider(BaseHTTPRequestHandler):
         self.wfile.write(b"x" * (DOCUMENT_BYTES_MAX + 1) if self.path == "/large" else b"{}")
 
     def log_message(self, *_: object) -> None:
-        """Nothing."""
+        """Suppress the HTTP server's request log."""
 
 
 @pytest.fixture
 def provider() -> Iterator[str]:
-    """The URL of a provider on this machine."""
+    """The URL of a mock identity provider on loopback."""
     with HTTPServer(("127.0.0.1", 0), Provider) as server:
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
         thread.start()
@@ -39,8 +39,8 @@ def provider() -> Iterator[str]:
         thread.join()
 
 
-def test_a_document_is_read_from_its_address_only(provider: str) -> None:
-    """A redirect could lead to an address without TLS, and a large document would fill the memory."""
+def test_a_key_download_refuses_redirects_and_large_documents(provider: str) -> None:
+    """A key download refuses redirects, which could drop TLS, and oversized documents, which could fill the memory."""
     assert read_source(f"{provider}/keys") == b"{}"
     with pytest.raises(ValueError, match=r"it redirects to .*/keys"):
         read_source(f"{provider}/moved")
@@ -48,8 +48,8 @@ def test_a_document_is_read_from_its_address_only(provider: str) -> None:
         read_source(f"{provider}/large")
 
 
-def test_keys_are_read_again_but_not_as_often_as_clients_like() -> None:
-    """After a failure the keys stay as they are."""
+def test_key_reloads_are_rate_limited() -> None:
+    """Provider keys are reloaded periodically and on request at a limited rate. A failed reload keeps the old keys."""
     document = json.dumps(KeySet([ECKey.generate_key("P-256")]).as_dict()).encode()
     answers: list[bytes | Exception] = [OSError("down"), document, b"no JSON"]
     reads: list[float] = []

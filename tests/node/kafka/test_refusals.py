@@ -1,4 +1,4 @@
-"""A request that names more than we can deal with is answered, whatever its API."""
+"""Tests that a request with too many items gets a well-formed error response in every API."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ WITHOUT_CODES = {"describe_cluster", "api_versions"}
 
 
 def body_of(schema: StructSchema) -> dict[str, Any]:
-    """Two of everything that can be many."""
+    """Return a sample request body for the schema, with two items in each array."""
     values = {"string": "x", "bytes": b"", "uuid": None}
     body: dict[str, Any] = {}
     for field in schema.fields:
@@ -35,7 +35,7 @@ def body_of(schema: StructSchema) -> dict[str, Any]:
 
 
 def codes_in(message: Any) -> set[int]:
-    """All error codes, wherever they are."""
+    """Return all nonzero error codes at any depth of a decoded response."""
     if isinstance(message, tuple):
         return set().union(*map(codes_in, message))
     if not isinstance(message, Struct):
@@ -46,8 +46,8 @@ def codes_in(message: Any) -> set[int]:
 
 
 @pytest.mark.parametrize("api_key", [key for key, api in API_TABLE.items() if api.decode is None], ids=api_name)
-def test_every_api_says_so_in_its_own_form(api_key: int) -> None:
-    """In every version that can name many things."""
+def test_every_api_can_refuse_a_large_request(api_key: int) -> None:
+    """Every API version that has an array can encode the refusal of a large request as INVALID_REQUEST."""
     for version in API_TABLE[api_key].versions:
         asked = body_of(message_schema(api_key, version, MessageDirection.REQUEST))
         if not any(isinstance(value, list) for value in asked.values()):
@@ -62,8 +62,8 @@ def refused(api_key: int, version: int, asked: dict[str, Any]) -> Any:
     return decode_response(api_key, version, encode_response(api_key, version, refusal_of_large(api_key, version, frame, 0, WHY)))
 
 
-def test_what_was_named_is_named_in_the_answer() -> None:
-    """By structs, by texts, by numbers."""
+def test_a_refusal_repeats_the_requested_items() -> None:
+    """A refusal repeats the requested items, whether the request lists them as structs, strings or numbers."""
     partitions = [{"partition_index": number} for number in range(3)]
     (topic,) = refused(LIST_OFFSETS, 7, {"topics": [{"name": "a", "partitions": partitions}]}).topics
     assert (topic.name, [one.partition_index for one in topic.partitions]) == ("a", [0, 1, 2])
@@ -73,7 +73,7 @@ def test_what_was_named_is_named_in_the_answer() -> None:
 
 
 def test_entities_and_users_are_named_as_admin_clients_expect() -> None:
-    """They look for a result of each quota's entity, and for exactly one of each user."""
+    """A refusal has a result for each quota entity, and exactly one for each user, as admin clients expect."""
     entity = [{"entity_type": "user", "entity_name": "alice"}]
     quota = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 1.0, "remove": False}]}
     (entry,) = refused(ALTER_CLIENT_QUOTAS, 1, {"entries": [quota], "validate_only": False}).entries
@@ -86,8 +86,8 @@ def test_entities_and_users_are_named_as_admin_clients_expect() -> None:
     assert [one.user for one in answer.results] == ["alice", "bob", "carol"]
 
 
-def test_only_the_first_things_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The others are read over, up to a bound; then the connection has to go."""
+def test_a_refusal_lists_only_the_first_items(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A refusal lists only the first `NAMED_MAX` items, and a request beyond `READ_MAX` raises DecodeError."""
     monkeypatch.setattr("quorumlog.node.kafka.refusals.NAMED_MAX", 5)
     topics = [{"name": f"t{number}", "partitions": [{"partition_index": 1}, {"partition_index": 2}]} for number in range(50)]
     answer = refused(LIST_OFFSETS, 7, {"topics": topics})
@@ -97,5 +97,5 @@ def test_only_the_first_things_are_named(monkeypatch: pytest.MonkeyPatch) -> Non
         refused(LIST_OFFSETS, 7, {"topics": topics})
 
 
-def test_a_fetch_has_a_code_for_the_whole() -> None:
+def test_a_refused_fetch_has_a_top_level_error_code() -> None:
     assert refusal_of_large(FETCH, 12, memoryview(b""), 0, WHY).error_code == ErrorCode.invalid_request

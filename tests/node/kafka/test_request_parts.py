@@ -1,4 +1,4 @@
-"""Aim: a request that is cut into parts is answered as if it had been handled whole."""
+"""Tests that a request that is split into parts gets the same response as if it were handled at once."""
 
 from typing import Any
 
@@ -22,8 +22,8 @@ topics = st.lists(
 groups = st.lists(st.fixed_dictionaries({"group_id": st.sampled_from("xyz"), "topics": topics | st.none()}), max_size=4)
 
 
-def answered(message: Struct) -> dict[str, Any]:
-    """A simple handler: each thing that is named, in the order of the request."""
+def echo_response(message: Struct) -> dict[str, Any]:
+    """Return a stub OffsetFetch response that echoes each requested group, topic and partition in order."""
     return {
         "groups": [
             {
@@ -43,19 +43,19 @@ def message_of(groups: list[dict[str, Any]]) -> Struct:
 
 
 @given(groups=groups, items=st.integers(1, 12))
-def test_parts_are_answered_as_the_whole(groups: list[dict[str, Any]], items: int) -> None:
-    """Wherever the cuts fall, also for groups and topics that are empty or named twice."""
+def test_joined_responses_equal_the_unsplit_response(groups: list[dict[str, Any]], items: int) -> None:
+    """The joined responses of a split request equal the unsplit response, even with empty or repeated entries."""
     message = message_of(groups)
     body: dict[str, Any] = {}
     for part in split_message(message, OF_GROUPS.requested, items):
         assert part.size < len(OF_GROUPS.requested) * items
-        body = join(body, answered(part.message), OF_GROUPS.answered, part.depth) if body else answered(part.message)
-    assert body == answered(message)
+        body = join(body, echo_response(part.message), OF_GROUPS.answered, part.depth) if body else echo_response(part.message)
+    assert body == echo_response(message)
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_an_error_of_one_part_is_that_of_the_whole(order: int) -> None:
-    """A group that has moved while the request was worked on has no half answer."""
+def test_an_error_in_one_part_replaces_the_partial_results(order: int) -> None:
+    """If one part fails for a group, as when its coordinator moves, the joined response has only the error."""
     known, refused = {"group_id": "x", "topics": [{"name": "a", "partitions": []}]}, {"group_id": "x", "error_code": 16}
     first, second = ({"groups": [one]} for one in (known, refused)[::order])
     assert join(first, second, OF_GROUPS.answered, depth=2) == {"groups": [refused]}
@@ -63,7 +63,7 @@ def test_an_error_of_one_part_is_that_of_the_whole(order: int) -> None:
 
 
 def test_the_tables_paths_exist() -> None:
-    """In the requests and in the responses of their APIs."""
+    """Each path along which an API is split names array fields of its request and response schemas."""
     for api in API_TABLE.values():
         for one in api.parts:
             for path, direction in ((one.requested, MessageDirection.REQUEST), (one.answered, MessageDirection.RESPONSE)):

@@ -1,4 +1,4 @@
-"""Clients that exceed a quota, on virtual time: how long their connections pause, and what they are told."""
+"""Tests of how clients that exceed a quota are paused, and of the throttle times in their responses."""
 
 import asyncio
 import struct
@@ -40,7 +40,7 @@ EACH_CLIENT = QuotaEntity(client_id="")
 
 
 class Meter:
-    """A clock that only moves when a handler works."""
+    """A fake clock that advances only when a test handler adds to `spent_s`."""
 
     def __init__(self) -> None:
         self.spent_s = 0.0
@@ -53,7 +53,7 @@ class Meter:
 
 
 class QuotaHarness:
-    """Connections to one node with a quota."""
+    """A harness with one API handler, a default quota, and connections over fake transports."""
 
     def __init__(self, handle: Callable[[Any, Call], Any], key: int, **limits: float) -> None:
         entity = QuotaEntity(ip="") if CONNECTION_CREATION_RATE in limits else EACH_CLIENT
@@ -86,7 +86,7 @@ class QuotaHarness:
         return struct.pack(">i", len(frame)) + frame
 
     def throttle_times(self, transport: FakeTransport) -> list[int]:
-        """What the responses say."""
+        """Return the `throttle_time_ms` of each response written to the transport."""
         bodies = [(answer, read_response_header(answer, self.key, VERSION)[1]) for answer in transport.answers]
         return [decode_response(self.key, VERSION, *body).throttle_time_ms for body in bodies]
 
@@ -101,7 +101,7 @@ def of_bytes(size: int) -> dict[str, Any]:
 
 
 def test_a_producer_that_is_too_fast_pauses() -> None:
-    """Its response comes at once and says for how long nothing more is read. Other clients are not affected."""
+    """A producer over its quota gets its response at once, and only its connection pauses for the throttle time."""
 
     async def main() -> None:
         scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1000.0)
@@ -125,7 +125,7 @@ def test_a_producer_that_is_too_fast_pauses() -> None:
 
 
 def test_others_have_precedence_over_a_burst() -> None:
-    """A client may use its reserve. But then the event loop handles one request of it at a time, and others in between."""
+    """A client that uses its burst allowance is not throttled, but gets only one request per event loop iteration."""
 
     async def main() -> None:
         scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1000.0)
@@ -145,7 +145,7 @@ def test_others_have_precedence_over_a_burst() -> None:
 
 
 def test_a_mistaken_quota_can_be_corrected() -> None:
-    """A change of quotas closes connections that would pause for hours. Short pauses go on."""
+    """A quota change closes connections that are paused for hours, and leaves briefly paused connections open."""
 
     async def main() -> None:
         scene = QuotaHarness(produced, PRODUCE, producer_byte_rate=1.0)
@@ -168,7 +168,7 @@ def test_a_mistaken_quota_can_be_corrected() -> None:
 
 
 def test_a_consumer_pauses_after_its_records() -> None:
-    """The size of the response counts, and the next request waits."""
+    """A consumer's throttle time follows from the size of its Fetch response, and its quota also caps that size."""
 
     async def main() -> None:
         partition = FetchedPartition(0, records=(bytes(15_000),))
@@ -184,7 +184,7 @@ def test_a_consumer_pauses_after_its_records() -> None:
 
 
 def test_the_time_of_handlers_counts_but_not_their_waits() -> None:
-    """Two seconds of work with an hour of waiting between them, where a fifth of a second's time is allowed."""
+    """The request quota charges the time that a handler runs, and not the time that it waits."""
 
     async def main() -> None:
         async def work(_services: Any, _call: Call) -> dict[str, Any]:
@@ -204,7 +204,7 @@ def test_the_time_of_handlers_counts_but_not_their_waits() -> None:
 
 
 def test_an_address_that_connects_too_often_is_held_and_closed() -> None:
-    """Nothing is read from the connection, and it is closed later. When the earlier ones are long ago, the next one is served."""
+    """A connection beyond its address's creation rate is held unread and then closed. Later connections are served."""
 
     async def main() -> None:
         scene = QuotaHarness(produced, PRODUCE, connection_creation_rate=1.0)
@@ -222,8 +222,8 @@ def test_an_address_that_connects_too_often_is_held_and_closed() -> None:
     run(main())
 
 
-def test_few_connections_are_held(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those beyond are closed at once. Otherwise one address could use up the connections of all clients."""
+def test_the_number_of_held_connections_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Throttled connections beyond `HELD_MAX` are closed at once, so one address cannot use up all connections."""
     monkeypatch.setattr(clients, "HELD_MAX", 5)
 
     async def main() -> None:
@@ -238,7 +238,7 @@ def test_few_connections_are_held(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_without_quotas_nothing_is_counted() -> None:
-    """The last quota is deleted: requests take the short way again."""
+    """Throttling switches itself off when the last quota is deleted."""
     throttling = Throttling(LoopClock())
     image = Image("c")
     limited = replace(image, access=AccessImage(quotas=PersistentMap({EACH_CLIENT: PersistentMap({PRODUCER_BYTE_RATE: 1.0})})))

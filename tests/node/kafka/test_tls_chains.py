@@ -1,4 +1,4 @@
-"""Intermediate authorities: they can be trusted alone, and their expiry is announced."""
+"""Tests of TLS certificate chains: intermediate CAs, expiry warnings, and malformed PEM files."""
 
 import codecs
 import datetime
@@ -41,7 +41,7 @@ def test_an_intermediate_authority_alone_admits_its_clients_and_no_others(tmp_pa
 
 
 def test_each_certificate_of_the_chain_is_watched(tmp_path):
-    """The old certificate of an authority that was renewed does not count."""
+    """The expiry of the leaf, intermediate and root certificates is tracked, ignoring a renewed CA's old certificate."""
     own, trusted = tmp_path / "own.pem", tmp_path / "trusted.pem"
     own.write_bytes(pem("leaf", "issuing", 700) + pem("issuing", "root", 2) + KEY_PEM)
     trusted.write_bytes(pem("root", "root", 900) + pem("root", "root", 1))

@@ -1,4 +1,4 @@
-"""Real handshakes on loopback: who becomes a connection, and why the others do not."""
+"""Tests of the TLS listener with real handshakes on loopback: authentication, limits, and certificate reloads."""
 
 import asyncio
 import logging
@@ -18,7 +18,7 @@ from tests.node.kafka.tls_harness import FRAME, TIMEOUT_S, NamingDispatcher, Tls
 
 
 def test_a_certificate_names_its_client(tmp_path: Path) -> None:
-    """By the rules; a client without a certificate, or with another authority's, is refused if one is required."""
+    """Mapping rules derive the principal from a required client certificate. A missing or untrusted one is refused."""
     stage = TlsListenerHarness(
         tmp_path, tls_client_auth="required", tls_principal_mapping_rules="RULE:^CN=(.*?),OU=Shop.*$/$1/U,DEFAULT"
     )
@@ -36,7 +36,7 @@ def test_a_certificate_names_its_client(tmp_path: Path) -> None:
 
 
 def test_a_client_without_a_certificate_is_anonymous_if_none_is_required(tmp_path: Path) -> None:
-    """Also where one is requested."""
+    """A client without a certificate is anonymous if client certificates are optional or not requested."""
 
     async def scene(stage: TlsListenerHarness) -> None:
         assert await stage.ask(stage.client_context()) == b"User:ANONYMOUS"
@@ -46,7 +46,7 @@ def test_a_client_without_a_certificate_is_anonymous_if_none_is_required(tmp_pat
 
 
 def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise clients that never read could fill the memory of the node."""
+    """Unread response bytes on a TLS connection count towards the memory limit, so clients cannot exhaust the node."""
     size = 12 << 20
     monkeypatch.setattr(NamingDispatcher, "dispatch", lambda *_: EncodedResponse((bytes(1000), bytes(size))))
 
@@ -66,7 +66,7 @@ def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatc
 
 
 def ask_twice(port: int, context: ssl.SSLContext) -> list[tuple[bool, bytes]]:
-    """The second connection resumes the session of the first one."""
+    """Connect twice, resuming the first TLS session, and return (session reused, response) for each connection."""
     session, found = None, []
     for _ in range(2):
         plain = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
@@ -81,7 +81,7 @@ def ask_twice(port: int, context: ssl.SSLContext) -> list[tuple[bool, bytes]]:
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_a_resumed_session_belongs_to_the_same_client(tmp_path: Path, version: ssl.TLSVersion) -> None:
-    """Java's clients resume sessions. They send no certificate then."""
+    """A resumed TLS session, as Java clients use, keeps its principal although no certificate is sent."""
     stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     context = stage.client_context(stage.authority.pair("alice"))
     context.maximum_version = version
@@ -99,7 +99,7 @@ def connect_without_trust(port: int) -> None:
 
 
 def test_the_log_says_why_a_client_failed(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """A client without TLS, one that does not trust the node, and one that hangs up."""
+    """The log distinguishes a client without TLS, one that distrusts the node, and one that aborts the handshake."""
     caplog.set_level(logging.WARNING)
 
     async def scene(stage: TlsListenerHarness) -> None:
@@ -119,7 +119,10 @@ def test_the_log_says_why_a_client_failed(tmp_path: Path, caplog: pytest.LogCapt
 
 @pytest.mark.needs("loopbacks")
 def test_all_addresses_of_a_name_are_served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As on a port without TLS: a client may take any of them. The first one chooses the port, so it is the busy one."""
+    """A TLS listener accepts connections on every address of its host name, as a plaintext listener does.
+
+    The port is chosen on the first address, so the test lists the busier address first.
+    """
     monkeypatch.setattr(listeners_module, "addresses_of", lambda _host: ["127.0.0.1", "127.0.0.2"])
 
     async def scene(stage: TlsListenerHarness) -> None:
@@ -131,7 +134,7 @@ def test_all_addresses_of_a_name_are_served(tmp_path: Path, monkeypatch: pytest.
 
 
 def test_clients_count_during_their_handshake(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """They are within the limits, only so many may be silent, and they have only so much time."""
+    """Pending TLS handshakes count as connections, and are limited in number and duration."""
     monkeypatch.setattr(tls_port, "HANDSHAKES_MAX", 3)
     monkeypatch.setattr(tls_port, "HANDSHAKE_TIMEOUT_S", 2 * TIMEOUT_S)
 
@@ -152,7 +155,7 @@ def test_clients_count_during_their_handshake(tmp_path: Path, monkeypatch: pytes
 
 
 def test_handshakes_begin_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Hundreds at once would keep other clients waiting."""
+    """TLS handshakes start at a limited rate, so that a burst of them cannot delay other clients."""
     monkeypatch.setattr(tls_port, "HANDSHAKE_INTERVAL_S", 0.05)
 
     async def scene(stage: TlsListenerHarness) -> None:
@@ -164,7 +167,7 @@ def test_handshakes_begin_one_after_the_other(tmp_path: Path, monkeypatch: pytes
 
 
 def test_new_files_take_effect_and_broken_ones_do_not(tmp_path: Path) -> None:
-    """New connections get the new certificate, and are judged by the new authority. Older connections go on."""
+    """A reload applies valid certificate and CA files to new connections only, and ignores a corrupt file."""
     stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     old = stage.client_context(stage.server)
     successor = Authority(tmp_path / "successor")
@@ -192,7 +195,7 @@ def test_new_files_take_effect_and_broken_ones_do_not(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_a_refused_client_receives_an_alert(tmp_path: Path, version: ssl.TLSVersion) -> None:
-    """Also if it sends a request first. A client that stays after the alert is disconnected."""
+    """A client with a missing or untrusted certificate gets a TLS alert and is closed, even if it sent a request."""
     stage = TlsListenerHarness(tmp_path, tls_client_auth="required")
     stranger = Authority(tmp_path / "strangers").pair("alice")
 

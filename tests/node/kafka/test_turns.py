@@ -1,4 +1,4 @@
-"""Long requests share turns, so that others wait as long for many of them as for one."""
+"""Tests of `Turns`, through which all long requests share time slices of the event loop."""
 
 import asyncio
 from itertools import pairwise
@@ -10,7 +10,7 @@ PARTS, PART_S = 6, TURN_S
 
 
 def test_one_part_of_one_request_is_handled_between_two_pauses() -> None:
-    """They come in the order of their arrival, also if one of them is cancelled while it waits."""
+    """Long requests run one part at a time in arrival order, with a pause in between, even if one is cancelled."""
     times: list[tuple[float, str]] = []
 
     async def request(turns: Turns, name: str) -> None:
@@ -36,7 +36,7 @@ def test_one_part_of_one_request_is_handled_between_two_pauses() -> None:
 
 
 def test_short_parts_share_a_turn() -> None:
-    """Each of them would otherwise cost a pause."""
+    """Short parts run back to back in one time slice, without a pause after each."""
 
     async def main() -> None:
         turns, loop = Turns(LoopClock().now), asyncio.get_running_loop()

@@ -22,10 +22,10 @@ TIMEOUT_S = 60.0
 
 
 class NamingDispatcher(Dispatcher):
-    """Answers each request with the principal of its client."""
+    """A dispatcher that responds to every request with the principal of its client."""
 
     def __init__(self) -> None:
-        """Without services."""
+        """Skip the base initializer, because this dispatcher needs no services."""
 
     def dispatch(self, frame: memoryview, client: Client) -> Any:
         return EncodedResponse((str(client.principal).encode(),))
@@ -36,7 +36,7 @@ async def answer_in(reader: asyncio.StreamReader) -> bytes:
 
 
 class TlsListenerHarness:
-    """One TLS listener."""
+    """A harness that runs a real TLS listener on loopback, with its own CA and server certificate."""
 
     def __init__(self, folder: Path, **settings: str) -> None:
         self.authority = Authority(folder)
@@ -82,7 +82,7 @@ class TlsListenerHarness:
         return context
 
     async def ask(self, context: ssl.SSLContext | None) -> bytes:
-        """The answer to one request; empty if the node closes the connection."""
+        """Connect, send one request, and return the response, or empty bytes if the node closes the connection."""
         hostname = "localhost" if context is not None else None
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port, ssl=context, server_hostname=hostname)
         try:

@@ -8,14 +8,14 @@ from tests.node.handlers.stage import NodeHarness
 
 
 class Link:
-    """From node 2 to the node of the stage, which leads the partition."""
+    """A fake `Peers` that forwards node 2's calls to the harness's node, unless `is_cut` is set."""
 
     def __init__(self, stage: NodeHarness) -> None:
         self.is_cut = True
         self._stage = stage
 
     def serve_call(self, method: str, handler: Any) -> None:
-        """Node 2 leads nothing."""
+        """Ignore the handler, because node 2 leads no partition and gets no calls."""
 
     async def call(self, node_id: int, method: str, request: bytes, timeout_s: float) -> bytes:
         assert (node_id, method) == (1, forwarding.METHOD)

@@ -1,4 +1,4 @@
-"""A batch that one node builds meets the rules of the partition on another: commits, elections, disks, tenants and duplicates."""
+"""Tests that a batch forwarded between nodes obeys the leader's rules for commits, limits and deduplication."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from tests.partitions.delays.stage import batch_of, record
 
 
 async def forward(cluster, topic="t", value=b"v", **headers):
-    """From node 1: the offset, or the error code."""
+    """Forward a batch of two records from node 1 to the leader, and return its offset or the error's name."""
     try:
         return await cluster[1].node.forwarder.append(TopicPartition(topic, 0), batch_of([record(value, **headers)] * 2))
     except ClusterError as error:

@@ -1,4 +1,4 @@
-"""A node's own batches, appended here and through another node."""
+"""Tests of `Forwarder`, which appends a node's own batches locally or through the partition's leader."""
 
 from uuid import UUID
 

@@ -1,4 +1,4 @@
-"""Background reads of a partition."""
+"""Tests of background scans of a partition's log."""
 
 from dataclasses import replace
 
@@ -16,7 +16,7 @@ from tests.node.leading.link import Link
 
 
 def test_a_scan_of_one_leader_epoch_stops_when_the_node_leads_in_a_later_one() -> None:
-    """Another node may have led in between, and the log may have been truncated. A scan without an epoch continues."""
+    """A scan bound to a leader epoch fails in a later epoch, since the log may be truncated. An unbound scan continues."""
 
     async def main() -> None:
         stage, tp = NodeHarness(), TopicPartition("t", 0)

@@ -1,4 +1,4 @@
-"""What a node counts and times while it works."""
+"""Tests of a node's internal counters, duration histograms, and detection of CPU starvation."""
 
 import asyncio
 import logging
@@ -24,7 +24,7 @@ STATE = PartitionState(TOPIC_ID, 0, (1, 2, 3), (1, 2, 3), (), leader=1, leader_e
 
 
 def test_a_bound_belongs_to_its_bucket() -> None:
-    """As in Prometheus, where a bucket has everything that is less than or equal to its bound."""
+    """A duration equal to a histogram bucket's upper bound is counted in that bucket, as in Prometheus."""
     durations, times = Durations(), RequestTimes()
     for bound in BOUNDS_S:
         durations.add(bound)
@@ -40,7 +40,7 @@ def image_with(state: PartitionState) -> Image:
 
 
 def test_decisions_are_counted_by_the_new_leader() -> None:
-    """So the sum over all nodes has each of them once."""
+    """Only a partition's new leader counts an election or ISR change, so the cluster-wide sum has each once."""
     alone = replace(STATE, leader=2, isr=(2,), leader_epoch=1)
     back = replace(alone, isr=(2, 3))
     swapped = replace(alone, isr=(1, 2))
@@ -56,7 +56,7 @@ def test_decisions_are_counted_by_the_new_leader() -> None:
 
 
 def test_traffic_of_deleted_topics_is_forgotten() -> None:
-    """Otherwise names of topics would fill the memory."""
+    """The traffic counters of deleted topics are dropped, so that old topic names do not accumulate in memory."""
     traffic = TrafficCounters()
     traffic.bytes_in["old"] += 1
     traffic.bytes_out["old"] += 1
@@ -66,7 +66,7 @@ def test_traffic_of_deleted_topics_is_forgotten() -> None:
 
 
 def test_two_readers_may_forget_a_topic_at_once() -> None:
-    """A scrape and a collector read on threads of their own."""
+    """Dropping a topic's counters tolerates another thread, such as a metrics scrape, removing them first."""
     traffic = TrafficCounters()
     traffic.bytes_in["old"] += 1
     traffic.forget(lambda topic: traffic.bytes_in.pop(topic) is None)
@@ -83,7 +83,7 @@ def test_two_readers_may_forget_a_topic_at_once() -> None:
     ],
 )
 def test_a_late_node_names_the_cause(waited_s: float | None, load: float, cause: str, caplog: pytest.LogCaptureFixture) -> None:
-    """Once in a while, and only if its session is in danger."""
+    """A node that runs late enough to endanger its session logs a rate-limited warning with the likely cause."""
     now, waited = 100.0, None if waited_s is None else 5.0
     starvation = Starvation(lambda: now, session_timeout_s=2.0, waited_s=lambda: waited, load=lambda: load)
     starvation.on_probe(0.4)
@@ -103,14 +103,17 @@ def test_a_late_node_names_the_cause(waited_s: float | None, load: float, cause:
 
 
 def test_the_kernel_counts_the_wait_for_a_processor() -> None:
-    """On Linux it never falls; where nobody counts, there is no number."""
+    """The process's CPU wait time never decreases, or is None on systems that do not report it."""
     before = read_waited_s()
     after = read_waited_s()
     assert (before is None and after is None) or (before is not None and after is not None and 0 <= before <= after)
 
 
 def test_a_node_that_is_stopped_during_a_probe_notices_it() -> None:
-    """The probe reads a file, for which it gives up Python's lock. Beside a busy thread, that is a large part of the time."""
+    """A pause during the starvation probe itself is detected.
+
+    The probe releases the GIL to read a file, so beside a busy thread it spends much of the time there.
+    """
 
     async def main() -> None:
         loop, stops_s = asyncio.get_running_loop(), iter([0.0, 3.0])

@@ -1,4 +1,4 @@
-"""Below level 3 a node sends and accepts the bytes of version 0.2. `tests/upgrade` runs that version itself."""
+"""Tests that a node below level 3 uses the peer message formats of version 0.2. `tests/upgrade` runs that version."""
 
 import asyncio
 import contextlib
@@ -99,8 +99,8 @@ def test_bytes_that_are_no_message_end_the_call(sample, length, rest) -> None:
         assert isinstance(_from_older(getattr(OLDER[method], side), older[:length] + rest), bytes)
 
 
-class Loop:
-    """A node that calls itself."""
+class LoopbackPeers:
+    """A fake `Peers` that records each call, and routes it to the node's own handler."""
 
     def __init__(self) -> None:
         self.handlers, self.calls = {}, []
@@ -118,7 +118,7 @@ def test_the_level_chooses_the_method(level, sent) -> None:
     async def echo(_source, request):
         return request
 
-    loop, request = Loop(), pb.MetadataIndex(index=7).SerializeToString()
+    loop, request = LoopbackPeers(), pb.MetadataIndex(index=7).SerializeToString()
     peers = LevelledPeers(loop, lambda: level)
     peers.serve_call("AwaitImage", echo)
     assert asyncio.run(peers.call(1, "AwaitImage", request, 1.0)) == request

@@ -1,4 +1,4 @@
-"""Restores a node on virtual time from the bucket of a `Cluster`, and writes transactions."""
+"""Helpers for disaster recovery tests: restoring a node from a bucket on virtual time, and writing transactions."""
 
 import asyncio
 import random
@@ -38,7 +38,10 @@ def restored(objects, **choice):
 
 @asynccontextmanager
 async def restored_from(old, **choice):
-    """The only machine of a new cluster, with the `report` of its restore and its own `objects`."""
+    """Restore a single-node cluster from the object store `old`, and yield its running machine.
+
+    The machine's `report` is the restore report, and its `objects` are the contents of the new bucket.
+    """
     rng = random.Random(0)
     async with cluster_of(0, **BUCKET, cluster_id=f"after-{int(asyncio.get_running_loop().time())}") as cluster:
         machine = cluster[1] = Machine(1, cluster)
@@ -54,7 +57,7 @@ async def restored_from(old, **choice):
 
 
 async def restore_node(old, new, node_id=1, settings=(), **choice):
-    """The report. The node is not started."""
+    """Restore one node's data from the bucket `old` without starting the node, and return the restore report."""
     own = {"node_id": str(node_id), "cluster_id": "after", "voters": "1@127.0.0.1:1", "data_dir": "data", **dict(settings)}
     restoration, rng = (
         BucketRestore(load_config(environment={}, overrides=own), RestoreOptions(**choice), old=old, new=new),
@@ -66,7 +69,10 @@ async def restore_node(old, new, node_id=1, settings=(), **choice):
 
 
 async def trickle(machine, count, topic="t"):
-    """With `PAGED`, each record gets its own object. Returns the values, which are the offsets."""
+    """Slowly produce `count` records whose values are their offsets, and return the values.
+
+    With the `PAGED` settings, each record is uploaded as a separate object.
+    """
     values = []
     await asyncio.sleep(2)
     for _ in range(count):
@@ -78,7 +84,7 @@ async def trickle(machine, count, topic="t"):
 
 
 async def previewed(cluster):
-    """The report of a dry run."""
+    """Do a dry run of a restore from the cluster's bucket, and return its report."""
     config = load_config(environment={}, overrides=cluster.settings | {"node_id": "1", "cluster_id": "after"})
     restoration = BucketRestore(config, RestoreOptions(), old=cluster.objects, new=MemoryObjects("memory://new"))
     await restoration.prepare(None, 0)
@@ -87,7 +93,7 @@ async def previewed(cluster):
 
 
 def block(store, text):
-    """Puts never end if their key has this text. Returns the event that lets them continue."""
+    """Block every put whose key contains `text`, and return the event that releases those puts."""
     put, freed = store.put, asyncio.Event()
 
     async def held(key, data, **how):
@@ -100,17 +106,19 @@ def block(store, text):
 
 
 async def committed(machine, topic):
-    """The values that a consumer of committed transactions gets."""
+    """Return the record values that a read_committed consumer gets from the topic's partition 0."""
     partition, values = machine.partition(topic), []
     offset = partition.log_start_offset
     assert partition.last_stable_offset == partition.log_end_offset
     while offset < partition.log_end_offset:
         read = partition.reader.read(offset, max_bytes=1 << 20, isolation_committed=True)
         offset, data = read.next_offset, b"".join(read.buffers)
-        for at, header in iterate_headers(data):
-            aborts = (one for one in read.aborted if one.producer_id == header.producer_id)
-            if not (header.is_control or any(one.first_offset <= header.base_offset < one.last_offset for one in aborts)):
-                values += [record.value for record in records_in(data[at : at + header.size])]
+        for position, header in iterate_headers(data):
+            aborts = (aborted for aborted in read.aborted if aborted.producer_id == header.producer_id)
+            if not (
+                header.is_control or any(aborted.first_offset <= header.base_offset < aborted.last_offset for aborted in aborts)
+            ):
+                values += [record.value for record in records_in(data[position : position + header.size])]
         await asyncio.sleep(0.01)
     return values
 
@@ -120,8 +128,11 @@ async def offset_of(machine, group, topic):
     return (await machine.ask_as(CLIENT, ApiKey.OFFSET_FETCH, 5, body))["topics"][0]["partitions"][0]["committed_offset"]
 
 
-class Writer:
-    """A producer of transactions of version 1, which all have the same epoch. Its group has its name."""
+class TransactionalWriter:
+    """A transactional producer that uses transaction version 1, so its epoch never changes.
+
+    `name` is both its transactional id and its group id.
+    """
 
     def __init__(self, cluster, name):
         self._cluster, self._name, self._sequences = cluster, name, Counter()
@@ -131,28 +142,28 @@ class Writer:
             await self._cluster[1].ask_as(CLIENT, ApiKey.FIND_COORDINATOR, 2, {"key": self._name, "key_type": kind})
         await asyncio.sleep(1)
         self._coordinator = self._leader("__transaction_state").node.services.transactions
-        given = await self._coordinator.init_producer(self._name, 60_000, None)
-        self._ids = {name: given[name] for name in ("producer_id", "producer_epoch")}
+        response = await self._coordinator.init_producer(self._name, 60_000, None)
+        self._ids = {name: response[name] for name in ("producer_id", "producer_epoch")}
         return self
 
     async def send(self, topic, *records):
         batch = batch_of(records, **self._ids, base_sequence=self._sequences[topic], is_transactional=True)
         self._sequences[topic] += len(records)
         data = [{"name": topic, "partition_data": [{"index": 0, "records": batch}]}]
-        answer = await self._request(topic, ApiKey.PRODUCE, 10, {"acks": -1, "timeout_ms": 1_000, "topic_data": data})
-        assert answer["responses"][0]["partition_responses"][0]["error_code"] == 0
+        response = await self._request(topic, ApiKey.PRODUCE, 10, {"acks": -1, "timeout_ms": 1_000, "topic_data": data})
+        assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
 
     async def send_offset(self, topic, offset):
         topics = [{"name": topic, "partitions": [{"partition_index": 0, "committed_offset": offset, "committed_metadata": ""}]}]
         body = {"group_id": self._name, "topics": topics, **self._ids}
-        answer = await self._request("__consumer_offsets", ApiKey.TXN_OFFSET_COMMIT, 1, body)
-        assert answer["topics"][0]["partitions"][0]["error_code"] == 0
+        response = await self._request("__consumer_offsets", ApiKey.TXN_OFFSET_COMMIT, 1, body)
+        assert response["topics"][0]["partitions"][0]["error_code"] == 0
 
     async def end(self, is_commit=True):
-        answer = await self._coordinator.end(
+        response = await self._coordinator.end(
             self._name, ProducerIdAndEpoch(*self._ids.values()), is_commit=is_commit, client_version=0
         )
-        assert answer["error_code"] == 0
+        assert response["error_code"] == 0
         await asyncio.sleep(0.05)
 
     async def _request(self, topic, key, version, body):
@@ -178,7 +189,7 @@ async def upgrade(cluster):
 
 
 async def _change_level(cluster, **update):
-    """Returns the refusal."""
+    """Change the cluster's feature level, and return the error message, or None on success."""
     body = {"timeout_ms": 5_000, "feature_updates": [{"feature": "quorumlog.version", **update}]}
-    answer = await cluster[1].ask_as(CLIENT, ApiKey.UPDATE_FEATURES, 2, body)
-    return answer["error_message"] if answer["error_code"] else None
+    response = await cluster[1].ask_as(CLIENT, ApiKey.UPDATE_FEATURES, 2, body)
+    return response["error_message"] if response["error_code"] else None

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.node.recovery.disaster import COMPACTED, TIERED, Writer, committed
+from tests.node.recovery.disaster import COMPACTED, TIERED, TransactionalWriter, committed
 from tests.partitions.delays.stage import record
 
 OUTPUTS = {"a": TIERED, "b": TIERED, "c": COMPACTED}
@@ -13,7 +13,7 @@ async def begin(cluster):
         name: await cluster.create(name, [at % len(cluster) + 1], settings=one) for at, (name, one) in enumerate(OUTPUTS.items())
     }
     await asyncio.sleep(4)
-    return {name: one.hex for name, one in ids.items()}, await Writer(cluster, "job").begin()
+    return {name: one.hex for name, one in ids.items()}, await TransactionalWriter(cluster, "job").begin()
 
 
 async def commit(writer, value, topics, wait_s=10):

@@ -1,4 +1,4 @@
-"""The variables with the credentials for the old prefix."""
+"""Tests of the RESTORE_FROM_* environment variables, which hold the credentials for a restore's source bucket."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The cut, compared with a search through all possible ends, and the formats that it reads."""
+"""Tests of how a restore finds the greatest end offsets at which no transaction is partial (the cut)."""
 
 from itertools import product
 from uuid import UUID
@@ -20,8 +20,8 @@ def note_of(places, decision=1, image_index=0):
     return CommitNote(0, 0, image_index, 0, decision, frozenset(places))
 
 
-def history(rng):
-    """Concurrent transactions, each with its records before its markers, and the ends of the logs."""
+def random_transactions(rng):
+    """Generate five randomly interleaved committed transactions, and return them with each partition's end offset."""
     commits = [CommittedTransaction(number, note_of(rng.sample(PLACES, rng.randint(1, 3)))) for number in range(5)]
     steps = [
         [(one, place) for _ in "rm" for place in rng.sample(sorted(one.note.partitions), len(one.note.partitions))]
@@ -39,7 +39,7 @@ def history(rng):
 
 @given(st.randoms(use_true_random=True))
 def test_the_cut_is_the_greatest_without_a_partial_transaction(rng):
-    whole, ends = history(rng)
+    whole, ends = random_transactions(rng)
     uploaded = {place: max(0, end - rng.choice((0, 0, 1, 3))) for place, end in ends.items()}
     commits = [
         CommittedTransaction(

@@ -1,4 +1,4 @@
-"""Restores from buckets that have lost markers, entries or upload watermarks."""
+"""Tests of restores from buckets that have lost transaction markers, manifest entries or upload watermarks."""
 
 import asyncio
 
@@ -87,7 +87,7 @@ def test_an_object_that_is_put_back_fills_the_gap_that_a_leader_has_recorded():
 
 
 async def merged_log(cluster, objects):
-    """Six records that are only in one object. Returns its key, and the objects that the first five had before the merge."""
+    """Upload six records that get merged into one object, and return its key and the first five unmerged objects."""
     await cluster.create("t", [1], settings=TIERED | {"local.retention.ms": "1000"})
     await trickle(cluster[1], 5)
     parts = sorted((key, data) for key, data in objects.items() if "segments/" in key)

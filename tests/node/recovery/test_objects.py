@@ -1,4 +1,4 @@
-"""How a restore copies objects, and what it makes of lost manifests, pages and lists."""
+"""Tests of how a restore copies objects, and handles lost manifests, pages and backup lists."""
 
 import asyncio
 from unittest.mock import patch
@@ -29,7 +29,7 @@ def run(work):
 
 @pytest.fixture(scope="module")
 def history():
-    """A bucket after 28 and after 30 uploads of one record."""
+    """Two snapshots of a bucket's objects, taken after 28 and after 30 single-record uploads."""
 
     async def main():
         async with cluster_of(1, **PAGED) as cluster:
@@ -54,8 +54,8 @@ def keys(objects, part):
     return sorted(key for key in objects if part in key)
 
 
-def outcome(objects, topic="t", **choice):
-    """The values, the next offset, and the report."""
+def restore_and_read(objects, topic="t", **choice):
+    """Restore a cluster from the objects, and return the topic's values, its end offset, and the restore report."""
 
     async def main():
         async with restored(objects, **choice) as new:
@@ -94,7 +94,7 @@ def test_large_objects_are_copied_inside_the_store_and_checked(bucket, is_garble
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_no_garbled_put_stays(bucket, seed):
+def test_a_restore_rewrites_objects_that_are_corrupted_on_upload(bucket, seed):
     new = MemoryObjects(seed=seed)
     new.faults = ObjectFaults(flipped_bits=0.4)
     assert run(restore_node(store_with(bucket), RetryingObjects(new, print))).is_complete
@@ -123,7 +123,7 @@ def test_a_second_run_continues_within_a_partition(bucket):
 @pytest.mark.parametrize("number", [0, 3, -1])
 def test_a_lost_page_loses_nothing(bucket, number):
     del bucket[keys(bucket, "/pages/")[number]]
-    values, end, report = outcome(bucket)
+    values, end, report = restore_and_read(bucket)
     assert (values, end, report.is_complete) == (VALUES, 30, True)
 
 
@@ -131,7 +131,9 @@ def test_a_lost_page_loses_nothing(bucket, number):
 def test_a_lost_manifest_loses_no_object_and_its_end_is_in_doubt(history, bucket, rest):
     (key,), (older,) = keys(bucket, "/manifests/"), keys(history[0], "/manifests/")
     del bucket[key]
-    values, end, report = outcome(bucket | {"nothing": {}, "damaged": {key: b"?"}, "older": {older: history[0][older]}}[rest])
+    values, end, report = restore_and_read(
+        bucket | {"nothing": {}, "damaged": {key: b"?"}, "older": {older: history[0][older]}}[rest]
+    )
     assert (values, end, report.damage) == (VALUES, 30, [])
     assert report.left_out[0].startswith("possibly records of t-0 from offset 30 on, whose offsets may be used again")
 
@@ -142,24 +144,24 @@ def test_objects_that_are_lost_with_their_entries_leave_gaps(bucket, kind, lost)
     for key in (*keys(bucket, kind), *map(keys(bucket, "/segments/").__getitem__, lost)):
         del bucket[key]
     with pytest.raises(RestoreRefused, match="has no sound object with offsets 0 to"):
-        outcome(bucket)
-    assert outcome(bucket, skip_damaged=True)[:2] == ([one for one in VALUES if int(one) not in lost], 30)
+        restore_and_read(bucket)
+    assert restore_and_read(bucket, skip_damaged=True)[:2] == ([one for one in VALUES if int(one) not in lost], 30)
 
 
 def test_the_objects_of_a_manifest_whose_upload_failed_are_restored(history, bucket):
     later = {key: bucket[key] for key in keys(bucket, "/segments/")} | dict.fromkeys(keys(bucket, "/manifests/"), b"?")
-    values, _, report = outcome(history[0] | later | {"horizons/garbled": b"?"})
+    values, _, report = restore_and_read(history[0] | later | {"horizons/garbled": b"?"})
     assert values == VALUES and "t-0 from offset 30 on" in report.left_out[0]
-    values, _, report = outcome(history[0] | later | {keys(bucket, "/segments/")[28]: b"?"})
+    values, _, report = restore_and_read(history[0] | later | {keys(bucket, "/segments/")[28]: b"?"})
     assert values == VALUES[:28] and "t-0 from offset 28 on" in report.left_out[0]
 
 
 @pytest.mark.parametrize(("kind", "doubt"), [(".list", "records of c-0 from offset 1 on"), ("metadata/", "the last changes")])
 def test_the_predecessor_of_a_damaged_list_or_snapshot_is_used(history, bucket, kind, doubt):
-    values, _, report = outcome(history[0] | dict.fromkeys(keys(bucket, kind), b"?"), "c")
+    values, _, report = restore_and_read(history[0] | dict.fromkeys(keys(bucket, kind), b"?"), "c")
     assert (values, report.damage) == ([b"0"], []) and report.left_out[0].startswith(f"possibly {doubt}")
 
 
 def test_a_partition_without_its_list_continues_after_its_pieces(bucket):
-    values, end, report = outcome(bucket | dict.fromkeys(keys(bucket, ".list"), b"?"), "c", skip_damaged=True)
+    values, end, report = restore_and_read(bucket | dict.fromkeys(keys(bucket, ".list"), b"?"), "c", skip_damaged=True)
     assert (values, end) == ([], 2) and report.damage[0].endswith("whose offsets from 2 on may be used again")

@@ -1,4 +1,4 @@
-"""Restores from the bucket of a cluster that keeps merging, replacing and deleting its objects."""
+"""Tests of restores from the bucket of a running cluster that keeps merging, replacing and deleting objects."""
 
 import asyncio
 from itertools import count
@@ -21,8 +21,8 @@ from tests.sorting import slow_except
 MERGING = PAGED | {"remote_merge_objects": "3"}
 
 
-class Watched(MemoryObjects):
-    """A read-only view of a cluster's bucket. After `reads` objects with records, the reader waits until `change` has ended."""
+class LiveBucketView(MemoryObjects):
+    """A read-only view of a live cluster's bucket that pauses after `reads` segment downloads to run `change`."""
 
     def __init__(self, cluster, change=None, *, reads=0, seed=0, **faults):
         super().__init__("memory://old", seed=seed)
@@ -64,7 +64,7 @@ async def test_objects_and_pages_that_are_merged_meanwhile_yield_the_planned_rec
         await cluster[1].start()
         await asyncio.sleep(20)
 
-    async with restored_from(old := Watched(cluster, merge, reads=7)) as new:
+    async with restored_from(old := LiveBucketView(cluster, merge, reads=7)) as new:
         assert (await committed(new, "t"), new.report.is_complete, new.report.notes) == (values, True, [])
     assert old.missed
 
@@ -73,7 +73,7 @@ async def test_objects_and_pages_that_are_merged_meanwhile_yield_the_planned_rec
 async def test_records_that_are_deleted_meanwhile_are_named_and_are_no_damage(cluster):
     await cluster.create("t", [1], settings=TIERED)
     values = await trickle(cluster[1], 20)
-    async with restored_from(Watched(cluster, lambda: delete_below(cluster[1], 15), reads=7)) as new:
+    async with restored_from(LiveBucketView(cluster, lambda: delete_below(cluster[1], 15), reads=7)) as new:
         assert (await committed(new, "t"), new.report.is_complete) == (values[15:], True)
         assert new.report.notes == ["the restore omits offsets 0 to 14 of t-0, which the old cluster has deleted meanwhile"]
 
@@ -87,7 +87,7 @@ async def test_a_topic_that_is_deleted_meanwhile_is_restored_empty_at_its_end(cl
         await cluster[1].ask_as(CLIENT, ApiKey.DELETE_TOPICS, 4, {"topic_names": ["t"], "timeout_ms": 5_000})
         await asyncio.sleep(10)
 
-    async with restored_from(Watched(cluster, delete, reads=7)) as new:
+    async with restored_from(LiveBucketView(cluster, delete, reads=7)) as new:
         assert (await committed(new, "t"), new.partition("t").log_end_offset, new.report.is_complete) == ([], 20, True)
         assert "offsets 0 to 19 of t-0" in new.report.notes[0]
 
@@ -102,7 +102,7 @@ async def test_a_timer_that_is_moved_beyond_the_planned_end_is_reported(cluster)
         assert await delete_records(cluster[1], "t", 10_000) == 0
         await asyncio.sleep(5)
 
-    async with restored_from(Watched(cluster, delete)) as new:
+    async with restored_from(LiveBucketView(cluster, delete)) as new:
         assert new.report.left_out[0].startswith("possibly delayed records that waited in offsets 0 to")
 
 
@@ -113,11 +113,11 @@ async def test_a_node_that_finds_fewer_records_takes_the_outcome_of_a_quicker_on
     new, quick = MemoryObjects(), {}
 
     async def overtake():
-        await restore_node(Watched(cluster), new, 2, nodes=(1, 2))
+        await restore_node(LiveBucketView(cluster), new, 2, nodes=(1, 2))
         quick.update(new.objects)
         await delete_below(cluster[1], 15)
 
-    report = await restore_node(Watched(cluster, overtake, reads=7), new, 1, nodes=(1, 2))
+    report = await restore_node(LiveBucketView(cluster, overtake, reads=7), new, 1, nodes=(1, 2))
     assert report.topics[0]["partitions"][0]["start_offset"] == 0
     assert all(new.objects[key] == data for key, data in quick.items() if key.startswith("topics/"))
     assert sum("/manifests/" in key for key in new.objects) == 1
@@ -134,7 +134,7 @@ async def test_a_backup_that_is_replaced_after_the_plan_is_restored_as_planned(c
     await cluster.create("t", [1], settings=COMPACTED)
     await trickle(cluster[1], 3)
     pieces = {key for key in cluster.objects.objects if key.endswith(".piece")}
-    report = await restore_node(Watched(cluster), Pausing())
+    report = await restore_node(LiveBucketView(cluster), Pausing())
     assert (report.is_complete, report.topics[0]["partitions"][0]["end_offset"]) == (True, 3)
     assert pieces.isdisjoint(cluster.objects.objects)
 
@@ -152,7 +152,7 @@ def test_a_slow_restore_beside_transactions_is_consistent(seed):
         async with cluster_of(1, **MERGING | {"remote_upload_interval_ms": "2000"}) as cluster:
             working = asyncio.create_task(work((await begin(cluster))[1]))
             await asyncio.sleep(20 + seed)
-            old = Watched(cluster, lambda: asyncio.sleep(20), reads=seed, seed=seed, jitter_s=1.0)
+            old = LiveBucketView(cluster, lambda: asyncio.sleep(20), reads=seed, seed=seed, jitter_s=1.0)
             async with restored_from(old) as new:
                 working.cancel()
                 a, b, c = await outputs(new)

@@ -1,4 +1,4 @@
-"""Waiting records, event ids and lineages after a restore."""
+"""Tests that delayed records, event ids and topic lineages survive a restore from the bucket."""
 
 import asyncio
 from dataclasses import replace
@@ -19,7 +19,7 @@ from quorumlog.wire.lineage import STILL_COPIED, Fork
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, TOPIC, cluster_of, on_nodes
 from tests.node.features.delayed_records import DELAYS, delete_records, later
-from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, Writer, block, committed, downgrade, restored
+from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, TransactionalWriter, block, committed, downgrade, restored
 from tests.partitions.delays.stage import record
 
 HOUR_MS = 3_600_000
@@ -53,7 +53,7 @@ def test_each_timer_fires_once(kind):
             )
             await fill(old)
             await old.produce("t", [record(b"", deliver_cancel="cancelled")])
-            writer = await Writer(cluster, "job").begin()
+            writer = await TransactionalWriter(cluster, "job").begin()
             for name in ("commit", "abort", "open"):
                 await writer.send("t", timer(name), record(b"", deliver_cancel=f"by {name}"))
                 if name != "open":
@@ -101,7 +101,7 @@ async def test_a_timer_outlasts_the_retention_and_reaches_a_new_replica(cluster)
 def test_an_unclean_leader_fires_the_timers_of_the_bucket_once(is_interrupted):
     async def main():
         async with cluster_of(1, **BUCKET) as cluster:
-            writer = await Writer(cluster, "job").begin()
+            writer = await TransactionalWriter(cluster, "job").begin()
             for node in (2, 3):
                 await cluster.add(node)
             await cluster.create("t", [2, 3], settings=TIERED | DELAYS | {"unclean.leader.election.enable": "true"})

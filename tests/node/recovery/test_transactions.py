@@ -1,4 +1,4 @@
-"""Whole nodes write transactions and are lost. The restored cluster has each of them completely or not at all."""
+"""Tests that a cluster restored from its bucket has each transaction completely or not at all, or reports it."""
 
 import asyncio
 import random
@@ -19,7 +19,7 @@ from tests.node.recovery.disaster import (
     BUCKET,
     COMPACTED,
     TIERED,
-    Writer,
+    TransactionalWriter,
     block,
     committed,
     downgrade,
@@ -49,7 +49,7 @@ def test_a_disaster_at_any_time_leaves_each_group_at_its_last_output(seed):
     rng, written, buckets, jobs = random.Random(seed), [], [], ("x", "y", "z")
 
     async def work(cluster, job):
-        writer = await Writer(cluster, job).begin()
+        writer = await TransactionalWriter(cluster, job).begin()
         for offset in range(1, 25):
             value, topics = f"{job}{offset}".encode(), rng.sample(sorted(OUTPUTS), rng.randint(1, 3))
             for topic in topics:

@@ -1,4 +1,4 @@
-"""A deleted key stays deleted in the bucket's backup, also if clocks are changed between two uploads."""
+"""Tests that a deleted key stays deleted in the bucket's backup, even if clocks jump between two uploads."""
 
 import asyncio
 

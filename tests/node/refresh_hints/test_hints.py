@@ -1,4 +1,4 @@
-"""Refresh hints on whole nodes: who gets one, when, and that the records of healthy partitions keep their order."""
+"""Tests of refresh hints, the retriable errors that make clients reload metadata after a silent node failure."""
 
 import asyncio
 import logging
@@ -32,8 +32,8 @@ LIBRDKAFKA, JAVA = ("librdkafka", "2.16.0"), ("apache-kafka-java", "4.3.1")
 HINT = ErrorCode.not_leader_or_follower
 
 
-class Socket(FakeTransport):
-    """A client's connection to a node. It uses the partition of the topic `t` that this node leads."""
+class ClientSocket(FakeTransport):
+    """A fake client connection to one node, which produces to and fetches from that node's partition of `t`."""
 
     def __init__(self, machine, software=LIBRDKAFKA):
         super().__init__()
@@ -58,7 +58,7 @@ class Socket(FakeTransport):
         self.protocol.data_received(len(frame).to_bytes(4, "big") + frame)
 
     async def responses(self):
-        """Return those that have arrived since the last call."""
+        """Wait briefly, and return the decoded responses that have arrived since the previous call."""
         await asyncio.sleep(0.02)
         responses = []
         for frame in self.answers:
@@ -68,7 +68,7 @@ class Socket(FakeTransport):
         return responses
 
     async def produce(self, *numbers, is_idempotent=False, acks=-1):
-        """Pipeline one request for each number, and return the error codes."""
+        """Pipeline one Produce request for each number, and return the error codes of the responses received."""
         for number in numbers:
             producer = {"producer_id": 7, "producer_epoch": 0, "base_sequence": number} if is_idempotent else {}
             data = {"index": self._partition, "records": build_batch([Record(value=b"%d" % number)], **producer)}
@@ -78,7 +78,7 @@ class Socket(FakeTransport):
         return [response.responses[0].partition_responses[0].error_code for response in await self.responses()]
 
     async def fetch(self, **fields):
-        """Return the error code of the response, or else of the partition."""
+        """Send a Fetch, and return its top-level error code, or else the partition's."""
         topics = [{"topic": "t", "partitions": [{"partition": self._partition, "partition_max_bytes": 1000}]}]
         self.send(ApiKey.FETCH, 12, {"replica_id": -1, "session_epoch": -1, "topics": topics} | fields)
         (response,) = await self.responses()
@@ -126,7 +126,7 @@ def test_batches_behind_a_hint_are_refused_and_then_stored_in_order(stored, capl
     async def main():
         async with cluster_of(3) as cluster:
             await create_topic(cluster)
-            socket = Socket(cluster[1])
+            socket = ClientSocket(cluster[1])
             await socket.produce(*range(stored), is_idempotent=True)
             await fail_silently(cluster)
             assert set(await socket.produce(*range(stored, 5), is_idempotent=True)) == {HINT}
@@ -143,7 +143,7 @@ def test_batches_behind_a_hint_are_refused_and_then_stored_in_order(stored, capl
 
 @on_nodes(3)
 async def test_no_batch_without_a_sequence_overtakes_a_refused_one(cluster):
-    socket = Socket(cluster[1])
+    socket = ClientSocket(cluster[1])
     await fail_silently(cluster)
     assert await socket.produce(0, 1) == [HINT, HINT]
     assert await socket.produce(2) == [HINT]
@@ -152,7 +152,7 @@ async def test_no_batch_without_a_sequence_overtakes_a_refused_one(cluster):
     assert socket.has_ended
     assert not socket.closed, "a reset could discard responses"
     assert await socket.produce(3) == []
-    assert await Socket(cluster[1]).produce(0, 1, 2, 3) == [0] * 4
+    assert await ClientSocket(cluster[1]).produce(0, 1, 2, 3) == [0] * 4
     assert cluster[1].values("t") == [b"0", b"1", b"2", b"3"]
     await asyncio.sleep(PERIOD_S)
     assert socket.closed
@@ -160,7 +160,7 @@ async def test_no_batch_without_a_sequence_overtakes_a_refused_one(cluster):
 
 @on_nodes(3)
 async def test_a_connection_ends_only_after_its_last_acknowledgment(cluster):
-    socket = Socket(cluster[1])
+    socket = ClientSocket(cluster[1])
     await fail_silently(cluster)
     await asyncio.sleep(2 * TURN_S - 0.1)  # until just before this node's next turn
     cluster.network.cut_both(1, 2)
@@ -177,7 +177,7 @@ async def test_a_connection_ends_only_after_its_last_acknowledgment(cluster):
 
 @on_nodes(3)
 async def test_a_client_that_never_pauses_is_closed_too(cluster):
-    socket = Socket(cluster[1])
+    socket = ClientSocket(cluster[1])
     await fail_silently(cluster)
     for number in range(20):
         await socket.produce(number)
@@ -186,8 +186,8 @@ async def test_a_client_that_never_pauses_is_closed_too(cluster):
 
 
 @on_nodes(3)
-async def test_nodes_take_turns_to_close(cluster):
-    first, second = Socket(cluster[1]), Socket(cluster[2])
+async def test_nodes_close_producer_connections_one_node_at_a_time(cluster):
+    first, second = ClientSocket(cluster[1]), ClientSocket(cluster[2])
     await fail_silently(cluster)
     assert await second.produce(0) == [0]
     await asyncio.sleep(TURN_S)
@@ -197,7 +197,12 @@ async def test_nodes_take_turns_to_close(cluster):
 
 @on_nodes(3)
 async def test_clients_that_a_hint_would_harm_get_none(cluster):
-    java, locking, unanswered, in_rack = Socket(cluster[1], JAVA), Socket(cluster[1]), Socket(cluster[1]), Socket(cluster[1])
+    java, locking, unanswered, in_rack = (
+        ClientSocket(cluster[1], JAVA),
+        ClientSocket(cluster[1]),
+        ClientSocket(cluster[1]),
+        ClientSocket(cluster[1]),
+    )
     cluster[1].node.clients.needs_connection = lambda client: client is locking.protocol.client
     await fail_silently(cluster)
     assert await java.produce(0, is_idempotent=True) == [0]
@@ -211,7 +216,7 @@ async def test_clients_that_a_hint_would_harm_get_none(cluster):
 @on_nodes(3)
 async def test_a_fetch_session_ends_before_the_hint(cluster):
     await create_topic(cluster)
-    socket = Socket(cluster[1], JAVA)
+    socket = ClientSocket(cluster[1], JAVA)
     await socket.fetch(session_epoch=0)
     await fail_silently(cluster)
     assert await socket.fetch(session_id=socket.session_id, session_epoch=1, topics=[]) == ErrorCode.fetch_session_id_not_found
@@ -223,7 +228,7 @@ async def test_a_fetch_session_ends_before_the_hint(cluster):
 @on_nodes(3)
 async def test_hints_are_bounded_and_leave_no_wrapper(cluster):
     table = cluster[1].node.dispatcher._table
-    deaf, refreshing, late = (Socket(cluster[1], JAVA) for _ in range(3))
+    deaf, refreshing, late = (ClientSocket(cluster[1], JAVA) for _ in range(3))
     await fail_silently(cluster)
     refreshing.send(ApiKey.METADATA, 12, {"topics": [{"name": "t"}]})
     for expected in (HINT, HINT, HINT, 0):
@@ -238,7 +243,7 @@ async def test_hints_are_bounded_and_leave_no_wrapper(cluster):
 
 @on_nodes(3)
 async def test_a_second_failure_gives_new_hints_and_the_last_node_closes_nothing(cluster):
-    consumer, producer = Socket(cluster[1]), Socket(cluster[1])
+    consumer, producer = ClientSocket(cluster[1]), ClientSocket(cluster[1])
     for node_id in (3, 2):
         await fail_silently(cluster, node_id)
         assert await consumer.fetch() == HINT
@@ -247,7 +252,7 @@ async def test_a_second_failure_gives_new_hints_and_the_last_node_closes_nothing
 
 @on_nodes(3)
 async def test_hints_end_when_the_node_returns(cluster):
-    socket = Socket(cluster[1])
+    socket = ClientSocket(cluster[1])
     await fail_silently(cluster)
     cluster.network.heal()
     assert await cluster[1].node.cluster.wait_until(lambda image: image.is_live(3), timeout_s=10)
@@ -255,11 +260,11 @@ async def test_hints_end_when_the_node_returns(cluster):
 
 
 @pytest.mark.parametrize("event", ["stop", "kill", "failure of a follower", "setting is off"])
-def test_no_hints_after(event):
+def test_hints_need_the_setting_and_a_silent_failure_of_a_leader(event):
     async def main():
         async with cluster_of(3, refresh_hints=str(event != "setting is off").lower()) as cluster:
             await cluster.create("t", [1, 2], [1, 3] if event == "failure of a follower" else [3, 1])
-            socket = Socket(cluster[1])
+            socket = ClientSocket(cluster[1])
             if event == "stop":
                 await cluster[3].stop()
             elif event == "kill":
@@ -275,7 +280,7 @@ def test_no_hints_after(event):
 @on_nodes(3)
 async def test_a_resent_batch_gets_its_offset_and_an_older_producer_keeps_its_connection(cluster):
     await create_topic(cluster)
-    resending, older = Socket(cluster[1]), Socket(cluster[1], ("librdkafka", "2.11.0"))
+    resending, older = ClientSocket(cluster[1]), ClientSocket(cluster[1], ("librdkafka", "2.11.0"))
     await resending.produce(0, 1, is_idempotent=True)
     await fail_silently(cluster)
     assert await resending.produce(0, 1, 2, is_idempotent=True) == [0, 0, HINT]

@@ -15,7 +15,7 @@ SETTINGS = {"segment_bytes": "1024", "leader_rebalance_interval_s": "0", "journa
 
 
 def scenario(nodes, **settings):
-    """Runs a test on a cluster with the topic `t`. Other arguments of the test are its parameters."""
+    """Return a function that runs a script on a cluster of `nodes` nodes whose topic `t` contains VALUES."""
 
     def play(script, replicas, topic_settings=None):
         async def main():
@@ -43,7 +43,7 @@ async def write(cluster, values):
         assert not await leader(cluster).produce("t", [Record(timestamp=1, key=value, value=value)])
 
 
-def rot(machine, offset, byte=100):
+def corrupt_batch_at(machine, offset, byte=100):
     machine._disk.corrupt(*place_of(machine, offset, byte))
 
 
@@ -53,7 +53,7 @@ def place_of(machine, offset, byte=100):
 
 
 async def consume(cluster, offset=0, seconds=10):
-    """Returns the values that a consumer gets from `offset` on, until the end or until it has waited in vain."""
+    """Poll the leader of topic `t` for `seconds`, and return the values that it serves from `offset` on."""
     values = []
     for _ in range(10 * seconds):
         await asyncio.sleep(0.1)
@@ -71,14 +71,16 @@ async def consume(cluster, offset=0, seconds=10):
 
 
 def stored(machine):
-    """Returns the values of a replica's log. Raises DamagedBatch."""
+    """Return the record values in a replica's log, or raise `DamagedBatch` if a batch is corrupt."""
     log = machine.partition("t").log
     batches = (segment.read(batch.position, batch.header.size) for segment, batch in log.walk_from(log.start_offset))
     return [record.value for record in records_in(b"".join(batches))]
 
 
 def corrupt_offsets(machine):
-    return [(found.start_offset, found.end_offset) for found in machine.node.range_repairs.ranges_of(machine.partition("t"))]
+    return [
+        (corrupt.start_offset, corrupt.end_offset) for corrupt in machine.node.range_repairs.ranges_of(machine.partition("t"))
+    ]
 
 
 def problem(machine):
@@ -86,6 +88,7 @@ def problem(machine):
 
 
 async def verify(cluster, request=1):
+    """Request a scrub of topic `t`, and wait ten seconds for it to run."""
     await cluster.configure(TOPIC, "t", {"quorumlog.scrub.request": str(request)})
     await asyncio.sleep(10)
 
@@ -97,7 +100,7 @@ async def delete_records(machine, offset):
 
 
 async def restart_and_scan(cluster, rotten, byte=100):
-    """Stops these nodes, damages an offset of each, and starts them without the list of segments, so that they read all."""
+    """Corrupt one offset on each node in `rotten`, and restart the node so that recovery scans its entire log."""
     for node_id, offset in rotten.items():
         machine = cluster[node_id]
         place, log = place_of(machine, offset, byte), machine.partition("t").log

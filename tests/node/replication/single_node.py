@@ -22,7 +22,10 @@ TP = TopicPartition("orders", 0)
 def image_of(
     incarnation_id: UUID, *, leader: int, leader_epoch: int, isr: tuple[int, ...] = (1,), elr: tuple[int, ...] = ()
 ) -> Image:
-    """Node 1 is registered as this incarnation, and holds the one partition of `orders`, with node 2 if that is in the sets."""
+    """Return a cluster image in which node 1, registered as `incarnation_id`, holds the only partition of `orders`.
+
+    The other members of `isr` are replicas too.
+    """
     place = Endpoint("localhost", 9092)
     broker = Broker(1, 7, incarnation_id, UUID(int=20), place, place, None, fenced=False, in_shutdown=False)
     state = PartitionState(TOPIC_ID, 0, tuple({1, *isr}), isr, elr, leader, leader_epoch, partition_epoch=leader_epoch)

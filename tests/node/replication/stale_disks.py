@@ -26,7 +26,7 @@ def served(cluster):
 
 
 async def kill(cluster, *node_ids):
-    """End the processes at the same moment, without a checkpoint."""
+    """Kill the given nodes simultaneously, so that none of them writes a final checkpoint."""
     disks = {node_id: copy.deepcopy((cluster[node_id]._disk, cluster[node_id]._store)) for node_id in node_ids}
     for node_id in node_ids:
         cluster.network.cut_both(1, node_id)
@@ -46,7 +46,7 @@ def put_disk(machine, disk_and_store):
 
 
 async def outage(cluster, *, idle_s=3, alone_s=11, settings=None):
-    """Nodes 2 and 3 commit EARLY and LATE, and fail. Node 2 returns first, with its disk from before LATE, and leads.
+    """Commit EARLY and LATE on nodes 2 and 3, kill both, and restart node 2 as leader with a disk that lacks LATE.
 
     Without `idle_s` between the last commit and the failure, no checkpoint says that LATE is committed. After the default
     `alone_s`, node 2 has stopped waiting for the log of node 3.
@@ -69,7 +69,7 @@ async def start_and_catch_up(cluster, node_id):
 
 
 async def two_histories(cluster):
-    """Node 2 has committed NEW at the offsets at which node 3, which is down, has LATE."""
+    """Make node 2 commit NEW at the offsets at which the stopped node 3 has LATE."""
     await outage(cluster)
     await cluster.configure(2, "t", {"min.insync.replicas": "1"})
     await write(cluster, NEW)

@@ -37,7 +37,7 @@ LEADER, FOLLOWER = 1, 2
 
 
 class Node:
-    """The part of a node that replicates."""
+    """The replication components of one node, on a simulated disk and network."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class Node:
 
 
 def image_of(*, leader: int = LEADER, epoch: int = 0, isr: tuple[int, ...] = (1, 2), elr: tuple[int, ...] = ()) -> Image:
-    """Both nodes hold the one partition."""
+    """Return a metadata image with one partition that has replicas on both nodes."""
     brokers = {node: Broker(node, node, UUID(int=node), UUID(int=20), PLACE, PLACE, None, False, False) for node in (1, 2)}
     state = PartitionState(TOPIC_ID, 0, (1, 2), isr, elr, leader, epoch, partition_epoch=epoch)
     return Image(
@@ -107,6 +107,8 @@ def image_of(*, leader: int = LEADER, epoch: int = 0, isr: tuple[int, ...] = (1,
 
 
 class ReplicaStreamHarness:
+    """A leader and a follower that replicate over a simulated network."""
+
     def __init__(self, **settings: Any) -> None:
         self.network = SimNetwork()
         self.nodes = {node_id: Node(self.network, node_id, **settings) for node_id in (LEADER, FOLLOWER)}
@@ -117,7 +119,7 @@ class ReplicaStreamHarness:
             self.nodes[node_id].replicas.on_image(Image("c"), image, None)
 
     def append(self, *values: bytes, at: int = LEADER, acks: int = -1) -> int:
-        """The end of the log behind them."""
+        """Append the values as one batch on node `at`, and return the new log end offset."""
         return self.append_batch(build_batch([Record(offset=index, value=value) for index, value in enumerate(values)]), at, acks)
 
     def append_batch(self, batch: bytes, at: int = LEADER, acks: int = -1) -> int:
@@ -127,7 +129,7 @@ class ReplicaStreamHarness:
         return appended.last_offset + 1
 
     async def connect(self) -> PeerStream:
-        """A stream to the leader, on which the test speaks as the follower."""
+        """Open a replication stream to the leader, on which the test acts as the follower."""
         peers = self.network.find(FOLLOWER)
         assert peers is not None
         return await peers.connect(LEADER, SERVICE, 1.0)
@@ -151,16 +153,16 @@ def play(script: Callable[[ReplicaStreamHarness], Awaitable[None]], **settings: 
 
 
 def content(partition: Partition) -> bytes:
-    """All batches of the log."""
-    found = bytearray()
-    while partition.log_start_offset + (offset := _next_offset(found)) < partition.log_end_offset:
+    """Return the bytes of all batches in the partition's log."""
+    batches = bytearray()
+    while partition.log_start_offset + (offset := _next_offset(batches)) < partition.log_end_offset:
         buffers, *_ = partition.log.read(offset, limit=partition.log_end_offset, max_bytes=1 << 20)
-        found += b"".join(buffers)
-    return bytes(found)
+        batches += b"".join(buffers)
+    return bytes(batches)
 
 
 def _next_offset(batches: bytearray) -> int:
-    """Behind the last of whole batches."""
+    """Return the offset that follows the last of the concatenated batches."""
     position = offset = 0
     while position < len(batches):
         base, length = struct.unpack_from(">qi", batches, position)

@@ -1,4 +1,4 @@
-"""A node waits so long for a CPU in each second: expect these statements in its heartbeats."""
+"""Tests of `CpuWaits`, which decides whether a node's recent waits for a CPU were short."""
 
 from itertools import accumulate, count
 

@@ -1,4 +1,4 @@
-"""A disk that has gone back in time leads after an outage. No replica discards committed records on its word."""
+"""Tests that committed records survive when a node whose disk was rolled back becomes leader after an outage."""
 
 import asyncio
 import copy
@@ -88,7 +88,7 @@ async def test_a_leader_commits_nothing_while_it_waits_for_its_successor(cluster
 
 
 @pytest.mark.parametrize("cause", ["new commits", "new commits in an earlier epoch", "unclean elections", "an older controller"])
-def test_records_that_lose_are_set_aside(cause, tmp_path):
+def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
     async def main():
         async with cluster_of(3, **SETTINGS) as cluster:
             if cause.startswith("new commits"):
@@ -127,7 +127,7 @@ def test_without_room_for_the_copy_nothing_is_truncated(tmp_path):
 
 
 def test_a_power_cut_at_any_step_leaves_the_records_in_the_log_or_under_stray(tmp_path):
-    """The disk is copied before each sync, rename and truncation, and each copy loses power and starts again."""
+    """Diverged records end up under `stray/` even if the power fails before any sync, rename or truncation."""
 
     async def main():
         async with cluster_of(3, **SETTINGS) as cluster:

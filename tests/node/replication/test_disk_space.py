@@ -1,4 +1,4 @@
-"""A disk that fills up: records are refused in time, and taken again when there is room."""
+"""Tests that a node refuses records before its disk is full, and accepts them again when space is free."""
 
 import asyncio
 from dataclasses import dataclass
@@ -20,8 +20,8 @@ MIB = 1 << 20
 
 
 @dataclass(eq=False)
-class Led:
-    """What is looked at of a partition that a node leads."""
+class StubLeaderPartition:
+    """A stub of a leader partition, with only the attributes that `IsrUpdates` reads."""
 
     isr: tuple[int, ...]
     tp: Any
@@ -31,7 +31,7 @@ class Led:
     damage: None = None
 
 
-class Measured:
+class FakeVolume:
     def __init__(self, total: int, free: int) -> None:
         self.total, self.free, self.asked = total, free, 0
 
@@ -40,9 +40,9 @@ class Measured:
         return Volume(self.total, self.free)
 
 
-def test_records_are_refused_below_the_least_and_taken_with_a_quarter_more() -> None:
-    """The disk is asked again when the room that it had is used up, not with each batch."""
-    volume = Measured(1000 * MIB, 101 * MIB)
+def test_writes_stop_below_the_minimum_free_space_and_resume_at_a_quarter_more() -> None:
+    """Writes stop below the minimum free space, and resume at 125% of it. The disk is not measured for each batch."""
+    volume = FakeVolume(1000 * MIB, 101 * MIB)
     space = DiskSpace(volume, least_free=100 * MIB)
     assert all(space.try_reserve(1024) for _ in range(1000))
     assert volume.asked == 1
@@ -56,27 +56,27 @@ def test_records_are_refused_below_the_least_and_taken_with_a_quarter_more() -> 
 
 
 def test_a_twentieth_is_kept_free_and_never_more_than_a_gibibyte() -> None:
-    """Where nothing is set; where the size is not known, there is always room."""
-    assert DiskSpace(Measured(100 * MIB, 5 * MIB)).least_free == 5 * MIB
-    assert DiskSpace(Measured(1 << 42, 1 << 41)).least_free == BYTES_MAX
-    assert DiskSpace(Measured(-1, -1)).try_reserve(1 << 50)
-    assert not DiskSpace(Measured(100 * MIB, 0)).try_reserve(1)
-    assert DiskSpace(Measured(100 * MIB, 0), least_free=0).try_reserve(0)
+    """By default 5% of the disk is kept free, up to 1 GiB. A disk of unknown size always has room."""
+    assert DiskSpace(FakeVolume(100 * MIB, 5 * MIB)).least_free == 5 * MIB
+    assert DiskSpace(FakeVolume(1 << 42, 1 << 41)).least_free == BYTES_MAX
+    assert DiskSpace(FakeVolume(-1, -1)).try_reserve(1 << 50)
+    assert not DiskSpace(FakeVolume(100 * MIB, 0)).try_reserve(1)
+    assert DiskSpace(FakeVolume(100 * MIB, 0), least_free=0).try_reserve(0)
 
 
 def test_a_compaction_needs_room_for_what_it_writes() -> None:
-    """It may use what is kept free, but not all of it."""
-    space = DiskSpace(Measured(1000 * MIB, 50 * MIB), least_free=40 * MIB)
+    """A compaction may use part of the reserved free space, but not all of it."""
+    space = DiskSpace(FakeVolume(1000 * MIB, 50 * MIB), least_free=40 * MIB)
     assert space.can_rewrite(40 * MIB)
     assert not space.can_rewrite(41 * MIB)
     assert DiskSpace().can_rewrite(1 << 50)
 
 
 def test_a_follower_without_room_has_its_leader_pause() -> None:
-    """It is to leave the ISR as soon as a record would wait for it, and gets all when there is room again."""
+    """A follower with a full disk pauses replication, is proposed for ISR removal, and catches up once it has space."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
-        volume = Measured(1000 * MIB, 500 * MIB)
+        volume = FakeVolume(1000 * MIB, 500 * MIB)
         space = stage.follower.space = DiskSpace(volume)
         space.on_low = stage.follower.follower_side.on_low_space
         stage.show(image_of())
@@ -99,10 +99,10 @@ def test_a_follower_without_room_has_its_leader_pause() -> None:
 
 
 def test_a_pause_replaces_a_resume_that_is_not_sent_yet() -> None:
-    """If one message had both, the leader would resume, and the follower would not repeat its pause."""
+    """A follower whose disk fills again cancels its unsent resume, which would otherwise override the new pause."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
-        volume = Measured(1000 * MIB, 500 * MIB)
+        volume = FakeVolume(1000 * MIB, 500 * MIB)
         space = stage.follower.space = DiskSpace(volume)
         space.on_low = stage.follower.follower_side.on_low_space
         stage.show(image_of())
@@ -126,7 +126,7 @@ def test_a_pause_replaces_a_resume_that_is_not_sent_yet() -> None:
 
 
 def test_a_leader_without_room_hands_over_where_others_are_in_sync() -> None:
-    """Once, when it has refused a record."""
+    """A leader with a full disk requests a handover once, and only for partitions whose ISR can spare it."""
     asked: list[Any] = []
 
     async def request(one: Any, *, timeout_s: float) -> ReportDamageReply:
@@ -135,7 +135,7 @@ def test_a_leader_without_room_hands_over_where_others_are_in_sync() -> None:
 
     def partition(*isr: int) -> Any:
         tp = SimpleNamespace(partition=len(isr))
-        return Led(isr, tp)
+        return StubLeaderPartition(isr, tp)
 
     replicas: Any = SimpleNamespace(node_id=1, by_id={}, effects=SimpleNamespace(subscribe=lambda _listener: None))
     session: Any = SimpleNamespace(broker_epoch=5)

@@ -1,4 +1,4 @@
-"""Rounds of fsync."""
+"""Tests of the flusher, which fsyncs dirty partitions in rounds and writes their checkpoints."""
 
 import asyncio
 import threading
@@ -25,7 +25,7 @@ class FakeStore:
 
 
 class FakeDisk:
-    """`gate` holds its syncs back."""
+    """A fake disk that records each fsync, and blocks it until the harness's `gate` is set."""
 
     def __init__(self, stage: "FlusherHarness") -> None:
         self._stage = stage
@@ -40,7 +40,7 @@ class FakeDisk:
 
 
 class FakeFlush:
-    """One partition's part of a round."""
+    """A fake flush of one partition that records when its checkpoint is added to a batch."""
 
     def __init__(self, stage: "FlusherHarness", name: str) -> None:
         self._stage, self._name = stage, name
@@ -68,6 +68,8 @@ class FakePartition:
 
 
 class FlusherHarness:
+    """A flusher with a fake disk, store and partitions, which record their calls in `events`."""
+
     def __init__(self) -> None:
         self.events: list[str] = []
         self.fatal: list[BaseException] = []
@@ -88,7 +90,7 @@ class FlusherHarness:
             self.flushed(partition)
 
     async def idle(self) -> None:
-        """No round runs."""
+        """Wait until no flush round is running."""
         await asyncio.sleep(0)
         while self.flusher._is_syncing:  # noqa: ASYNC110 - a round that fails notifies nobody
             await asyncio.sleep(0.001)
@@ -98,15 +100,15 @@ class FlusherHarness:
         return FakePartition(self, name)
 
 
-def play(script: Callable[[FlusherHarness], Any]) -> None:
+def run_scenario(script: Callable[[FlusherHarness], Any]) -> None:
     async def main() -> None:
         await script(FlusherHarness())
 
     asyncio.run(main())
 
 
-def test_one_round_serves_all_who_are_dirty() -> None:
-    """Every file is synced before any checkpoint may speak of it, one write for all, and then each is told."""
+def test_one_round_flushes_all_dirty_partitions() -> None:
+    """A round fsyncs all files, then stores all checkpoints in one write, and then reports each partition."""
 
     async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
@@ -120,11 +122,11 @@ def test_one_round_serves_all_who_are_dirty() -> None:
         ]
         assert (stage.flusher.rounds, stage.flusher.files_synced) == (1, 2)
 
-    play(script)
+    run_scenario(script)
 
 
-def test_what_becomes_dirty_meanwhile_is_for_the_next_round() -> None:
-    """Its bytes may have come too late for the sync that runs."""
+def test_a_partition_marked_during_a_round_is_flushed_in_the_next() -> None:
+    """A partition that becomes dirty during an fsync gets another round, because that fsync may miss its bytes."""
 
     async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
@@ -141,11 +143,11 @@ def test_what_becomes_dirty_meanwhile_is_for_the_next_round() -> None:
         ]
         assert stage.flusher.rounds == 2
 
-    play(script)
+    run_scenario(script)
 
 
-def test_what_is_told_may_make_dirty_again() -> None:
-    """A partition that is marked while it hears of its round gets another."""
+def test_the_flush_callback_can_mark_a_partition_dirty_again() -> None:
+    """A partition that the `on_flushed` callback marks as dirty is flushed in another round."""
 
     async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
@@ -159,11 +161,11 @@ def test_what_is_told_may_make_dirty_again() -> None:
         await stage.flusher.close()
         assert stage.events.count("tell a") == 2
 
-    play(script)
+    run_scenario(script)
 
 
-def test_whoever_is_forgotten_is_not_begun() -> None:
-    """And once the round that runs is over, nobody holds its files any more."""
+def test_a_removed_partition_is_not_flushed() -> None:
+    """The flusher skips a partition after `forget`, and `wait_for_round_end` waits for the running fsync."""
 
     async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
@@ -182,11 +184,14 @@ def test_whoever_is_forgotten_is_not_begun() -> None:
         assert "begin b" not in stage.events
         await stage.flusher.wait_for_round_end()
 
-    play(script)
+    run_scenario(script)
 
 
-def test_a_round_that_has_nothing_left_to_do_is_over_too() -> None:
-    """A deletion waits for it, and no other partition may become dirty for a long time."""
+def test_waiting_for_an_empty_round_returns() -> None:
+    """`wait_for_round_end` returns even if the only dirty partition was removed before the round began.
+
+    A deletion waits for the round, and no other partition may become dirty for a long time.
+    """
 
     async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
@@ -195,11 +200,11 @@ def test_a_round_that_has_nothing_left_to_do_is_over_too() -> None:
         async with asyncio.timeout(10):
             await stage.flusher.wait_for_round_end()
 
-    play(script)
+    run_scenario(script)
 
 
-def test_nothing_to_sync_is_no_round_of_the_disk() -> None:
-    """A partition that was synced by others meanwhile costs nothing."""
+def test_an_already_synced_partition_causes_no_disk_access() -> None:
+    """A marked partition that has been synced in the meantime causes no fsync and no checkpoint."""
 
     async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
@@ -208,11 +213,11 @@ def test_nothing_to_sync_is_no_round_of_the_disk() -> None:
         await stage.flusher.close()
         assert stage.events == ["begin a"]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_checkpoints_are_written_now_and_then() -> None:
-    """One write tells of all partitions that were flushed since the last, by the newest flush of each."""
+def test_checkpoints_are_written_once_per_interval() -> None:
+    """One write per interval stores the latest checkpoint of each partition flushed since the previous write."""
 
     async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
@@ -226,11 +231,11 @@ def test_checkpoints_are_written_now_and_then() -> None:
         await stage.flusher.close()
         assert stage.events == ["begin b", "sync b", "checkpoint a", "checkpoint b", "write", "end b", "tell b"]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_what_is_written_last_has_a_checkpoint_soon() -> None:
-    """Though nothing becomes dirty any more."""
+def test_the_last_flush_is_checkpointed_without_further_writes() -> None:
+    """A pending checkpoint is written after the interval, even if no partition becomes dirty again."""
 
     async def script(stage: FlusherHarness) -> None:
         a = stage.partition("a")
@@ -243,11 +248,14 @@ def test_what_is_written_last_has_a_checkpoint_soon() -> None:
         await stage.flusher.close()
         assert stage.events == ["checkpoint a", "write"]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_nothing_is_written_of_whoever_is_forgotten() -> None:
-    """The topic may have been made anew, and a checkpoint would vouch for records of the old one."""
+def test_a_removed_partition_gets_no_checkpoint() -> None:
+    """The pending checkpoint of a removed partition is dropped.
+
+    The topic may have been recreated, and the checkpoint would describe records of the old one.
+    """
 
     async def script(stage: FlusherHarness) -> None:
         a, b = stage.partition("a"), stage.partition("b")
@@ -261,11 +269,11 @@ def test_nothing_is_written_of_whoever_is_forgotten() -> None:
         await stage.flusher.close()
         assert [event for event in stage.events if "checkpoint" in event] == ["checkpoint b"]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_the_store_is_synced_now_and_then() -> None:
-    """So that a power cut takes no more than a second of checkpoints."""
+def test_the_store_is_synced_once_per_interval() -> None:
+    """The store is synced periodically, so that a power cut loses at most a second of checkpoints."""
 
     async def script(stage: FlusherHarness) -> None:
         for _ in range(3):
@@ -275,11 +283,11 @@ def test_the_store_is_synced_now_and_then() -> None:
         await stage.flusher.close()
         assert stage.events.count("sync store") == 1
 
-    play(script)
+    run_scenario(script)
 
 
-def test_a_sync_that_fails_ends_the_node() -> None:
-    """Nobody knows what the disk holds then: nothing is told, nothing is written."""
+def test_a_failed_fsync_is_fatal() -> None:
+    """A failed fsync is fatal: the disk's content is unknown, so no flush is reported or checkpointed."""
 
     async def script(stage: FlusherHarness) -> None:
         stage.error = StorageError("no more disk")
@@ -290,4 +298,4 @@ def test_a_sync_that_fails_ends_the_node() -> None:
         assert stage.events == ["begin a"]
         await stage.flusher.close()
 
-    play(script)
+    run_scenario(script)

@@ -1,4 +1,4 @@
-"""What is kept in memory for a follower."""
+"""Tests of the in-memory queue of newly appended batches that a leader keeps for a follower."""
 
 from msgspec.structs import replace
 
@@ -11,7 +11,7 @@ def appended(base_offset: int, records: int, size: int, *, duplicate: bool = Fal
 
 
 def test_batches_come_in_order_as_many_as_fit() -> None:
-    """At least one, whatever its size, and the room comes back."""
+    """`take` returns the batches that fit the limit, but at least one, and frees their memory budget."""
     room = Room(1000)
     fresh = FreshBatches(room)
     for base in (10, 12, 14):
@@ -21,8 +21,8 @@ def test_batches_come_in_order_as_many_as_fit() -> None:
     assert (fresh.size, room.left) == (0, 1000)
 
 
-def test_nothing_is_kept_behind_a_gap() -> None:
-    """A follower that lacks older records, or batches that found no room, are for the log to answer."""
+def test_batches_after_a_gap_are_not_queued() -> None:
+    """A batch is not queued if the follower lacks earlier records that must be read from the log."""
     fresh = FreshBatches(Room(250))
     fresh.add(appended(10, 2, 100), 5)
     assert fresh.size == 0
@@ -34,14 +34,14 @@ def test_nothing_is_kept_behind_a_gap() -> None:
     assert fresh.size == 0
 
 
-def test_a_duplicate_is_there_already() -> None:
-    """It was sent when it was new."""
+def test_a_duplicate_batch_is_not_queued() -> None:
+    """A duplicate batch is not queued, because the follower was sent the original."""
     fresh = FreshBatches(Room(250))
     fresh.add(appended(10, 2, 0, duplicate=True), 10)
     assert fresh.size == 0
 
 
-def test_what_is_given_up_makes_room() -> None:
+def test_clearing_the_queue_frees_its_memory_budget() -> None:
     room = Room(250)
     fresh = FreshBatches(room)
     fresh.add(appended(10, 2, 200), 10)
@@ -50,7 +50,7 @@ def test_what_is_given_up_makes_room() -> None:
 
 
 def test_a_small_batch_does_not_keep_a_large_request() -> None:
-    """Its bytes are copied; a batch that is most of its request is kept as it is."""
+    """A small batch is copied out of its request buffer; a batch that fills most of the buffer is not."""
     request = bytearray(100_000)
     small = AppendResult(0, 0, -1, 0, False, [b"head", memoryview(request)[10:40_000]], 39_994)
     large = AppendResult(0, 0, -1, 0, False, [b"head", memoryview(request)[10:90_000]], 89_994)

@@ -1,4 +1,4 @@
-"""What this node's leaders want of the controller: other ISRs, and to be rid of damage."""
+"""Tests of the ISR proposals and damage reports that a node sends to the controller."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -30,7 +30,7 @@ TOPIC_ID = UUID(int=0x70)
 
 @dataclass(eq=False)
 class FakePartition:
-    """Wants what the test says, until it is proposed."""
+    """A fake partition that requests the ISR in `wanted` until that ISR has been proposed."""
 
     index: int
     role: ReplicaRole = ReplicaRole.LEADER
@@ -78,7 +78,7 @@ class FakePartition:
 
 
 class FakeController:
-    """Accepts every ISR, or answers with the error that it was given."""
+    """A fake controller that records requests, and accepts each ISR unless an error is configured."""
 
     def __init__(self) -> None:
         self.requests: list[Any] = []
@@ -102,7 +102,7 @@ class FakeController:
 
 
 class IsrHarness:
-    """Node 1, in broker epoch 7, leads some of three partitions."""
+    """The `IsrUpdates` of node 1 in broker epoch 7, with three fake partitions and a fake controller."""
 
     def __init__(self) -> None:
         self.partitions = [FakePartition(index) for index in range(3)]
@@ -131,23 +131,23 @@ class IsrHarness:
 
     @property
     def proposals(self) -> list[list[tuple[int, tuple[int, ...]]]]:
-        """(partition, ISR), request by request."""
+        """The proposed (partition, ISR) pairs, as one list per AlterIsr request."""
         asked = [one for one in self.controller.requests if isinstance(one, AlterIsr)]
         return [[(one.partition, one.new_isr) for one in request.partitions] for request in asked]
 
 
-def play(script: Callable[[IsrHarness], Awaitable[None]]) -> None:
+def run_scenario(script: Callable[[IsrHarness], Awaitable[None]]) -> None:
     async def main() -> None:
-        stage = IsrHarness()
-        await script(stage)
-        await stage.updates.close()
-        assert not stage.fatal
+        harness = IsrHarness()
+        await script(harness)
+        await harness.updates.close()
+        assert not harness.fatal
 
     run(main())
 
 
-def test_all_wishes_go_in_one_request() -> None:
-    """With the epochs that the controller judges by; partitions that wish nothing, or follow, are left out."""
+def test_all_isr_proposals_are_sent_in_one_request() -> None:
+    """One request carries all ISR proposals with their epochs, and omits the partitions that the node follows."""
 
     async def script(stage: IsrHarness) -> None:
         stage.partitions[0].wanted = (1, 2, 3)
@@ -163,11 +163,11 @@ def test_all_wishes_go_in_one_request() -> None:
         assert stage.partitions[0].proposed == [(1, 2, 3)]
         assert stage.partitions[1].proposed == []
 
-    play(script)
+    run_scenario(script)
 
 
-def test_nobody_is_proposed_whom_the_controller_would_refuse() -> None:
-    """Who is fenced, unknown or about to stop; as soon as it is live it is proposed."""
+def test_an_ineligible_broker_is_not_proposed_for_the_isr() -> None:
+    """A fenced or unknown broker is not proposed for the ISR until it is live."""
 
     async def script(stage: IsrHarness) -> None:
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)]), None)
@@ -180,11 +180,11 @@ def test_nobody_is_proposed_whom_the_controller_would_refuse() -> None:
         await asyncio.sleep(0.5)
         assert stage.proposals[1:] == [[(0, (1, 2, 3))]]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_nothing_is_asked_before_we_are_registered() -> None:
-    """The controller would refuse it."""
+def test_no_isr_is_proposed_before_the_node_is_registered() -> None:
+    """An unregistered node sends no ISR proposal, because the controller would reject it."""
 
     async def script(stage: IsrHarness) -> None:
         stage.session.broker_epoch = -1
@@ -195,7 +195,7 @@ def test_nothing_is_asked_before_we_are_registered() -> None:
         await asyncio.sleep(0.5)
         assert stage.controller.requests[0].broker_epoch == 8
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize(
@@ -207,8 +207,8 @@ def test_nothing_is_asked_before_we_are_registered() -> None:
         (ErrorCode.invalid_update_version, 0),
     ],
 )
-def test_only_a_final_refusal_ends_the_counting_of_a_proposal(code: ErrorCode, refused: int) -> None:
-    """One for a stale epoch may answer a repeat of a proposal that was committed."""
+def test_only_a_final_rejection_withdraws_an_isr_proposal(code: ErrorCode, refused: int) -> None:
+    """A stale-epoch error leaves an ISR proposal pending, because an earlier attempt may have been committed."""
 
     async def script(stage: IsrHarness) -> None:
         stage.controller.code = code
@@ -216,11 +216,11 @@ def test_only_a_final_refusal_ends_the_counting_of_a_proposal(code: ErrorCode, r
         await asyncio.sleep(0.5)
         assert stage.partitions[0].refused == len(stage.performed) == refused
 
-    play(script)
+    run_scenario(script)
 
 
-def test_no_answer_is_no_refusal() -> None:
-    """The change may still be committed; the partition decides when to propose again, and then it is."""
+def test_a_timeout_does_not_count_as_a_rejection() -> None:
+    """An ISR proposal that times out may still be committed, so it stays pending until the partition repeats it."""
 
     async def script(stage: IsrHarness) -> None:
         stage.controller.unreachable = True
@@ -232,11 +232,11 @@ def test_no_answer_is_no_refusal() -> None:
         await asyncio.sleep(0.5)
         assert len(stage.proposals) == 2
 
-    play(script)
+    run_scenario(script)
 
 
-def test_a_request_has_so_many_proposals() -> None:
-    """The others come with the next one."""
+def test_the_number_of_proposals_per_request_is_limited() -> None:
+    """ISR proposals beyond the limit of one request are sent in the next request."""
 
     async def script(stage: IsrHarness) -> None:
         stage.changes.part_size = 2
@@ -245,11 +245,14 @@ def test_a_request_has_so_many_proposals() -> None:
         await asyncio.sleep(1)
         assert [len(request) for request in stage.proposals] == [2, 1]
 
-    play(script)
+    run_scenario(script)
 
 
 def test_a_log_with_a_hole_competes_with_its_last_committed_record_until_it_leads() -> None:
-    """A leader's report of a torn tail would start another election."""
+    """A damage report names the last committed record as a torn tail only if the replica is not the leader.
+
+    A leader's report of a torn tail would start another election.
+    """
 
     async def script(stage: IsrHarness) -> None:
         partition = stage.partitions[1]
@@ -260,11 +263,11 @@ def test_a_log_with_a_hole_competes_with_its_last_committed_record_until_it_lead
             await asyncio.sleep(0.5)
             assert stage.controller.requests[-1] == ReportDamage(1, 7, TOPIC_ID, 1, torn_tail)
 
-    play(script)
+    run_scenario(script)
 
 
-def test_damage_is_reported_until_it_is_heard() -> None:
-    """A lost report is sent again; where no other replica is complete it is told again later, since one may come back."""
+def test_a_damage_report_is_retried_until_the_controller_responds() -> None:
+    """A lost damage report is resent, and a rejected one is retried later, since a complete replica may return."""
 
     async def script(stage: IsrHarness) -> None:
         stage.controller.unreachable = True
@@ -285,12 +288,12 @@ def test_damage_is_reported_until_it_is_heard() -> None:
         await asyncio.sleep(2)
         assert stage.told_again == [stage.partitions[2]]
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize(("partitions", "rounds"), [(499, 1), (1_000, 3), (20_000, 10)])
 def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -> None:
-    """After a search that has found something, the next one follows in the next round."""
+    """With more partitions, scans for ISR changes skip more rounds, except after a scan that found a change."""
 
     async def script(stage: IsrHarness) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, partitions)})
@@ -304,11 +307,11 @@ def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -
         await asyncio.sleep(INTERVAL_S)
         assert stage.proposals == [[(0, (1,))], [(1, (1,))]]
 
-    play(script)
+    run_scenario(script)
 
 
 def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
-    """A node that has returned would otherwise wait for up to ten rounds."""
+    """A broker that returns is proposed for the ISR in the next round, instead of up to ten rounds later."""
 
     async def script(stage: IsrHarness) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, 5_000)})
@@ -321,10 +324,10 @@ def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
         await asyncio.sleep(INTERVAL_S)
         assert stage.proposals == [[(0, (1, 2, 3))]]
 
-    play(script)
+    run_scenario(script)
 
 
-def test_a_node_on_probation_joins_only_a_set_that_needs_it() -> None:
+def test_a_node_on_probation_joins_only_an_isr_that_needs_it() -> None:
     async def script(stage: IsrHarness) -> None:
         slow = structs.replace(broker_record(3, 3), probation=Evidence(1, Symptom.ACKNOWLEDGMENTS, 250, 50))
         stage.cluster.publish(image_of((1, 2, slow), [state((1, 2, 3), partition=index) for index in range(3)]), None)
@@ -337,12 +340,15 @@ def test_a_node_on_probation_joins_only_a_set_that_needs_it() -> None:
         await asyncio.sleep(2 * INTERVAL_S)
         assert stage.proposals[1:] == [[(0, (1, 2, 3))]]
 
-    play(script)
+    run_scenario(script)
 
 
 @pytest.mark.parametrize("cause", ["a batch", "another set", "a node returns"])
 def test_a_settled_partition_is_checked_only_after_a_change(cause: str) -> None:
-    """Also while one of its replicas is down. The check comes no later than if the rounds had continued."""
+    """An idle partition's ISR is checked again only after a change, even while one of its replicas is down.
+
+    The check comes no later than if the rounds had continued.
+    """
 
     async def script(stage: IsrHarness) -> None:
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)], [state((1, 2, 3))]), None)
@@ -360,4 +366,4 @@ def test_a_settled_partition_is_checked_only_after_a_change(cause: str) -> None:
         await asyncio.sleep(0.3 * INTERVAL_S)
         assert first.checks == 2
 
-    play(script)
+    run_scenario(script)

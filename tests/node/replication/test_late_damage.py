@@ -1,4 +1,4 @@
-"""A follower that becomes damaged after its recovery joins the ISR again, and sets aside the records that only it has."""
+"""Tests that a follower damaged after its recovery rejoins the ISR, and saves the records that only it has."""
 
 import asyncio
 from unittest.mock import patch
@@ -15,12 +15,12 @@ from tests.node.replication.damaged_logs import (
     SETTINGS,
     VALUES,
     consume,
+    corrupt_batch_at,
     delete_records,
     isr,
     leader,
     place_of,
     problem,
-    rot,
     scenario,
     stored,
     write,
@@ -38,7 +38,7 @@ def values_in_stray(machine):
 
 
 async def give_up_beyond_the_followers_end(cluster):
-    """While the follower is down, the leader gives up a range that begins in the follower's log, and ends after it."""
+    """Make the leader give up a corrupt range that begins in the stopped follower's log and ends beyond it."""
     await write(cluster, [b"lost" * 20, b"new"])
     for place in [place_of(leader(cluster), offset) for offset in range(FIRST_GIVEN_UP, len(VALUES) + 1)]:
         leader(cluster)._disk.corrupt(*place)
@@ -48,10 +48,13 @@ async def give_up_beyond_the_followers_end(cluster):
 
 
 async def crash_with_damage_that_recovery_misses(cluster, node_id):
-    """Recovery stops at the last batch. Only the truncation of that one reads the earlier corrupt batch."""
+    """Corrupt a node's last batch and an earlier batch that recovery does not read, and kill the node.
+
+    Recovery stops at the last batch. The earlier one is read only when the last batch is truncated.
+    """
     await asyncio.sleep(30)  # for a snapshot, so that recovery reads only the end
-    rot(cluster[node_id], len(VALUES) - 1, BASE_OFFSET_BYTE)
-    rot(cluster[node_id], CORRUPT)
+    corrupt_batch_at(cluster[node_id], len(VALUES) - 1, BASE_OFFSET_BYTE)
+    corrupt_batch_at(cluster[node_id], CORRUPT)
     await stale_disks.kill(cluster, node_id)
 
 

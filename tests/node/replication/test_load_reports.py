@@ -1,4 +1,4 @@
-"""A node reports what it leads: at once to a new controller, then at intervals."""
+"""Tests of the load reports that a node sends to the controller for the partitions that it leads."""
 
 import asyncio
 from types import SimpleNamespace
@@ -18,7 +18,7 @@ from tests.partitions.stage import TOPIC_ID, Host, send
 
 
 class LoadReportHarness:
-    """One partition that this node leads, its session, and the controller."""
+    """A `LoadReports` with one leader partition, a fake session, and a fake controller that records reports."""
 
     def __init__(self) -> None:
         self.partition: Partition = Host().leader()
@@ -40,41 +40,41 @@ class LoadReportHarness:
         self.received.append((asyncio.get_running_loop().time(), request))
 
 
-def test_reports_follow_the_controller() -> None:
-    """Nothing is sent without a session; a failed report is repeated soon; a new controller does not wait."""
+def test_reports_need_a_session_and_are_resent_after_a_failure_or_failover() -> None:
+    """Load reports need a session, are retried soon after a failure, and go to a new controller at once."""
 
     async def main() -> None:
-        stage = LoadReportHarness()
-        task = asyncio.create_task(stage.reports.run())
+        harness = LoadReportHarness()
+        task = asyncio.create_task(harness.reports.run())
         await asyncio.sleep(3)
-        assert not stage.received
-        stage.session.is_fresh = stage.is_refusing = True
+        assert not harness.received
+        harness.session.is_fresh = harness.is_refusing = True
         await asyncio.sleep(3)
-        stage.is_refusing = False
+        harness.is_refusing = False
         await asyncio.sleep(RETRY_S + 0.5)
-        assert len(stage.received) == 1
-        stage.session.controller = 2
+        assert len(harness.received) == 1
+        harness.session.controller = 2
         await asyncio.sleep(1)
-        assert len(stage.received) == 2
+        assert len(harness.received) == 2
         await asyncio.sleep(2 * INTERVAL_S)
-        assert len(stage.received) == 4
+        assert len(harness.received) == 4
         task.cancel()
 
     run(main())
 
 
 def test_traffic_is_measured_over_some_seconds() -> None:
-    """The first report does not know it. Then it is the size of the new records by the time between two reports."""
+    """The first report has no write rate; the next divides the new bytes by the time between the reports."""
 
     async def main() -> None:
-        stage = LoadReportHarness()
-        stage.session.is_fresh = True
-        task = asyncio.create_task(stage.reports.run())
+        harness = LoadReportHarness()
+        harness.session.is_fresh = True
+        task = asyncio.create_task(harness.reports.run())
         await asyncio.sleep(1)
-        size = stage.partition.size
-        send(stage.partition, [b"x" * 100] * 10)
+        size = harness.partition.size
+        send(harness.partition, [b"x" * 100] * 10)
         await asyncio.sleep(INTERVAL_S)
-        (first_at, first), (second_at, second) = stage.received
+        (first_at, first), (second_at, second) = harness.received
         assert (first.node_id, first.broker_epoch) == (7, 5)
         assert [(one.topic_id, one.partitions, one.size_bytes) for one in first.topics] == [(TOPIC_ID, (0,), (size,))]
         assert first.topics[0].bytes_per_s == (UNKNOWN,)
@@ -87,14 +87,14 @@ def test_traffic_is_measured_over_some_seconds() -> None:
 @pytest.mark.parametrize(("level", "parts"), [(SERVICES, [(2, True), (2, True), (1, False)]), (HOSTS, [(5, False)])])
 def test_many_partitions_are_reported_in_parts_if_the_level_allows_it(level: int, parts: list[tuple[int, bool]]) -> None:
     async def main() -> None:
-        stage = LoadReportHarness()
-        stage.image = Image("c", level=level)
+        harness = LoadReportHarness()
+        harness.image = Image("c", level=level)
         for _ in range(4):
-            stage.changes.note(Host().leader())
-        stage.session.is_fresh = True
-        task = asyncio.create_task(stage.reports.run())
+            harness.changes.note(Host().leader())
+        harness.session.is_fresh = True
+        task = asyncio.create_task(harness.reports.run())
         await asyncio.sleep(1)
-        assert [(sum(len(topic.partitions) for topic in one.topics), one.has_more) for _, one in stage.received] == parts
+        assert [(sum(len(topic.partitions) for topic in one.topics), one.has_more) for _, one in harness.received] == parts
         task.cancel()
 
     run(main())
@@ -102,7 +102,7 @@ def test_many_partitions_are_reported_in_parts_if_the_level_allows_it(level: int
 
 @pytest.mark.parametrize("level", [SERVICES, ONLY_CHANGES])
 def test_an_idle_partition_is_left_out_if_the_level_allows_it(level: int) -> None:
-    """It is reported again after a refusal, to a new controller, and when it is written."""
+    """From level ONLY_CHANGES on, an idle partition is reported again only after a write, failover or failed report."""
 
     async def main() -> None:
         stage = LoadReportHarness()

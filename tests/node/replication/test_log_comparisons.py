@@ -1,4 +1,4 @@
-"""After an outage, the replicas' logs are compared, also where no high watermark shows what was committed."""
+"""Tests that replicas compare their logs after an outage, even if no high watermark shows what was committed."""
 
 import asyncio
 import copy
@@ -57,7 +57,7 @@ async def test_a_leader_begins_no_second_history_while_it_waits_for_another_log(
 
 
 @on_nodes(3, **SETTINGS)
-async def test_no_consumer_is_told_that_the_log_has_become_shorter(cluster):
+async def test_consumers_do_not_see_a_shorter_log_after_an_outage(cluster):
     await outage(cluster, alone_s=1)
     partition = cluster[2].partition("t")
     end = len(EARLY + LATE)
@@ -82,7 +82,7 @@ async def test_two_replicas_continue_at_once_without_the_third(cluster):
 
 
 @on_nodes(3, **SETTINGS)
-async def test_a_replica_that_has_stayed_up_waits_for_nobody(cluster):
+async def test_a_replica_that_stayed_up_leads_without_a_log_comparison(cluster):
     await cluster.create("t", [3, 2], settings=ALONE)
     await cluster[2].stop()
     await start_and_catch_up(cluster, 2)

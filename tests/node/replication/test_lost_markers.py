@@ -1,4 +1,4 @@
-"""Giving up a range changes the outcome of no record outside it, unless the preview has warned of that."""
+"""Tests that giving up a corrupt range keeps the transaction outcome of other records, unless a warning is shown."""
 
 import asyncio
 
@@ -25,7 +25,7 @@ RANGES = st.lists(st.tuples(st.integers(0, 20), st.integers(1, 5)), min_size=1, 
 
 
 def append(partition, steps):
-    """Appends one batch for each step. A marker without a transaction becomes data."""
+    """Append one batch for each step, writing data instead of a marker if no transaction is open."""
     sequences = dict.fromkeys((1, 2, 3), 0)
     for kind, digit in steps:
         producer_id = int(digit)
@@ -39,9 +39,9 @@ def append(partition, steps):
 
 
 def outcomes(partition):
-    """Returns the outcome of each transactional record by its offset, as a new replica derives it from the batches alone."""
+    """Return the outcome of each transactional record by offset, derived from the batches as a new replica would."""
     batches = stored(partition)
-    ended = transactions.ReadByHand.of(batches).ended
+    ended = transactions.ScannedTransactions.of(batches).ended
     by_offset = {}
     for offset, _, batch in batches:
         header = read_header(batch)
@@ -54,7 +54,10 @@ def outcomes(partition):
 
 
 async def give_up(steps, ranges, found_by, *, is_zeroed):
-    """Returns the outcomes of the remaining records before and afterwards, and whether the preview has warned."""
+    """Write the batches of `steps`, corrupt the offsets in `ranges`, and give those offsets up.
+
+    Return the outcomes of the remaining records before and after, and whether the preview showed a warning.
+    """
     async with cluster_of(1, **SETTINGS) as cluster:
         machine = cluster[1]
         await cluster.create("t", [1], settings={"retention.ms": "-1"})

@@ -1,4 +1,4 @@
-"""Whole segments are lost, together with a second fault."""
+"""Tests of replicas that lose entire segment files together with a second fault."""
 
 import asyncio
 
@@ -10,11 +10,11 @@ from quorumlog.wire.giving_up import give_up_offset
 from tests.node.replication.damaged_logs import (
     VALUES,
     consume,
+    corrupt_batch_at,
     corrupt_offsets,
     delete_records,
     isr,
     leader,
-    rot,
     scenario,
     stored,
     verify,
@@ -31,7 +31,7 @@ def forget_keys(machine, log):
 
 
 @pytest.mark.parametrize(("loses_keys", "rebuilds"), [(True, 0), (True, 1), (True, 2), (False, 1)])
-def test_a_lost_first_segment_is_no_deletion(loses_keys, rebuilds):
+def test_a_lost_first_segment_is_not_mistaken_for_deleted_records(loses_keys, rebuilds):
     async def script(cluster):
         machine, log = cluster[3], cluster[3].partition("t").log
         await machine.stop()
@@ -63,7 +63,7 @@ def test_a_rebuilt_replica_without_its_first_segment_does_not_lead_after_an_outa
     scenario(3)(script, [2, 3], TWO_IN_SYNC)
 
 
-def test_segments_that_were_deleted_everywhere_are_not_missed():
+def test_segments_deleted_on_all_replicas_are_not_treated_as_lost():
     async def script(cluster):
         assert not await delete_records(cluster[2], 10)
         machine, log = cluster[3], cluster[3].partition("t").log
@@ -92,12 +92,12 @@ def test_a_replica_keeps_what_the_others_have_given_up_also_if_it_needs_a_repair
     async def script(cluster):
         await cluster[3].stop()
         for offset in (7, 6, 5):
-            rot(cluster[2], offset)
+            corrupt_batch_at(cluster[2], offset)
         await verify(cluster)
         assert not await delete_records(cluster[2], give_up_offset(5))
         await asyncio.sleep(2)
         await cluster[3].start()
-        rot(cluster[3], 6)
+        corrupt_batch_at(cluster[3], 6)
         await verify(cluster, request=2)
         assert corrupt_offsets(cluster[3]) == [(6, 7)]
         assert not await delete_records(cluster[3], give_up_offset(6))

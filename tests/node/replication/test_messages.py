@@ -1,4 +1,4 @@
-"""Messages from a leader to a follower, as bytes."""
+"""Tests of the encoding and decoding of replication messages from a leader to a follower."""
 
 import contextlib
 
@@ -21,7 +21,7 @@ def encoded(sections: list[tuple[int, int, bytes]]) -> bytes:
 
 @given(SECTIONS)
 def test_sections_come_with_their_records(sections: list[tuple[int, int, bytes]]) -> None:
-    """In order, each with as many bytes as it says, which are views of the message."""
+    """Decoding returns the sections in order, each with its records as a zero-copy view of the message."""
     data = encoded(sections)
     found = [(section.handle, section.leader_epoch, bytes(records)) for section, records in decode_leader_message(data)]
     assert found == sections
@@ -29,15 +29,15 @@ def test_sections_come_with_their_records(sections: list[tuple[int, int, bytes]]
 
 
 @given(st.binary(max_size=200))
-def test_strange_bytes_are_no_message(data: bytes) -> None:
-    """They parse, or are refused; nothing else happens."""
+def test_random_bytes_decode_or_raise_bad_message(data: bytes) -> None:
+    """Decoding random bytes raises no exception other than `BadMessage`."""
     with contextlib.suppress(BadMessage):
         list(decode_leader_message(data))
 
 
 @given(SECTIONS, st.data())
-def test_a_damaged_message_is_refused_or_whole(sections: list[tuple[int, int, bytes]], data: st.DataObject) -> None:
-    """Cut short or longer than it says: never a section with other bytes than its own."""
+def test_a_truncated_or_extended_message_is_rejected(sections: list[tuple[int, int, bytes]], data: st.DataObject) -> None:
+    """A message that is shorter or longer than its declared size raises `BadMessage`."""
     whole = encoded(sections)
     size = data.draw(st.integers(0, len(whole)))
     if size == len(whole):

@@ -1,4 +1,4 @@
-"""A damaged replica whose log no leader has compared after an outage keeps the records that only it may have."""
+"""Tests that a damaged replica that missed the log comparison after an outage keeps records only it may have."""
 
 import asyncio
 import copy
@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.node.replication.strays import diverged_name
 from quorumlog.partitions.log.rebuild import rebuild
-from tests.node.replication.damaged_logs import place_of, rot, verify
+from tests.node.replication.damaged_logs import corrupt_batch_at, place_of, verify
 from tests.node.replication.stale_disks import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
 from tests.node.replication.without_journal import forget_high_watermark, run_without_journal
 
@@ -16,8 +16,11 @@ IN_EARLY, IN_LATE = 2, len(EARLY) + 2
 VALID_LATE = LATE[:2] + LATE[3:]
 
 
-async def two_older_disks_are_in_sync_first(cluster, corrupt_offset, *, is_checkpointed=True):
-    """Nodes 2 and 3 return from an outage without LATE. Node 4 has it above its high watermark, but is damaged and cut off."""
+async def form_isr_from_two_older_disks(cluster, corrupt_offset, *, is_checkpointed=True):
+    """Restart nodes 2 and 3 from older disks so that they form the ISR while node 4 is damaged and disconnected.
+
+    Only node 4 has the LATE records, above its high watermark.
+    """
     await cluster.create("t", [2, 3, 4], settings={"min.insync.replicas": "2", "retention.ms": "-1"})
     await write(cluster, EARLY)
     older_disks = {node_id: copy.deepcopy((cluster[node_id]._disk, cluster[node_id]._store)) for node_id in (2, 3)}
@@ -51,7 +54,7 @@ async def reconnect_node_4(cluster):
 @pytest.mark.parametrize("interruption", ["none", "crash", "rebuild"])
 def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, IN_EARLY)
+        await form_isr_from_two_older_disks(cluster, IN_EARLY)
         if interruption != "none":
             await kill(cluster, 4)
             if interruption == "rebuild":
@@ -67,7 +70,7 @@ def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
 @pytest.mark.parametrize("is_checkpointed", [True, False], ids=["damage", "torn"])
 def test_the_batches_around_a_lost_one_are_set_aside(is_checkpointed, appended, tmp_path):
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, IN_LATE, is_checkpointed=is_checkpointed)
+        await form_isr_from_two_older_disks(cluster, IN_LATE, is_checkpointed=is_checkpointed)
         await write(cluster, appended)
         await reconnect_node_4(cluster)
         assert (state_of(cluster).isr, served(cluster)) == ((2, 3, 4), EARLY + appended)
@@ -78,7 +81,7 @@ def test_the_batches_around_a_lost_one_are_set_aside(is_checkpointed, appended, 
 
 def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tmp_path):
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, IN_EARLY)
+        await form_isr_from_two_older_disks(cluster, IN_EARLY)
         partition = cluster[4].partition("t")
         name = diverged_name(partition.log.directory, len(EARLY), partition.leader_epoch, partition.log.truncations)
         cluster[4]._disk.make_directory(f"stray/{name}")
@@ -93,7 +96,7 @@ def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tm
 )
 def test_a_replica_without_room_keeps_its_log_until_it_has_room(corrupt_offset, is_checkpointed, saved, tmp_path):
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, corrupt_offset, is_checkpointed=is_checkpointed)
+        await form_isr_from_two_older_disks(cluster, corrupt_offset, is_checkpointed=is_checkpointed)
         repairs = cluster[4].node.range_repairs
         with (
             patch.object(repairs._patcher, "_has_room", lambda _: False),
@@ -108,12 +111,12 @@ def test_a_replica_without_room_keeps_its_log_until_it_has_room(corrupt_offset, 
     run_without_journal(script, node_count=4)
 
 
-def test_an_end_that_rots_before_it_is_set_aside_is_not_truncated():
+def test_a_tail_corrupted_before_it_is_set_aside_is_not_truncated():
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, IN_EARLY)
+        await form_isr_from_two_older_disks(cluster, IN_EARLY)
         with patch.object(cluster[4].node.replicas.diverged_logs, "_has_room", lambda _: False):
             await reconnect_node_4(cluster)
-            rot(cluster[4], IN_LATE)
+            corrupt_batch_at(cluster[4], IN_LATE)
             await verify(cluster)
             assert cluster[4].partition("t").log_end_offset == len(EARLY + LATE)
             assert cluster[4].node.range_repairs.problem_of(cluster[4].partition("t"))
@@ -123,7 +126,7 @@ def test_an_end_that_rots_before_it_is_set_aside_is_not_truncated():
 
 def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
     async def script(cluster):
-        await two_older_disks_are_in_sync_first(cluster, IN_LATE)
+        await form_isr_from_two_older_disks(cluster, IN_LATE)
         await reconnect_node_4(cluster)
         assert state_of(cluster).isr == (2, 3)
         cluster[4].node.range_repairs.give_up(cluster[4].partition("t"), IN_LATE)

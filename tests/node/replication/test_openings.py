@@ -1,4 +1,4 @@
-"""Thousands of partitions are opened and deleted in parts, with few syncs."""
+"""Tests that large numbers of partitions are opened and deleted in chunks, with few fsyncs."""
 
 import asyncio
 import random
@@ -40,6 +40,8 @@ WITHOUT = replace(ONE, topics=PersistentMap(), topic_names=PersistentMap())
 
 
 class Machine:
+    """A simulated disk and store on which a test starts, crashes and restarts a node's `Replicas`."""
+
     def __init__(self, seed: int = 1) -> None:
         rng = random.Random(seed)
         self.disk, self.store = SimDisk(rng), SimStore(rng)
@@ -59,7 +61,7 @@ class Machine:
         return replicas
 
     async def fill(self) -> Replicas:
-        """Each partition gets a record, which is not synced."""
+        """Create the topic, and append one unsynced record to each partition."""
         replicas = self.create()
         await asyncio.sleep(SETTLED_S)
         for partition in replicas.by_id.values():
@@ -72,7 +74,7 @@ class Machine:
         self.store.reopen()
 
 
-def test_a_large_topic_is_opened_in_parts_and_what_a_request_needs_at_once() -> None:
+def test_a_large_topic_opens_in_chunks_but_a_requested_partition_opens_at_once() -> None:
     async def main() -> None:
         replicas = Machine().create()
         await asyncio.sleep(0)
@@ -115,7 +117,7 @@ def test_empty_partitions_are_opened_again_without_a_write() -> None:
 
 @pytest.mark.parametrize("seed", slow_except([0], range(3)))
 def test_logs_that_are_recovered_together_are_durable(seed: int) -> None:
-    """The first process has synced nothing. What the second one counts as flushed must survive a power failure."""
+    """Unsynced records that recovery counts as flushed after a process crash survive a later power cut."""
 
     async def main() -> None:
         machine = Machine(seed)
@@ -154,7 +156,7 @@ def test_a_log_that_waits_for_its_recovery_is_not_served_and_is_no_stray() -> No
 
 
 def test_a_check_that_was_requested_before_the_start_begins_when_the_logs_are_open() -> None:
-    """Without an interval, the scrubber runs only if it is notified of a request."""
+    """A scrub requested before startup runs once the logs are open, even if periodic scrubbing is off."""
 
     async def main() -> None:
         machine = Machine()
@@ -172,7 +174,10 @@ def test_a_check_that_was_requested_before_the_start_begins_when_the_logs_are_op
 
 
 def test_a_node_that_stops_does_not_follow_the_partitions_that_are_still_opened() -> None:
-    """Their records would keep the flusher from ending, or arrive when it has ended."""
+    """A stopping node does not start to replicate partitions that are still being opened.
+
+    Their records would keep the flusher from stopping, or arrive after it has stopped.
+    """
 
     async def main() -> None:
         replicas, peers = Machine().start(Image("c")), Mock(connect=AsyncMock(side_effect=PeerGone))

@@ -1,4 +1,4 @@
-"""Whole nodes on virtual time repair corrupt ranges from each other, and destroy no last copy."""
+"""Tests that nodes on virtual time repair corrupt ranges from each other, and never destroy the last copy."""
 
 import asyncio
 import copy
@@ -15,6 +15,7 @@ from quorumlog.wire.giving_up import give_up_offset
 from tests.node.replication.damaged_logs import (
     VALUES,
     consume,
+    corrupt_batch_at,
     corrupt_offsets,
     delete_records,
     isr,
@@ -22,7 +23,6 @@ from tests.node.replication.damaged_logs import (
     place_of,
     problem,
     restart_and_scan,
-    rot,
     scenario,
     stored,
     verify,
@@ -38,7 +38,7 @@ FIELDS = (7, 11, 15, 16, 18, 26, 100)
 def test_replicas_that_are_damaged_in_different_batches_repair_each_other(offsets, byte):
     async def script(cluster):
         for node_id, offset in zip((1, 2, 3), offsets, strict=True):
-            rot(cluster[node_id], offset, byte)
+            corrupt_batch_at(cluster[node_id], offset, byte)
         assert await consume(cluster, seconds=2) == VALUES
         await write(cluster, [b"new"])
         await verify(cluster)
@@ -63,7 +63,7 @@ def test_one_range_is_pieced_together_from_two_replicas():
 
 def test_a_repair_survives_a_power_cut():
     async def script(cluster):
-        rot(cluster[2], 9)
+        corrupt_batch_at(cluster[2], 9)
         assert await consume(cluster, seconds=1) == VALUES
         disk, store = copy.deepcopy((cluster[2]._disk, cluster[2]._store))
         await cluster[2].stop()
@@ -79,11 +79,11 @@ def test_a_repair_survives_a_power_cut():
 
 
 @pytest.mark.parametrize("fetched_bytes_max", [1, 1 << 20])
-def test_a_segment_that_somebody_has_removed_is_fetched_again(fetched_bytes_max):
+def test_a_removed_segment_file_is_fetched_again(fetched_bytes_max):
     async def script(cluster):
         cluster[2].partition("t").log.segments[1].close()  # an open file would be restored without a fetch
         cluster[2]._disk.delete(cluster[2].partition("t").log.segments[1].path)
-        rot(cluster[1], 20)  # so truncating node 2 would lose a record
+        corrupt_batch_at(cluster[1], 20)  # so truncating node 2 would lose a record
         await verify(cluster)
         assert [stored(machine) for machine in cluster.values()] == [VALUES, VALUES]
 
@@ -94,10 +94,10 @@ def test_a_segment_that_somebody_has_removed_is_fetched_again(fetched_bytes_max)
         scenario(2)(script, [1, 2])
 
 
-def test_a_partition_works_around_a_batch_that_nobody_has():
+def test_a_partition_stays_usable_around_a_batch_corrupt_on_all_replicas():
     async def script(cluster):
         for machine in cluster.values():
-            rot(machine, 9)
+            corrupt_batch_at(machine, 9)
         assert await consume(cluster) == VALUES[:9]
         assert (corrupt_offsets(cluster[1]), problem(cluster[1])) == ([(9, 10)], "node 2 lacks them")
         await write(cluster, [b"new"])
@@ -113,7 +113,7 @@ def test_a_partition_works_around_a_batch_that_nobody_has():
 def test_a_range_that_is_given_up_on_one_replica_is_skipped_on_all():
     async def script(cluster):
         for machine in cluster.values():
-            rot(machine, 9)
+            corrupt_batch_at(machine, 9)
         await consume(cluster)
         assert await delete_records(cluster[1], give_up_offset(8)) is ErrorCode.offset_out_of_range
         assert not await delete_records(cluster[1], give_up_offset(9))
@@ -128,7 +128,7 @@ def test_a_repair_waits_for_the_node_that_has_the_last_copy():
     async def script(cluster):
         await cluster[2].stop()
         await write(cluster, [b"new"])  # so node 2 returns as a replica that is not complete
-        rot(cluster[1], 9)
+        corrupt_batch_at(cluster[1], 9)
         assert await consume(cluster) == VALUES[:9]
         assert problem(cluster[1]) == "node 2 does not answer, and may have them"
         await cluster[2].start()
@@ -139,7 +139,7 @@ def test_a_repair_waits_for_the_node_that_has_the_last_copy():
 
 def test_a_restart_does_not_hide_a_corrupt_range():
     async def script(cluster):
-        rot(cluster[2], 9)
+        corrupt_batch_at(cluster[2], 9)
         await consume(cluster)
         await cluster[2].stop()
         await cluster[2].start()
@@ -177,8 +177,8 @@ def test_the_only_replica_gives_up_what_its_recovery_has_found(offset):
 
 def test_a_replica_without_room_for_a_copy_is_truncated_only_when_its_leader_is_intact():
     async def script(cluster):
-        rot(cluster[2], 3)
-        rot(cluster[1], 15)
+        corrupt_batch_at(cluster[2], 3)
+        corrupt_batch_at(cluster[1], 15)
         with patch.object(cluster[2].node.range_repairs._patcher, "_has_room", lambda _: False):
             await verify(cluster)
         assert cluster[2].partition("t").log.truncations == 1
@@ -193,7 +193,7 @@ def test_among_nodes_of_an_older_version_a_damaged_leader_hands_over():
         yield
 
     async def script(cluster):
-        rot(cluster[2], 9)
+        corrupt_batch_at(cluster[2], 9)
         assert await consume(cluster) == VALUES
         assert (leader(cluster).node_id, isr(cluster), stored(cluster[2])) == (1, {1, 2}, VALUES)
 
@@ -205,7 +205,7 @@ def test_the_bucket_repairs_the_only_replica():
     async def script(cluster):
         await asyncio.sleep(10)
         assert cluster[1].partition("t").tier.end_offset > 9
-        rot(cluster[1], 9)
+        corrupt_batch_at(cluster[1], 9)
         assert await consume(cluster) == VALUES
         assert stored(cluster[1]) == VALUES
 
@@ -215,8 +215,8 @@ def test_the_bucket_repairs_the_only_replica():
 
 def test_a_compacted_replica_takes_a_copy_of_the_same_size():
     async def script(cluster):
-        rot(cluster[1], 9)
-        rot(cluster[2], 15)
+        corrupt_batch_at(cluster[1], 9)
+        corrupt_batch_at(cluster[2], 15)
         await verify(cluster)
         assert [stored(machine) for machine in cluster.values()] == [VALUES, VALUES]
         assert [machine.partition("t").log.truncations for machine in cluster.values()] == [0, 0]
@@ -230,7 +230,7 @@ def test_giving_up_on_a_compacted_topic_keeps_each_batch_that_any_replica_has(pa
         rotten = {1: (5, 6, 7), 2: (5, 6), 3: (6, 7)}
         for node_id, offsets in rotten.items():
             for offset in reversed(offsets):
-                rot(cluster[node_id], offset)
+                corrupt_batch_at(cluster[node_id], offset)
         await verify(cluster)
         for node_id, offsets in rotten.items():
             await delete_records(cluster[node_id], give_up_offset(offsets[0]))

@@ -1,4 +1,4 @@
-"""What a follower acknowledges, and when."""
+"""Tests of which replicated records a follower acknowledges, and when."""
 
 import asyncio
 from unittest.mock import patch
@@ -10,8 +10,8 @@ from tests.node.replication.stream_harness import FOLLOWER, LEADER, ReplicaStrea
 
 
 @pytest.mark.parametrize("fsync", [True, False])
-def test_a_commit_waits_for_no_ping(fsync: bool) -> None:
-    """Without fsync, no flush round follows an append."""
+def test_a_commit_does_not_wait_for_a_ping(fsync: bool) -> None:
+    """A follower acknowledges an append without a ping, even if fsync is off and no flush round follows."""
 
     async def commit(stage: ReplicaStreamHarness) -> None:
         end = stage.append(b"x")
@@ -25,7 +25,7 @@ def test_a_commit_waits_for_no_ping(fsync: bool) -> None:
     play(script, fsync=fsync, ping_s=3600.0)
 
 
-def test_a_quiet_partition_costs_its_leader_nothing() -> None:
+def test_an_idle_partition_stays_in_sync_without_acknowledgments() -> None:
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
         end = stage.append(b"x")
@@ -40,7 +40,10 @@ def test_a_quiet_partition_costs_its_leader_nothing() -> None:
 
 
 def test_the_messages_behind_a_refused_one_leave_no_gap() -> None:
-    """They are on their way already, and below the high watermark their gap looks like that of a compaction."""
+    """After a follower rejects a corrupt message, the messages already in flight leave no gap in its log.
+
+    Below the high watermark, such a gap would look like the result of compaction.
+    """
     encode, spoiled = sender.encode_leader_message, []
 
     def spoil_the_first_records(message, records):

@@ -1,4 +1,4 @@
-"""Somebody removes or replaces the segment that a running node writes."""
+"""Tests of a running node whose active segment file is removed, replaced or emptied by another process."""
 
 import asyncio
 
@@ -18,7 +18,7 @@ HARMS = {
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("noticed_at", ["checkpoint", "stop"])
 @pytest.mark.parametrize("journal_bytes", ["0", "4194304"])
-def test_it_is_restored_from_the_open_file(harm, noticed_at, journal_bytes, caplog):
+def test_the_active_segment_is_restored_from_the_open_file(harm, noticed_at, journal_bytes, caplog):
     async def script(cluster):
         machine = cluster[2]
         log = machine.partition("t").log

@@ -1,4 +1,4 @@
-"""What a node makes of the cluster image."""
+"""Tests of how a node opens, repairs and deletes its replicas when the cluster image changes."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,9 +23,11 @@ from tests.partitions.stage import batch_of
 T = TypeVar("T")
 
 
-def test_a_restarted_node_does_not_lead_by_what_was_true_of_the_process_before_it() -> None:
-    """The log of metadata is replayed at the start, and says that this node leads: its old process did. Going on in the same
-    epoch, without what that process had not synced, would give followers two different records at one offset."""
+def test_a_restarted_node_does_not_resume_the_leadership_of_its_old_process() -> None:
+    """A restarted node ignores replayed metadata that names its previous process as the leader.
+
+    Leading in the same epoch without that process's unsynced records would give followers two different records at one offset.
+    """
 
     async def run() -> None:
         replicas = make_replicas()
@@ -39,8 +41,8 @@ def test_a_restarted_node_does_not_lead_by_what_was_true_of_the_process_before_i
     asyncio.run(run())
 
 
-def test_a_damaged_replica_is_not_cut_while_it_may_still_be_elected() -> None:
-    """An eligible replica counts as complete: cut, then elected, it would lose what is committed."""
+def test_a_damaged_replica_is_not_truncated_while_it_is_eligible_to_lead() -> None:
+    """A damaged replica in the ELR is not truncated, because its election would then lose committed records."""
 
     async def run() -> None:
         replicas = make_replicas()
@@ -61,8 +63,8 @@ def test_a_damaged_replica_is_not_cut_while_it_may_still_be_elected() -> None:
     asyncio.run(run())
 
 
-def test_damage_of_a_replica_that_does_not_count_is_repaired_at_once() -> None:
-    """It is out of the ISR already, so no news from the controller would come to begin the repair."""
+def test_a_damaged_replica_outside_the_isr_is_repaired_at_once() -> None:
+    """A damaged replica that is already outside the ISR is repaired without waiting for a metadata change."""
 
     async def run() -> None:
         replicas, asked = make_replicas(), list[Partition]()
@@ -86,8 +88,8 @@ def test_damage_of_a_replica_that_does_not_count_is_repaired_at_once() -> None:
     asyncio.run(run())
 
 
-def test_logs_of_partitions_that_are_not_ours_are_set_aside_and_kept() -> None:
-    """A topic that was deleted while the node was down leaves its log behind; it is moved away, once the image is current."""
+def test_logs_of_unassigned_partitions_are_moved_to_the_stray_directory() -> None:
+    """The log of a topic that was deleted while the node was down is moved to `stray/` once the image is current."""
 
     async def run() -> None:
         replicas = make_replicas()
@@ -114,7 +116,7 @@ def test_logs_of_partitions_that_are_not_ours_are_set_aside_and_kept() -> None:
 
 
 class HeldWorker:
-    """Does its work when it is let go on."""
+    """A worker that runs each job only after the test releases the `may_go_on` semaphore."""
 
     def __init__(self) -> None:
         self.may_go_on = asyncio.Semaphore(0)
@@ -124,20 +126,22 @@ class HeldWorker:
         return work()
 
     def close(self) -> None:
-        """It holds nothing."""
+        """Do nothing, because this worker has no resources to release."""
 
 
 async def append_and_sync(replicas: Replicas) -> None:
-    """Afterwards the sync of the record has begun, if no other one is running."""
+    """Append one record, and let its fsync begin unless another fsync is running."""
     partition = replicas.partitions[TP]
     appended = inspect_and_append(partition, batch_of([b"a"]), acks=1, now=0.0, wall_ms=0)
     replicas.effects.perform(partition, [appended])
     await asyncio.sleep(0)
 
 
-def test_what_is_deleted_during_its_sync_is_not_synced_again() -> None:
-    """Records came during the sync, then the topic was deleted: another round for them would be in the middle of its work when
-    the files go."""
+def test_a_partition_deleted_during_its_fsync_is_not_synced_again() -> None:
+    """A partition that is written and then deleted during an fsync gets no further flush round.
+
+    That round would still be running when the files are deleted.
+    """
 
     async def run() -> None:
         worker, fatal = HeldWorker(), list[BaseException]()
@@ -156,9 +160,8 @@ def test_what_is_deleted_during_its_sync_is_not_synced_again() -> None:
     asyncio.run(run())
 
 
-def test_what_is_being_deleted_is_not_set_aside() -> None:
-    """A node starts, and learns that a topic was deleted while a sync of its log is running. The sync still needs the files where
-    they are."""
+def test_a_log_that_is_being_deleted_is_not_set_aside() -> None:
+    """The log of a deleted topic is not moved to `stray/` while a running fsync still needs its files."""
 
     async def run() -> None:
         worker, fatal = HeldWorker(), list[BaseException]()
@@ -178,20 +181,21 @@ def test_what_is_being_deleted_is_not_set_aside() -> None:
 
 
 def moved_away(image: Image) -> Image:
-    """Node 2 has it now."""
+    """Return a copy of `image` in which node 2 is the partition's only replica."""
     state = replace(image.topics["orders"].partitions[0], replicas=(2,), isr=(2,), leader=2, leader_epoch=7, partition_epoch=7)
     return replace(image, index=7, topics=PersistentMap({"orders": Topic("orders", TOPIC_ID, PersistentMap({0: state}))}))
 
 
 def moved_back(image: Image) -> Image:
-    """Node 1 follows node 2."""
+    """Return a copy of `image` in which node 1 is a replica again, as a follower of node 2."""
     state = replace(image.topics["orders"].partitions[0], replicas=(2, 1), partition_epoch=8)
     return replace(image, index=8, topics=PersistentMap({"orders": Topic("orders", TOPIC_ID, PersistentMap({0: state}))}))
 
 
-def test_what_is_moved_away_and_back_begins_anew() -> None:
-    """Files go when no sync holds them any more. Until then the partition is not opened again, or it would lose what it has just
-    begun with; afterwards it is there, empty, though no further image came.
+def test_a_replica_that_is_moved_away_and_back_starts_empty() -> None:
+    """A replica that is moved away and back during an fsync is reopened empty after its old files are deleted.
+
+    If it were opened earlier, the deletion would remove its new files. The reopening needs no further image.
     """
 
     async def run() -> None:
@@ -218,8 +222,8 @@ def test_what_is_moved_away_and_back_begins_anew() -> None:
     asyncio.run(run())
 
 
-def test_a_leader_that_leads_on_in_a_new_epoch_keeps_its_waiters() -> None:
-    """A replica was moved away: the records are where they were, and go on to be committed."""
+def test_pending_commits_survive_a_new_epoch_of_the_same_leader() -> None:
+    """A pending write is still committed if the removal of a follower starts a new epoch with the same leader."""
 
     async def run() -> None:
         replicas = make_replicas()

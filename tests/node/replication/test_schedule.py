@@ -1,4 +1,4 @@
-"""Work that was postponed on idle partitions is done in time, on leaders and on followers."""
+"""Tests that postponed maintenance of idle partitions runs on time, on leaders and on followers."""
 
 import asyncio
 
@@ -6,13 +6,13 @@ import pytest
 
 from quorumlog.node.replication.schedule import REVIEW_MS, PartitionSchedule
 from quorumlog.wire.records.record import Record
-from tests.node.cluster import TOPIC, Cluster, on_nodes, skip
+from tests.node.cluster import TOPIC, VirtualTimeCluster, on_nodes, skip
 
 MINUTE = "60000"
 COMPACT = {"cleanup.policy": "compact"}
 
 
-async def write(cluster: Cluster, **how: int) -> None:
+async def write(cluster: VirtualTimeCluster, **how: int) -> None:
     records = [
         Record(timestamp=cluster[1].clock.wall_ms(), key=b"k", value=b"v", headers=(("event-id", b"%d" % n),)) for n in (1, 2)
     ]
@@ -36,9 +36,9 @@ async def write(cluster: Cluster, **how: int) -> None:
         ({"quorumlog.dedup.window.ms": MINUTE}, lambda one: one.dedup.ids.floor == 2),
     ],
 )
-def test_time_alone_makes_work_due(settings, is_done, flush_policy) -> None:
+def test_time_based_maintenance_runs_on_an_idle_partition(settings, is_done, flush_policy) -> None:
     @on_nodes(2, flush_policy=flush_policy, log_cleaner_backoff_ms="1000")
-    async def scenario(cluster: Cluster) -> None:
+    async def scenario(cluster: VirtualTimeCluster) -> None:
         await cluster.create("t", [1, 2], settings=settings)
         await asyncio.sleep(3)
         await write(cluster)
@@ -50,7 +50,7 @@ def test_time_alone_makes_work_due(settings, is_done, flush_policy) -> None:
 
 
 @on_nodes(2)
-async def test_an_idle_producer_is_forgotten(cluster: Cluster) -> None:
+async def test_an_idle_producer_is_forgotten(cluster: VirtualTimeCluster) -> None:
     await cluster.create("t", [1, 2])
     await write(cluster, producer_id=5, producer_epoch=0, base_sequence=0)
     for time_ms, count in (86_400_000 - 60_000, 1), (60_000, 0):
@@ -59,7 +59,7 @@ async def test_an_idle_producer_is_forgotten(cluster: Cluster) -> None:
 
 
 @on_nodes(2)
-async def test_a_partition_is_due_after_new_settings_and_at_each_review_until_it_leaves(cluster: Cluster) -> None:
+async def test_a_partition_is_due_after_new_settings_and_at_each_review_until_it_leaves(cluster: VirtualTimeCluster) -> None:
     await cluster.create("t", [1, 2])
     schedule, partition = PartitionSchedule(cluster[2].node.changes), cluster[2].partition("t")
     assert schedule.due() == [partition]

@@ -1,4 +1,4 @@
-"""The scrubber on virtual time: its rate, and what follows when it finds damage."""
+"""Tests of the scrubber's rate limit and its handling of corrupt batches, on virtual time."""
 
 import asyncio
 import random
@@ -16,7 +16,7 @@ INTERVAL_S = 10.0
 
 
 class ScrubberHarness:
-    """One partition, as `Replicas` would hold it, and the scrubber."""
+    """A running scrubber with one partition, for which this class acts as a fake `Replicas`."""
 
     def __init__(self, *, bytes_per_s: float = 1e9, interval_s: float = INTERVAL_S) -> None:
         self.host = Host()
@@ -41,7 +41,7 @@ class ScrubberHarness:
         self.scrubber.start()
 
     def subscribe(self, _scrubber: Scrubber) -> None:
-        """The settings do not change here."""
+        """Ignore the subscription, because this harness sends no notifications of changed settings."""
 
     def perform(self, partition: Partition) -> None:
         self.performed.append(partition)
@@ -60,45 +60,45 @@ class ScrubberHarness:
 
 
 def test_an_invalid_batch_is_noted_for_the_repair() -> None:
-    """What follows of it is what follows when a reader finds it."""
+    """A corrupt batch that the scrubber finds is recorded as a failed read, as if a consumer had found it."""
 
     async def drive() -> None:
-        stage = ScrubberHarness()
-        stage.rot()
+        harness = ScrubberHarness()
+        harness.rot()
         await asyncio.sleep(INTERVAL_S)
-        assert stage.performed == [stage.partition]
-        assert list(stage.partition.status.failed_reads) == [stage.partition.log.segments[1].base_offset]
-        assert stage.scrubber.damaged == 1
-        await stage.close()
+        assert harness.performed == [harness.partition]
+        assert list(harness.partition.status.failed_reads) == [harness.partition.log.segments[1].base_offset]
+        assert harness.scrubber.damaged == 1
+        await harness.close()
 
     run(drive())
 
 
 def test_the_rate_is_limited() -> None:
-    """A stop does not wait until the segment is read."""
+    """The scrubber reads at a limited rate, and closing it does not wait until the segment has been read."""
 
     async def drive() -> None:
-        stage = ScrubberHarness(bytes_per_s=100.0)
+        harness = ScrubberHarness(bytes_per_s=100.0)
         await asyncio.sleep(INTERVAL_S)
-        assert 0 < stage.scrubber.bytes_read < stage.size
-        assert 0 < stage.scrubber.left_bytes() <= stage.size
+        assert 0 < harness.scrubber.bytes_read < harness.size
+        assert 0 < harness.scrubber.left_bytes() <= harness.size
         async with asyncio.timeout(0.1):
-            await stage.close()
+            await harness.close()
 
     run(drive())
 
 
 def test_a_requested_check_continues_behind_a_corrupt_segment() -> None:
     async def drive() -> None:
-        stage = ScrubberHarness(interval_s=0)
-        partition = stage.partition
-        stage.rot()
-        stage.host.disk.corrupt(partition.log.segments[3].path, 70)
+        harness = ScrubberHarness(interval_s=0)
+        partition = harness.partition
+        harness.rot()
+        harness.host.disk.corrupt(partition.log.segments[3].path, 70)
         partition.apply_config(replace(partition.config, quorumlog_scrub_request=1))
-        stage.scrubber.on_settings_changed()
+        harness.scrubber.on_settings_changed()
         await asyncio.sleep(1)
         assert partition.scrubbing.damaged == 2
         assert not partition.scrubbing.is_requested
-        await stage.close()
+        await harness.close()
 
     run(drive())

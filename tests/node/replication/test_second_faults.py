@@ -1,4 +1,7 @@
-"""A second fault meets a corrupt range: a crash, another history, a lost marker, a bad sector, or a coordinator that loads."""
+"""Tests of a corrupt range combined with a second fault.
+
+The faults include a crash, a diverged log, a lost transaction marker, a bad sector, and a coordinator that is loading.
+"""
 
 import asyncio
 import errno
@@ -25,12 +28,12 @@ from tests.node.replication import stale_disks
 from tests.node.replication.damaged_logs import (
     VALUES,
     consume,
+    corrupt_batch_at,
     corrupt_offsets,
     delete_records,
     place_of,
     problem,
     restart_and_scan,
-    rot,
     scenario,
     stored,
     verify,
@@ -45,7 +48,7 @@ def test_a_torn_tail_does_not_cost_the_batches_behind_an_earlier_corrupt_range()
         machine.partition("t").log.allow_gaps()
         path = machine.partition("t").log.active.path
         await asyncio.sleep(30)  # for a snapshot, so that recovery reads only the end
-        rot(machine, 2)
+        corrupt_batch_at(machine, 2)
         await stale_disks.kill(cluster, 2)
         machine._disk._files[path].live.extend(b"\x55" * 300)
         await machine.start()
@@ -84,7 +87,7 @@ def test_a_removed_file_is_restored_from_the_process_that_has_it_open():
 
 
 async def crash_before_a_checkpoint(cluster, rotten, byte=100):
-    """Kills these nodes, damages an offset of each, and starts them with a checkpoint from before all records."""
+    """Kill the nodes in `rotten`, corrupt one offset on each, and restart them with a checkpoint at offset 0."""
     places = {node_id: place_of(cluster[node_id], offset, byte) for node_id, offset in rotten.items()}
     keys = cluster[2].partition("t").log.keys
     await stale_disks.kill(cluster, *rotten)
@@ -130,7 +133,7 @@ def test_replicas_whose_stores_were_rebuilt_repair_zeroed_batches():
 def test_a_damaged_object_does_not_hold_up_the_repair():
     async def script(cluster):
         await asyncio.sleep(10)
-        rot(cluster[1], 9)
+        corrupt_batch_at(cluster[1], 9)
         never_arrives = Batches([], 0, 9, CacheMiss.arriving("object", lambda: asyncio.sleep(0.1))), ()
         with patch.object(range_server, "read_remote", return_value=never_arrives):
             await consume(cluster)
@@ -140,7 +143,7 @@ def test_a_damaged_object_does_not_hold_up_the_repair():
     play(script, [1], {"remote.storage.enable": "true", "local.retention.ms": "-1"})
 
 
-def test_the_batches_behind_a_torn_tail_that_nobody_can_fill_are_set_aside():
+def test_the_batches_after_an_unrepairable_torn_tail_are_set_aside():
     async def script(cluster):
         await crash_before_a_checkpoint(cluster, {2: 5})
         assert await consume(cluster) == VALUES[:5]
@@ -152,7 +155,7 @@ def test_the_batches_behind_a_torn_tail_that_nobody_can_fill_are_set_aside():
     scenario(2)(script, [2])
 
 
-def test_a_leader_epoch_that_has_not_begun_is_not_believed():
+def test_a_batch_with_a_future_leader_epoch_is_treated_as_damage():
     async def script(cluster):
         place = place_of(cluster[2], 23, 13)
         await stale_disks.kill(cluster, 2)
@@ -184,7 +187,7 @@ def test_bytes_that_are_valid_again_are_not_given_up():
 def test_a_range_is_still_reported_after_a_truncation_behind_it():
     async def script(cluster):
         for machine in cluster.values():
-            rot(machine, 2)
+            corrupt_batch_at(machine, 2)
         await consume(cluster)
         follower = cluster[2].partition("t")
         follower.status.note_damage(Damage(22, "it overlaps"))
@@ -196,7 +199,7 @@ def test_a_range_is_still_reported_after_a_truncation_behind_it():
     scenario(2)(script, [1, 2])
 
 
-def test_a_consumer_behind_the_damage_of_a_recovery_is_not_told_to_reset_its_offset():
+def test_a_read_beyond_damage_found_by_recovery_gets_a_storage_error():
     async def script(cluster):
         await restart_and_scan(cluster, {2: 3})
         await asyncio.sleep(5)
@@ -253,7 +256,7 @@ def test_a_marker_that_is_given_up_is_written_again(is_commit, is_found_by_recov
         if is_found_by_recovery:
             await restart_and_scan(cluster, {2: marker_offset}, byte=byte)
         else:
-            rot(machine, marker_offset, byte)
+            corrupt_batch_at(machine, marker_offset, byte)
         await consume(cluster)
         assert not await delete_records(machine, give_up_offset(marker_offset))
         await asyncio.sleep(2)
@@ -271,7 +274,7 @@ def test_a_batch_in_a_value_does_not_replace_the_batch_that_contains_it():
         value = prefix + inner[len(prefix) :]
         assert not await cluster[1].produce("t", [Record(timestamp=1, value=value)])
         await write(cluster, [b"last"])
-        rot(cluster[1], len(VALUES), 16)
+        corrupt_batch_at(cluster[1], len(VALUES), 16)
         assert await consume(cluster) == [*VALUES, value, b"last"] == stored(cluster[1])
 
     scenario(2)(script, [1, 2])

@@ -1,4 +1,4 @@
-"""What is derived from a log is saved a while after the log was written, however little that was."""
+"""Tests of `DerivedSaver`, which saves the state derived from a log some time after any write to the log."""
 
 import asyncio
 from types import SimpleNamespace
@@ -27,7 +27,7 @@ class FakePartition:
 
 
 def test_a_partition_is_saved_a_while_after_it_was_written() -> None:
-    """Once, however often it was, and again after the next write."""
+    """Many writes to a partition cause one delayed save, and a later write causes another save."""
 
     async def script() -> None:
         partition: Any = FakePartition()
@@ -45,8 +45,8 @@ def test_a_partition_is_saved_a_while_after_it_was_written() -> None:
     run(script())
 
 
-def test_many_are_saved_in_turns() -> None:
-    """So that nobody waits for all of them."""
+def test_many_partitions_are_saved_a_few_at_a_time() -> None:
+    """At most `AT_ONCE_MAX` partitions are saved at a time, so that other tasks need not wait for all saves."""
 
     async def script() -> None:
         partitions: list[Any] = [FakePartition() for _ in range(3 * AT_ONCE_MAX)]
@@ -62,8 +62,8 @@ def test_many_are_saved_in_turns() -> None:
     run(script())
 
 
-def test_who_is_forgotten_is_not_saved() -> None:
-    """It may be gone by then."""
+def test_a_forgotten_partition_is_not_saved() -> None:
+    """A partition that was removed from the saver is not saved, because it may no longer exist."""
 
     async def script() -> None:
         partition: Any = FakePartition()
@@ -77,8 +77,8 @@ def test_who_is_forgotten_is_not_saved() -> None:
     run(script())
 
 
-def test_a_store_that_fails_is_told() -> None:
-    """The node stops then, as wherever its storage fails."""
+def test_a_storage_error_during_a_save_is_fatal() -> None:
+    """A storage error during a save is reported as fatal, so that the node stops."""
 
     async def script() -> None:
         told: list[BaseException] = []

@@ -1,4 +1,4 @@
-"""Two nodes replicate over a stream in memory, with their real logs; and what either does when the other talks nonsense."""
+"""Tests of replication between two nodes over an in-memory stream, including invalid messages from either node."""
 
 import asyncio
 import random
@@ -39,7 +39,7 @@ from tests.partitions.stage import send
 
 
 def test_records_reach_the_follower_and_are_committed() -> None:
-    """Both logs are the same bytes, both know what is committed, however many messages it took."""
+    """After many replication messages, leader and follower have identical logs and the same high watermark."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
@@ -53,7 +53,7 @@ def test_records_reach_the_follower_and_are_committed() -> None:
 
 
 def test_nothing_is_committed_while_the_link_is_cut() -> None:
-    """When it is healed, or the stream comes anew, the rest follows from where it stood."""
+    """The high watermark stalls while the link is down, and replication resumes on a new stream afterwards."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
@@ -71,8 +71,8 @@ def test_nothing_is_committed_while_the_link_is_cut() -> None:
     play(script)
 
 
-def test_the_new_leader_has_the_last_word() -> None:
-    """What the old one wrote alone is cut, and both go on with the new one's log."""
+def test_the_old_leader_truncates_its_unreplicated_records() -> None:
+    """After a failover, the old leader truncates its unreplicated records and copies the new leader's log."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
@@ -96,14 +96,17 @@ def test_the_new_leader_has_the_last_word() -> None:
 
 
 async def refused_twice(stage: ReplicaStreamHarness) -> None:
-    """The follower has asked its leader whether it may cut its log, and asked again."""
+    """Wait until the leader has twice refused the follower's request to truncate its log."""
     follower = stage.follower
     receiver = follower.follower_side._receiver_of[follower.partition]
     await stage.until(lambda: receiver._refusals.get(follower.partition, 0) >= 2)
 
 
-def test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage() -> None:
-    """The controller may be adding it to the ISR, by what it told before; then it has to have what is committed."""
+def test_a_damaged_replica_is_not_truncated_while_proposed_for_the_isr() -> None:
+    """A damaged follower does not truncate its log while it is proposed for the ISR.
+
+    If the controller accepts the proposal, the follower must have all committed records.
+    """
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)))
@@ -124,8 +127,11 @@ def test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage() -> None:
     play(script)
 
 
-def test_a_replica_is_not_cut_while_its_leader_knows_it_as_eligible() -> None:
-    """Its own image may be older, from before it was in sync for a while."""
+def test_a_damaged_replica_is_not_truncated_while_its_leader_sees_it_in_the_elr() -> None:
+    """A damaged follower does not truncate its log while the leader's metadata lists it as eligible to lead.
+
+    The follower's own metadata may be older, from before a period in the ISR.
+    """
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,), elr=(FOLLOWER,)), LEADER)
@@ -143,12 +149,12 @@ def test_a_replica_is_not_cut_while_its_leader_knows_it_as_eligible() -> None:
     play(script)
 
 
-# --- what is little goes together
+# --- small batches share a message
 
 
 @pytest.mark.parametrize("is_acknowledged", [True, False])
-def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledged: bool) -> None:
-    """What comes after the first record goes in one message: with the acknowledgment, or soon enough without."""
+def test_small_batches_linger_until_the_follower_acknowledges(is_acknowledged: bool) -> None:
+    """Small batches after the first are sent in one message, on the follower's acknowledgment or after a delay."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
@@ -156,7 +162,7 @@ def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledge
         await stream.send([begin()])
         first = stage.append(b"first")
         while not (sent := sections_of(await stream.receive())[0].size):
-            pass  # marks alone
+            pass  # a message with only watermarks
         for _ in range(5):
             stage.append(b"company")
             await asyncio.sleep(0)
@@ -218,8 +224,8 @@ def test_the_high_watermark_of_a_busy_partition_skips_a_message_of_another_and_a
     play(script, min_insync=1)
 
 
-def test_much_waits_for_nobody() -> None:
-    """Bulk goes while the follower still syncs what came before."""
+def test_large_batches_are_sent_without_lingering() -> None:
+    """The leader sends large batches at once, even if the follower has not acknowledged the earlier ones."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
@@ -241,8 +247,8 @@ def test_much_waits_for_nobody() -> None:
 
 def begin(**how: Any) -> bytes:
     message = FollowerMessage()
-    told = {"handle": 5, "topic_id": TOPIC_ID.bytes, "partition": 0, "leader_epoch": 0, "fetch_offset": 0, "last_epoch": -1}
-    message.begins.add(**(told | how))
+    defaults = {"handle": 5, "topic_id": TOPIC_ID.bytes, "partition": 0, "leader_epoch": 0, "fetch_offset": 0, "last_epoch": -1}
+    message.begins.add(**(defaults | how))
     return message.SerializeToString()
 
 
@@ -265,8 +271,8 @@ def sections_of(data: bytes) -> list[Any]:
         ({"flushed_offset": -5}, ErrorCode.invalid_request),
     ],
 )
-def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorCode) -> None:
-    """By its handle, with a code; the stream goes on, and a right one is served on it."""
+def test_an_invalid_begin_request_is_refused(how: dict[str, Any], code: ErrorCode) -> None:
+    """An invalid request to begin replication gets an error code, and the stream still serves a valid request."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
@@ -284,7 +290,7 @@ def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorC
 
 
 def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
-    """All in one message could be more than a node accepts."""
+    """The leader sends large producer snapshots in separate messages, because one message could exceed the limit."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)), LEADER)
@@ -304,8 +310,8 @@ def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
     play(script, min_insync=1)
 
 
-def test_strange_bytes_of_a_follower_end_its_stream() -> None:
-    """Only that one; what it acknowledges of what it does not follow counts for nothing."""
+def test_garbage_from_a_follower_closes_its_stream() -> None:
+    """The leader closes a stream that sends garbage, and ignores acknowledgments for unknown handles."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
@@ -337,9 +343,9 @@ def section(**how: Any) -> bytes:
     message = LeaderMessage()
     records: bytes = how.pop("records", b"")
     refusal = how.pop("diverging", None)
-    one = message.sections.add(**({"handle": 0, "leader_epoch": 0, "size": len(records)} | how))
+    added = message.sections.add(**({"handle": 0, "leader_epoch": 0, "size": len(records)} | how))
     if refusal is not None:
-        one.diverging.epoch, one.diverging.end_offset = refusal
+        added.diverging.epoch, added.diverging.end_offset = refusal
     header: bytes = message.SerializeToString()
     return struct.pack(">I", len(header)) + header + records
 
@@ -363,8 +369,8 @@ NONSENSE = {
 }
 
 
-def test_every_beginning_has_a_handle_of_its_own() -> None:
-    """What the leader sent for the last one may still come: under the same handle it would be taken for this one's."""
+def test_each_begin_request_has_a_new_handle() -> None:
+    """A follower uses a new handle each time it begins to follow, so that it can recognize stale messages."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of())
@@ -381,13 +387,13 @@ def test_every_beginning_has_a_handle_of_its_own() -> None:
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
-    """The follower asks again, and takes what is sound when it comes."""
+def test_an_invalid_leader_message_does_not_change_the_follower(nonsense: str) -> None:
+    """An invalid message from the leader leaves the follower's log unchanged, and replication resumes afterwards."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         asked: list[bytes] = []
 
-        async def babble(stream: PeerStream) -> None:
+        async def serve_invalid_message(stream: PeerStream) -> None:
             asked.append(await stream.receive())
             await stream.send([NONSENSE[nonsense]])
             refusal = Section(handle=0, leader_epoch=stage.follower.partition.leader_epoch, error_code=6)
@@ -397,7 +403,7 @@ def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
 
         leaders_peers = stage.network.find(LEADER)
         assert leaders_peers is not None
-        leaders_peers.serve_stream(SERVICE, babble)
+        leaders_peers.serve_stream(SERVICE, serve_invalid_message)
         stage.show(image_of(), FOLLOWER)
         await stage.until(lambda: len(asked) >= 2)
         held = stage.follower.partition
@@ -414,7 +420,10 @@ def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
 
 @pytest.mark.parametrize(("size", "in_thread"), [(10, 0), (1 << 20, 1)])
 def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, in_thread: int) -> None:
-    """Later batches wait behind it, and nothing is decompressed a second time."""
+    """A follower extracts the event ids of a large batch in a worker thread.
+
+    Later batches wait for that batch, and no batch is decompressed twice.
+    """
 
     def event(name: bytes, size: int) -> bytes:
         return build_batch([Record(value=bytes(size), headers=(("event-id", name),))], compression=Compression.GZIP)
@@ -455,7 +464,7 @@ def test_many_partitions_begin_in_several_messages() -> None:
 
 
 async def cold_backlog(stage: ReplicaStreamHarness) -> int:
-    """The leader has records that only its slow disk holds, and the follower begins. Returns the end of the log."""
+    """Start the follower while the leader's records are only on a slow disk, and return the log end offset."""
     stage.show(image_of(isr=(LEADER,)), LEADER)
     for _ in range(30):
         end = stage.append(b"x" * 500, acks=1)

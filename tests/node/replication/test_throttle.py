@@ -1,4 +1,4 @@
-"""Copies to replicas that are not in sync keep to the rate that brokers and topics are given; measured on virtual time."""
+"""Tests of the replication throttle for replicas outside the ISR, measured in virtual time."""
 
 import asyncio
 import random
@@ -42,11 +42,11 @@ class InlineWorker:
         return work()
 
     def close(self) -> None:
-        """It holds nothing."""
+        """Do nothing, because this worker has no resources."""
 
 
 class Node:
-    """The part of a node that replicates."""
+    """The replication components of one node, on a simulated disk and network."""
 
     def __init__(self, network: SimNetwork, node_id: int) -> None:
         rng, clock = random.Random(node_id), LoopClock()
@@ -70,7 +70,7 @@ class Node:
 
 
 class ReplicationThrottleHarness:
-    """Node 1 leads the partitions of one topic, node 2 has to copy them; both obey these settings."""
+    """A leader and a follower that replicate the partitions of one topic under throttle settings."""
 
     def __init__(self, *, partitions: int = 1, in_sync: bool = False) -> None:
         network = SimNetwork()
@@ -91,10 +91,10 @@ class ReplicationThrottleHarness:
         image = replace(
             self.image,
             broker_configs=PersistentMap(
-                {"": PersistentMap({f"{who}.replication.throttled.rate": str(rate) for who, rate in rates.items()})}
+                {"": PersistentMap({f"{side}.replication.throttled.rate": str(rate) for side, rate in rates.items()})}
             ),
             topic_configs=PersistentMap(
-                {"orders": PersistentMap({f"{who}.replication.throttled.replicas": text for who, text in listed.items()})}
+                {"orders": PersistentMap({f"{side}.replication.throttled.replicas": text for side, text in listed.items()})}
             ),
         )
         for node in nodes or (self.leader, self.follower):
@@ -109,7 +109,7 @@ class ReplicationThrottleHarness:
             self.leader.leader_side.on_appended([(partition, last)])  # it leaves a gap, so all are read from the log
 
     async def copied(self) -> float:
-        """How long it took, in virtual seconds, until the follower has everything."""
+        """Wait until the follower has all records, and return the elapsed virtual seconds."""
         begun = asyncio.get_running_loop().time()
         while not self.is_copied():  # noqa: ASYNC110 - looking takes no time here
             await asyncio.sleep(0.001)
@@ -144,13 +144,16 @@ def time_to_copy(
 
 
 @pytest.mark.parametrize(("side", "listed"), [("leader", "*"), ("leader", "0:1,5:9"), ("follower", "*"), ("follower", "0:2")])
-def test_a_copy_takes_as_long_as_its_rate_says(side: str, listed: str) -> None:
-    """Within a tenth, whichever end is limited."""
+def test_a_throttled_copy_keeps_to_its_rate(side: str, listed: str) -> None:
+    """A throttled copy keeps to its rate within 10%, whether the leader or the follower is throttled."""
     assert time_to_copy({side: RATE}, {side: listed}) == pytest.approx(EXPECTED_S, rel=0.1)
 
 
 def test_the_lower_of_both_rates_counts() -> None:
-    """As kafka-reassign-partitions sets both, and an operator changes one."""
+    """If both leader and follower are throttled, the lower rate applies.
+
+    kafka-reassign-partitions sets both rates, and an operator may then change only one.
+    """
     both = {"leader": "*", "follower": "*"}
     assert time_to_copy({"leader": 3 * RATE, "follower": RATE}, both) == pytest.approx(EXPECTED_S, rel=0.15)
     assert time_to_copy({"leader": RATE, "follower": 3 * RATE}, both) == pytest.approx(EXPECTED_S, rel=0.15)
@@ -158,7 +161,10 @@ def test_the_lower_of_both_rates_counts() -> None:
 
 @pytest.mark.parametrize("side", ["leader", "follower"])
 def test_partitions_share_the_rate(side: str) -> None:
-    """Three at once take three times as long; to the follower more is under way when it asks for a pause."""
+    """Three throttled partitions take three times as long to copy as one.
+
+    The tolerance is wider because more data is in flight when the follower requests a pause.
+    """
     assert time_to_copy({side: RATE}, {side: "*"}, partitions=3) == pytest.approx(3 * EXPECTED_S, rel=0.15)
 
 
@@ -172,19 +178,19 @@ def test_partitions_share_the_rate(side: str) -> None:
         ({}, {"leader": "*", "follower": "*"}),
     ],
 )
-def test_who_is_not_listed_is_not_held_back(rates: dict[str, int], listed: dict[str, str]) -> None:
-    """The leader's list names leaders, the follower's list followers, and a list without a rate is none."""
+def test_an_unlisted_replica_is_not_throttled(rates: dict[str, int], listed: dict[str, str]) -> None:
+    """A replica is throttled only if its side, leader or follower, both lists it and has a rate."""
     assert time_to_copy(rates, listed) < 0.1
 
 
-def test_a_member_of_the_in_sync_set_is_never_held_back() -> None:
-    """Commits wait for it."""
+def test_an_isr_member_is_never_throttled() -> None:
+    """An ISR member is never throttled, because commits wait for it."""
     assert time_to_copy({"leader": 1, "follower": 1}, {"leader": "*", "follower": "*"}, in_sync=True) < 0.1
 
 
 @pytest.mark.parametrize("side", ["leader", "follower"])
-def test_a_changed_rate_shows_soon(side: str) -> None:
-    """Nothing goes at 0 bytes a second; when the limit is taken away the rest comes within a look."""
+def test_a_changed_rate_applies_within_one_check_interval(side: str) -> None:
+    """A copy that stalls at a rate of 0 finishes within one check interval after the throttle is removed."""
 
     async def script() -> None:
         stage = ReplicationThrottleHarness()
@@ -200,8 +206,8 @@ def test_a_changed_rate_shows_soon(side: str) -> None:
     run(script())
 
 
-def test_a_bucket_saves_little_and_pays_its_debts() -> None:
-    """After an hour's rest only a short burst may go; a batch that was larger than that is paid for before the next."""
+def test_a_token_bucket_limits_bursts_and_carries_a_deficit() -> None:
+    """An idle token bucket allows only a short burst, and a larger batch delays the next one."""
     bucket = TokenBucket(1000, now=0.0)
     assert bucket.room(0.0) == 0
     assert bucket.room(3600.0) == 1000 * BURST_S

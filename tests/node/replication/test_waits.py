@@ -1,4 +1,4 @@
-"""Waiting for offsets."""
+"""Tests of `OffsetWaits` and `ReadWaits`, which wake the requests that wait for a partition."""
 
 import asyncio
 import gc
@@ -15,8 +15,8 @@ TP, OTHER = TopicPartition("t", 0), TopicPartition("t", 1)
 
 
 @given(offsets=st.lists(st.integers(0, 50), max_size=20), marks=st.lists(st.integers(0, 60), max_size=20))
-def test_exactly_those_reached_go_on(offsets: list[int], marks: list[int]) -> None:
-    """After any marks, a wait is over if and only if some mark reached its offset."""
+def test_a_wait_completes_exactly_when_its_offset_is_reached(offsets: list[int], marks: list[int]) -> None:
+    """A wait completes if and only if a released offset has reached the awaited offset."""
 
     async def run() -> None:
         waits = OffsetWaits()
@@ -29,7 +29,10 @@ def test_exactly_those_reached_go_on(offsets: list[int], marks: list[int]) -> No
 
 
 def test_a_wait_that_fails_when_nobody_waits_any_more_is_no_error() -> None:
-    """Its request was cancelled, then the ISR became too small: asyncio would log an exception that nobody retrieved."""
+    """Failing an abandoned wait does not make asyncio log an unretrieved exception.
+
+    A wait is abandoned when its request is cancelled, and fails if the ISR then becomes too small.
+    """
     logged: list[dict[str, object]] = []
 
     async def run() -> None:
@@ -44,7 +47,7 @@ def test_a_wait_that_fails_when_nobody_waits_any_more_is_no_error() -> None:
 
 
 def test_another_partition_is_left_alone() -> None:
-    """A mark of one partition says nothing about another."""
+    """Releasing an offset of one partition does not complete a wait on another partition."""
 
     async def run() -> None:
         waits = OffsetWaits()
@@ -56,7 +59,7 @@ def test_another_partition_is_left_alone() -> None:
 
 
 def test_a_failed_wait_carries_the_reason() -> None:
-    """When the leadership goes, whoever waits is told, and later marks reach nobody."""
+    """A wait that fails on a leader change raises that error, even if its offset is released later."""
 
     async def run() -> None:
         waits = OffsetWaits()
@@ -70,7 +73,7 @@ def test_a_failed_wait_carries_the_reason() -> None:
 
 
 def test_a_read_is_woken_by_any_of_its_partitions_until_it_is_removed() -> None:
-    """A fetch over two partitions hears of both, and of none when it is over."""
+    """A read that waits on two partitions is woken by either of them, and by neither after its removal."""
 
     async def run() -> None:
         waits, event = ReadWaits(), asyncio.Event()

@@ -1,4 +1,4 @@
-"""The life of the journal's file: its creation, the write-backs, and its removal."""
+"""Tests of the journal file's creation, write-backs and removal."""
 
 import asyncio
 import errno
@@ -30,7 +30,7 @@ class LateWorker(InlineWorker):
 
 
 class Node(Storage):
-    """It has just started, and has no journal yet."""
+    """The storage, flusher and write-back task of a freshly started node that has no journal file yet."""
 
     def __init__(self, *, level: int = LEVEL, journal_bytes: int = 1, free: int = 1 << 30) -> None:
         super().__init__()
@@ -65,7 +65,7 @@ class Node(Storage):
 
 
 def play(script: Callable[[Node], Awaitable[None]], **options: int) -> None:
-    """After the script, the power fails. Every record must be there."""
+    """Run the script on a new node, cut the power, and check that every record survives."""
 
     async def main() -> None:
         node = Node(**options)
@@ -95,7 +95,7 @@ def test_the_first_small_batch_creates_the_file_and_segments_are_synced_later() 
     play(script)
 
 
-def test_write_backs_keep_room_for_many_laps() -> None:
+def test_write_backs_keep_the_journal_from_filling_up() -> None:
     async def script(node: Node) -> None:
         await node.produce(100)
         assert node.watch.seen["new starts"] > 3

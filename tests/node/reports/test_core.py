@@ -1,4 +1,4 @@
-"""What a node says about itself and about the other nodes, for clients that request it by name."""
+"""Tests of the reports that a node gives about itself and other nodes when a client requests them by name."""
 
 import json
 import time
@@ -11,8 +11,8 @@ from tests.node.certificates import Authority
 from tests.node.reports.broker_reports import of_broker
 
 
-def test_a_node_names_its_version_and_the_end_of_its_certificates(tmp_path):
-    """Without TLS there is no certificate. Nothing is returned if it is not requested."""
+def test_a_node_reports_its_version_and_certificate_expiry(tmp_path):
+    """A node reports its version and, with TLS, the expiry of its certificates, but only on request."""
     pair = Authority(tmp_path).pair("server")
     plain = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
     files = {"tls_certificate_file": str(pair.certificate), "tls_key_file": str(pair.key), "http_tls": "true"}
@@ -25,7 +25,7 @@ def test_a_node_names_its_version_and_the_end_of_its_certificates(tmp_path):
         assert all(at > time.time() for at in facts["certificates"].values())
 
 
-def test_places_are_returned_by_name_only():
+def test_hosts_and_racks_are_reported_only_on_request():
     image = image_of([broker_record(1, 1, host="m1", rack="a"), 2])
     assert of_broker((), image=image) == []
     [entry] = of_broker([PLACES.name, "log.retention.ms"], image=image)

@@ -1,4 +1,4 @@
-"""The events of the cluster in the response to DescribeConfigs."""
+"""Tests of the cluster events in the DescribeConfigs response."""
 
 import json
 from types import SimpleNamespace
@@ -15,7 +15,7 @@ from tests.node.reports.broker_reports import of_broker
 
 
 def events(names, *, refuses=False):
-    """Of a node that has applied two entries, which create a topic each."""
+    """Request the named reports from a node whose event history holds the creation of two topics."""
     history, image = EventHistory(), Image("test")
     for number in (1, 2):
         old, records = image, (TopicRecord(f"t{number}", uuid(number)),)
@@ -25,7 +25,7 @@ def events(names, *, refuses=False):
 
 
 def test_a_request_continues_where_the_last_one_ended() -> None:
-    """The name of the setting contains the index."""
+    """A client pages through the events by appending the start index to the name of the requested setting."""
     (first,) = events(["quorumlog.events"])
     page = json.loads(first.value or "")
     assert [(event["topic"], event["time_ms"], event["what"]) for event in page.pop("events")] == [
@@ -43,7 +43,7 @@ def test_other_settings_have_no_events() -> None:
 
 
 def test_a_client_that_may_not_describe_the_cluster_gets_none() -> None:
-    """Events name all topics."""
+    """Reading events requires permission to describe the cluster, because events reveal all topic names."""
     with pytest.raises(ClusterError) as refused:
         events(["quorumlog.events"], refuses=True)
     assert refused.value.code is ErrorCode.cluster_authorization_failed

@@ -1,4 +1,7 @@
-"""States that are larger than the value of a setting arrive whole, and older commands can read the first entry."""
+"""Tests of reports that exceed the size of one config value.
+
+Such reports must arrive complete, and older commands must be able to read the first entry.
+"""
 
 import json
 from dataclasses import asdict

@@ -1,4 +1,4 @@
-"""`quorumlog doctor`: each problem of a stopped node's directory is found, and named with what to do."""
+"""Tests of `quorumlog doctor`, which reports the problems of a stopped node's directory and their remedies."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -11,13 +11,13 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.partition import Partition
-from tests.node.storage.examining import examined, segments
+from tests.node.storage.examining import run_doctor, segments
 from tests.partitions.stage import SETTINGS, TINY, TOPIC_ID, TP, Host, send
 
 
 @pytest.fixture
 def data_dir(tmp_path: Path) -> Path:
-    """Of a node that was stopped cleanly, with one partition of several segments."""
+    """The data directory of a cleanly stopped node, with one partition of several segments."""
     words = ["format", "--data-dir", tmp_path, "--cluster-id", "c", "--node-id", "1", "--voters", "1"]
     assert CliRunner().invoke(node_program, list(map(str, words))).exit_code == 0
     with open_storage(str(tmp_path)) as (disk, store):
@@ -30,8 +30,8 @@ def data_dir(tmp_path: Path) -> Path:
 
 
 def test_a_sound_directory_has_no_findings(data_dir: Path) -> None:
-    """After a clean stop files and store agree, and the summary says what is there."""
-    verdict = examined(data_dir)
+    """After a clean stop, `doctor` finds no problem and counts the partitions, segments and batches."""
+    verdict = run_doctor(data_dir)
     assert verdict["findings"] == []
     assert (verdict["node_id"], verdict["cluster_id"], verdict["partitions"]) == (1, "c", 1)
     assert verdict["segments"] == len(segments(data_dir)) > 2
@@ -45,7 +45,7 @@ def flip(data_dir: Path) -> None:
     path.write_bytes(data)
 
 
-def forget_epoch_byte(data_dir: Path) -> None:
+def corrupt_leader_epoch(data_dir: Path) -> None:
     path = segments(data_dir)[1]
     data = bytearray(path.read_bytes())
     data[15] ^= 2  # a leader epoch, which no CRC covers
@@ -67,7 +67,7 @@ def remove_directory(data_dir: Path) -> None:
     next((data_dir / "logs").iterdir()).rmdir()
 
 
-def mislead_index(data_dir: Path) -> None:
+def corrupt_index(data_dir: Path) -> None:
     with open_storage(str(data_dir)) as (_, store):
         keys = Keys(TOPIC_ID, 0)
         key, value = next(iter(store.scan(keys.index(0), keys.end_of(b"i"))))
@@ -86,32 +86,32 @@ def _with_first_position(value: bytes) -> bytes:
     ("damage", "problem", "advice"),
     [
         (flip, "CRC-32C", "partitions verify"),
-        (forget_epoch_byte, "epoch", "partitions verify"),
+        (corrupt_leader_epoch, "epoch", "partitions verify"),
         (cut, "is cut after", "partitions verify"),
         (remove(0), "the first segment begins at offset", "partitions verify"),
         (remove(1), "the next segment begins at offset", "partitions verify"),
         (remove(-1), "and was synced up to 60", "partitions verify"),
         (remove_directory, "is gone", "partitions verify"),
-        (mislead_index, "1 index entries lead to no batch", "rebuild"),
+        (corrupt_index, "1 index entries lead to no batch", "rebuild"),
     ],
 )
 def test_each_problem_is_named_with_what_to_do(data_dir: Path, damage: Callable[[Path], None], problem: str, advice: str) -> None:
-    """Damage of files, lost files, and a store that says something else."""
+    """`doctor` reports corrupt segments, missing files and a wrong index, each with a remedy."""
     damage(data_dir)
-    findings = examined(data_dir)["findings"]
+    findings = run_doctor(data_dir)["findings"]
     assert problem in findings[0]["problem"], findings
     assert advice in findings[0]["advice"]
 
 
-def test_a_quick_look_finds_files_of_another_size(data_dir: Path) -> None:
-    """Without reading any record."""
-    assert examined(data_dir, "--quick")["findings"] == []
+def test_the_quick_check_finds_a_segment_of_the_wrong_size(data_dir: Path) -> None:
+    """`doctor --quick`, which reads no records, detects a segment file of the wrong size."""
+    assert run_doctor(data_dir, "--quick")["findings"] == []
     segments(data_dir)[1].write_bytes(b"")
-    assert "has 0 bytes" in examined(data_dir, "--quick")["findings"][0]["problem"]
+    assert "has 0 bytes" in run_doctor(data_dir, "--quick")["findings"][0]["problem"]
 
 
 def test_other_directories_are_left_as_they_are(tmp_path: Path) -> None:
-    """No store is created in a directory that was named by mistake."""
+    """`doctor` rejects a directory that is not a data directory, and creates no files in it."""
     result = CliRunner().invoke(node_program, ["doctor", str(tmp_path)])
     assert result.exit_code == 1
     assert "is not the data directory of a node" in result.output

@@ -1,4 +1,4 @@
-"""The commands for a stopped node, after a power cut that has left records only in the journal."""
+"""Tests of the offline commands after a power cut that has left some records only in the journal."""
 
 import json
 from pathlib import Path
@@ -11,12 +11,12 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.storage.opening import open_storage
 from tests.partitions.journal.stage import Storage
 
-from .examining import examined, segments
+from .examining import run_doctor, segments
 
 
 @pytest.fixture
 def data_dir(tmp_path: Path) -> Path:
-    """The first of two logs lacks two of its three records."""
+    """A data directory with two logs, of which the first has two of its three records only in the journal."""
     storage = Storage(logs=2)
     storage.commit(b"a", b"b")
     storage.logs[1].log.active.file.sync()
@@ -38,10 +38,10 @@ def run(*words: object) -> Result:
 
 
 def test_the_doctor_names_the_journal_and_a_rebuild_applies_it(data_dir: Path) -> None:
-    [finding] = examined(data_dir)["findings"]
+    [finding] = run_doctor(data_dir)["findings"]
     assert finding["severity"] == "note" and "only in the journal" in finding["problem"]
     assert run("rebuild", "--data-dir", data_dir).exit_code == 0
-    verdict = examined(data_dir)
+    verdict = run_doctor(data_dir)
     assert (verdict["findings"], verdict["batches"]) == ([], 6)
     assert run("log", "verify", *data_dir.glob("logs/*")).exit_code == 0
 
@@ -66,6 +66,6 @@ def test_a_damaged_or_missing_journal_is_an_error(data_dir: Path) -> None:
     result = run("log", "verify", segments(data_dir)[1], "--output", "json")
     assert result.exit_code == 1
     assert "the block at byte 0 is not valid" in json.loads(result.stdout)[0]["incomplete"]
-    assert "the block at byte 0 is not valid" in examined(data_dir)["findings"][0]["problem"]
+    assert "the block at byte 0 is not valid" in run_doctor(data_dir)["findings"][0]["problem"]
     (data_dir / "journal").unlink()
-    assert "its file is gone" in examined(data_dir)["findings"][0]["problem"]
+    assert "its file is gone" in run_doctor(data_dir)["findings"][0]["problem"]

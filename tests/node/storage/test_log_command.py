@@ -1,4 +1,4 @@
-"""`quorumlog log`: segment files are shown and checked without a node."""
+"""Tests of `quorumlog log`, which dumps and verifies segment files without a running node."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ BATCHES = 30  # in several segments
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """The files of a partition with several segments."""
+    """The directory of a partition with several segment files."""
     host = Host()
     partition = host.leader()
     for number in range(BATCHES):
@@ -35,7 +35,7 @@ def run(*words: object) -> Result:
 
 
 def test_dump_shows_every_record_of_a_partition(directory: Path) -> None:
-    """Each line is a JSON object, and together they have all that was written."""
+    """`log dump --records` prints every record, as one JSON line or YAML document per batch."""
     result = run("dump", directory, "--records", "--output", "json")
     assert result.exit_code == 0, result.output
     batches = [json.loads(line) for line in result.output.splitlines()]
@@ -46,15 +46,15 @@ def test_dump_shows_every_record_of_a_partition(directory: Path) -> None:
     assert batches[1]["producer"] == {"id": 7, "epoch": 0, "first_sequence": 2}
 
 
-def test_no_terminal_obeys_what_producers_wrote(directory: Path) -> None:
-    """A value with control characters is shown escaped."""
+def test_dump_escapes_control_characters(directory: Path) -> None:
+    """`log dump` escapes the control characters in record values, so that they cannot affect the terminal."""
     result = run("dump", directory, "--records")
     assert '"value 3"' in result.output
     assert "\x1b" not in result.output
 
 
 def test_verify_names_the_file_position_and_offset_of_damage(directory: Path) -> None:
-    """One changed byte in a segment that is not the last: its batch is reported, and the rest is still read."""
+    """`log verify` reports the batch that contains a flipped bit, and still reads the rest of the log."""
     path = min(directory.iterdir())
     data = bytearray(path.read_bytes())
     size = len(batch_of([b"value 0", b"\x1b[31m\xff"], producer_id=7, base_sequence=0))
@@ -79,7 +79,10 @@ def test_verify_names_the_file_position_and_offset_of_damage(directory: Path) ->
 def test_verify_doubts_a_lone_jump_at_the_end_of_a_damaged_log(
     tmp_path: Path, offsets: tuple[int, ...], is_corrupt: bool, summary: str
 ) -> None:
-    """No CRC covers an offset, and compaction leaves such jumps in healthy logs."""
+    """`log verify` reports a single offset jump at the end of a log only if the log has other damage.
+
+    No CRC covers an offset, and compaction leaves such jumps in healthy logs.
+    """
     batch = batch_of([b"value"])
     data = bytearray(b"".join(offset.to_bytes(8, "big") + batch[8:] for offset in offsets))
     if is_corrupt:
@@ -91,7 +94,7 @@ def test_verify_doubts_a_lone_jump_at_the_end_of_a_damaged_log(
 
 
 def test_verify_finds_a_missing_segment(directory: Path) -> None:
-    """The batches of each file are valid, but the offsets between two files are gone."""
+    """`log verify` reports the offset gap that a deleted segment leaves between two valid files."""
     first, second, *_ = sorted(directory.iterdir())
     assert run("verify", directory, first).exit_code == 0
     second.unlink()
@@ -101,7 +104,7 @@ def test_verify_finds_a_missing_segment(directory: Path) -> None:
 
 
 def test_a_path_without_segments_is_an_error_of_one_line(tmp_path: Path) -> None:
-    """Also a missing file is not created."""
+    """`log verify` fails with a one-line error for an empty directory or a missing file, and creates nothing."""
     for path in (tmp_path, tmp_path / "00000000000000000000.log"):
         result = run("verify", path)
         assert result.exit_code == 1

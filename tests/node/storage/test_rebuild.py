@@ -1,4 +1,7 @@
-"""`quorumlog rebuild` with a damaged or missing store: the records stay, and the node claims no more than is proven."""
+"""Tests of `quorumlog rebuild` with a damaged or missing store.
+
+The records must survive, and the node must not claim state that it cannot verify.
+"""
 
 import random
 import shutil
@@ -44,7 +47,10 @@ LEADER_EPOCH = 5000
 
 
 def crashed_node(tmp_path, voters, change=None):
-    """A directory whose store has a table with a log of 60 records that starts at 1, and a vote in its write-ahead log."""
+    """Create the data directory of a crashed node, and return its path.
+
+    A table of the store describes a log of 60 records that starts at offset 1. The write-ahead log holds a vote.
+    """
     running = tmp_path / "running"
     with open_storage(str(running), create=True) as (disk, store):
         format_quorum(store, cluster_id="c", node_id=1, storage_id="old", voters=voters, generation=2)
@@ -105,7 +111,7 @@ def test_a_voter_that_may_have_lost_its_vote_returns_as_a_new_disk(tmp_path, kin
 
 
 @pytest.mark.parametrize("kind", DAMAGES)
-def test_a_single_node_gets_its_topics_back_on_the_word_of_the_operator(tmp_path, kind):
+def test_a_rebuild_restores_the_topics_of_a_lone_node_only_with_single_node(tmp_path, kind):
     data_dir = crashed_node(tmp_path, [1])
     DAMAGES[kind](data_dir / "store")
     assert f"quorumlog rebuild --data-dir {data_dir}" in run("doctor", data_dir).output
@@ -144,7 +150,7 @@ def test_readable_keys_are_salvaged_without_a_manifest(tmp_path):
         assert read_log_start(store, KEYS) == 1
 
 
-def test_a_missed_comparison_is_salvaged(tmp_path):
+def test_a_rebuild_salvages_the_uncompared_epoch(tmp_path):
     data_dir = crashed_node(tmp_path, [1, 2, 3], lambda batch: put_uncompared_epoch(batch, KEYS, LEADER_EPOCH + 1))
     DAMAGES["manifest"](data_dir / "store")
     rebuilt(data_dir)
@@ -206,7 +212,7 @@ def test_a_refused_start_keeps_the_damaged_write_ahead_log(tmp_path):
 
 
 def test_directories_complete_older_metadata():
-    """A topic has grown, one was created again, and the coordinators' topic is unknown."""
+    """A rebuild adds what the log directories show to stale metadata: a grown, a recreated and an unknown topic."""
     grown, old, new, offsets = (UUID(int=number) for number in range(1, 5))
     records = [TopicRecord("a", grown), ConfigRecord(ResourceKind.TOPIC, "a", "retention.ms", "5"), TopicRecord("b", old)]
     found = [FoundTopic("a", grown, 3), FoundTopic("b", new, 1), FoundTopic("__consumer_offsets", offsets, 8)]
@@ -217,7 +223,7 @@ def test_directories_complete_older_metadata():
 
 
 def test_a_single_node_with_older_metadata_leaves_its_bucket_alone():
-    """It would delete the objects of the lost entries as orphans."""
+    """A rebuild marks the metadata as behind the bucket, or the node would delete newer objects as orphans."""
     image, notes = with_found_topics(Image("c", bucket=Bucket(UUID(int=1), is_claimed=True)), [], 1, lambda _: 1)
     assert image.bucket.is_behind
     assert any("ObjectStoreFails" in note for note in notes)
@@ -236,12 +242,15 @@ def test_the_configured_voters_replace_those_of_the_damaged_store(tmp_path):
 
 @pytest.mark.parametrize(("partition", "count"), [(3, 50), (0, 1), (5, 7)])
 def test_a_group_stays_in_its_partition_whatever_is_configured(partition, count):
-    """The id "g" has the hash 103."""
+    """A rebuild chooses a partition count that maps a group to the partition that holds it.
+
+    The group id "g" has the hash 103.
+    """
     assert fitting_count([("g", partition)], configured=50, least=partition + 1) == count
 
 
 def test_the_log_start_is_in_the_store_after_every_write_of_a_rebuild(monkeypatch):
-    """An interruption leaves the store as it was after one of these writes."""
+    """The store holds the log start offset after each write of a rebuild, so an interruption cannot lose it."""
     host = Host()
     partition = host.leader()
     for number in range(40):

@@ -1,4 +1,4 @@
-"""The records that `quorumlog stray salvage` takes from a log: those that are intact and known to be committed."""
+"""Tests of `quorumlog stray salvage`, which takes only intact, committed records from a log."""
 
 from pathlib import Path
 from uuid import UUID
@@ -15,7 +15,7 @@ OFFSET, LENGTH, MAGIC, BODY = 6, 9, 16, 65  # a byte of each, within a batch
 
 
 def records(value: bytes, producer_id: int = -1) -> bytes:
-    """One batch with one record; of a transaction if it has a producer."""
+    """Build a batch with one record, which is transactional if a producer id is given."""
     if producer_id < 0:
         return build_batch([Record(value=value)])
     return build_batch([Record(value=value)], producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True)
@@ -26,7 +26,10 @@ def end(producer_id: int, *, is_commit: bool) -> bytes:
 
 
 def store(directory: Path, *batches: bytes) -> Path:
-    """A log in which batch i has offset i and leader epoch 0. A leader sets both fields, which are outside the CRC."""
+    """Write a log in which batch i has offset i and leader epoch 0, and return its directory.
+
+    A leader sets both fields, which are outside the CRC.
+    """
     log = directory / f"orders-2-{UUID(int=5).hex}"
     log.mkdir()
     content = b"".join(offset.to_bytes(8, "big") + batch[8:12] + bytes(4) + batch[16:] for offset, batch in enumerate(batches))
@@ -35,7 +38,7 @@ def store(directory: Path, *batches: bytes) -> Path:
 
 
 def test_only_committed_records_are_restored(tmp_path: Path) -> None:
-    """The next marker of the producer decides, also if transactions overlap. A transaction without a marker was open."""
+    """Salvage skips the records of aborted and open transactions, even if transactions overlap."""
     log = StrayRecords(
         store(
             tmp_path,
@@ -66,8 +69,8 @@ def values(log: StrayRecords) -> list[bytes]:
     return [bytes(record.value or b"") for batch in log.batches() for record in batch]
 
 
-def test_an_incomplete_end_is_no_damage(tmp_path: Path) -> None:
-    """A node that was killed leaves an incomplete batch, which it has not acknowledged."""
+def test_a_partial_last_batch_is_not_a_gap(tmp_path: Path) -> None:
+    """A partial last batch is not reported as a gap, because the killed node never acknowledged it."""
     log = store(tmp_path, records(b"first"), records(b"second"), records(b"third"))
     (file,) = log.iterdir()
     file.write_bytes(file.read_bytes()[:-3])

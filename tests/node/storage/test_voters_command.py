@@ -1,4 +1,4 @@
-"""`quorumlog voters --admit` accepts a loss of metadata, so it has a dry run and asks on a terminal."""
+"""Tests of the dry run and the confirmation prompt of `quorumlog voters --admit`, which can lose metadata."""
 
 from contextlib import nullcontext
 from uuid import uuid4

@@ -1,4 +1,4 @@
-"""Clients push whatever they like. The node passes on what is sound, and goes on."""
+"""Tests of how a node forwards the metrics that clients push, including malformed ones."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +25,10 @@ BOMB = bytes(UNPACKED_BYTES_MAX + 1)
 def test_hostile_metrics_do_not_stop_the_others(
     hostile: bytes, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Also if the library fails in a way that nobody foresaw. The log has one line, however many come."""
+    """Malformed or oversized client metrics are logged once, and later valid metrics are still forwarded.
+
+    The same holds if the export library raises an unexpected error.
+    """
     passed: list[Any] = []
 
     async def run() -> None:

@@ -1,4 +1,4 @@
-"""What log lines say, and that many partitions make one line."""
+"""Tests of the log line formats, and of the summary that reports many partitions in one line."""
 
 import json
 import logging
@@ -21,28 +21,28 @@ logger = logging.getLogger("quorumlog.test")
 
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Iterator[list[tuple[str, str]]]:
-    """What has been logged, with its level."""
+    """The level and message of each line that is logged during the test."""
     caplog.set_level(logging.DEBUG, logger.name)
     found: list[tuple[str, str]] = []
 
-    class Keeper(logging.Handler):
+    class RecordingHandler(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:
             found.append((record.levelname, record.getMessage()))
 
-    keeper = Keeper()
+    keeper = RecordingHandler()
     logger.addHandler(keeper)
     yield found
     logger.removeHandler(keeper)
 
 
 def test_a_name_cannot_forge_a_line() -> None:
-    """Control characters of a client's text are escaped, and other characters are not."""
+    """The text formatter escapes control characters in text from a client, and keeps all other characters."""
     record = logger.makeRecord(logger.name, logging.INFO, "f", 1, "user %s", ("Jörg\nINFO forged\x1b[2J",), None)
     assert TextFormatter("%(levelname)s %(message)s").format(record) == r"INFO user Jörg\nINFO forged\x1b[2J"
 
 
-def test_a_json_line_says_when_where_and_about_what() -> None:
-    """The time has its zone; the partition is there if the line begins with one."""
+def test_a_json_line_has_time_node_and_partition() -> None:
+    """A JSON log line has the time with its zone, the node, and the partition if the message begins with one."""
     formatter = JsonFormatter(node_id=7)
     formatter.epoch_of = {EVENTS: 5}.get
     record = logger.makeRecord(logger.name, logging.INFO, "f", 1, "%s: led by node %d", (EVENTS, 2), None)
@@ -63,7 +63,7 @@ def test_a_json_line_says_when_where_and_about_what() -> None:
 
 
 def test_a_json_line_has_its_exception() -> None:
-    """On the same line."""
+    """A JSON log line carries the logged exception in its `exception` field."""
     try:
         raise ValueError("why")
     except ValueError:
@@ -72,7 +72,7 @@ def test_a_json_line_has_its_exception() -> None:
 
 
 def test_many_partitions_make_one_line(lines: list[tuple[str, str]]) -> None:
-    """Which names the cause; the details are there for those who look for them."""
+    """Role changes of many partitions are logged as one INFO line with the cause, and in detail at DEBUG."""
     summary = LogSummary(logger)
     for number in range(312):
         summary.add(CHANGES[ReplicaRole.FOLLOWER, ReplicaRole.LEADER], "%s: leader", TopicPartition("events", number))
@@ -84,8 +84,8 @@ def test_many_partitions_make_one_line(lines: list[tuple[str, str]]) -> None:
     assert len(lines) == 413
 
 
-def test_one_partition_is_told_as_it_is(lines: list[tuple[str, str]]) -> None:
-    """There is nothing to sum up, and nothing is said where nothing happened."""
+def test_a_single_partition_is_logged_without_a_summary(lines: list[tuple[str, str]]) -> None:
+    """A summary of one partition logs that partition's own line, and an empty summary logs nothing."""
     LogSummary(logger).log("node 2 was fenced")
     summary = LogSummary(logger)
     summary.add(CHANGES[ReplicaRole.OFFLINE, ReplicaRole.LEADER], "%s: leader", EVENTS)
@@ -93,12 +93,12 @@ def test_one_partition_is_told_as_it_is(lines: list[tuple[str, str]]) -> None:
     assert lines == [("INFO", "events-3: leader: 100% sure")]
 
 
-def test_every_change_of_a_role_has_its_words() -> None:
+def test_every_role_change_has_a_log_phrase() -> None:
     assert set(CHANGES) == {(old, new) for old in ReplicaRole for new in ReplicaRole}
 
 
 def test_causes_are_named_and_counted() -> None:
-    """Those that can be many are counted."""
+    """`cause_of` names a single metadata change, and gives a count for many similar ones."""
     fenced = BrokerChange(2, 5, fenced=True, in_shutdown=False)
     assert cause_of([fenced]) == "node 2 was fenced"
     topics = [TopicRecord(f"t{number}", UUID(int=number)) for number in range(40)]

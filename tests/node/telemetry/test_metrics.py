@@ -1,4 +1,4 @@
-"""Metrics are read beside the event loop, while topics come and go."""
+"""Tests of reading a node's metrics outside the event loop while topics are created and deleted."""
 
 import asyncio
 import tracemalloc
@@ -16,11 +16,16 @@ from quorumlog.wire.ids import TopicPartition
 
 
 def values(observed):
-    return {f"quorumlog.{one.metric.name}": [point.value for point in one.numbers] for one in read_metrics(observed, {})}
+    return {
+        f"quorumlog.{reading.metric.name}": [point.value for point in reading.numbers] for reading in read_metrics(observed, {})
+    }
 
 
-def test_partitions_of_deleted_topics_leave_nothing() -> None:
-    """The SDK's instruments kept 1 KB for each series that ever existed."""
+def test_metrics_of_deleted_topics_do_not_leak_memory() -> None:
+    """The metric series of deleted topics do not accumulate in memory.
+
+    The instruments of the OpenTelemetry SDK would keep 1 KB for each series that ever existed.
+    """
     generation = 0
 
     def observe() -> list[Observation]:
@@ -38,7 +43,7 @@ def test_partitions_of_deleted_topics_leave_nothing() -> None:
 
 
 def test_one_unreadable_metric_hides_no_other(caplog: pytest.LogCaptureFixture) -> None:
-    """A bug in one source must not blind the operator."""
+    """If reading one metric raises an error, the error is logged and the other metrics are still reported."""
 
     def fail() -> list[Observation]:
         raise RuntimeError("changed during iteration")
@@ -49,7 +54,10 @@ def test_one_unreadable_metric_hides_no_other(caplog: pytest.LogCaptureFixture) 
 
 
 def test_counters_do_not_fall_when_a_partition_moves_away() -> None:
-    """For Prometheus, a counter that falls has begun again at 0, and its rate jumps."""
+    """Deduplication counters are reported per partition, so no counter falls when a partition moves away.
+
+    Prometheus treats a falling counter as a reset to 0, and its rate jumps.
+    """
 
     def partition(index: int, dropped: int) -> Any:
         ids = SimpleNamespace(forgotten_early=0)
@@ -63,8 +71,8 @@ def test_counters_do_not_fall_when_a_partition_moves_away() -> None:
     assert [(one.value, one.attributes) for one in observe()] == [(7, {"topic": "orders", "partition": 1})]
 
 
-def test_a_restart_is_not_many_elections() -> None:
-    """A voter that starts does not know the term yet. A rise from 0 raised the alert ControllerChangesOften."""
+def test_a_starting_voter_does_not_report_term_zero() -> None:
+    """A starting voter reports no term until it knows one, because a rise from 0 would fire ControllerChangesOften."""
     cluster = SimpleNamespace(term=0)
     services: Any = SimpleNamespace(cluster=cluster, quorum=SimpleNamespace(is_voter=True))
     observe = _of_cluster(services, lambda: False)["controller.term"]
@@ -74,7 +82,10 @@ def test_a_restart_is_not_many_elections() -> None:
 
 
 def test_only_a_present_voter_shows_its_term() -> None:
-    """The log says which nodes are voters: a later one is not in its configuration, and one that was removed still is."""
+    """A node reports the controller term only if the metadata log lists it as a voter.
+
+    The configuration may lack a voter that was added later, or still list a removed one.
+    """
     status = SimpleNamespace(voters=(1, 2))
     later, removed = (QuorumView(node, SimpleNamespace(status=lambda: status), *[None] * 4) for node in (2, 3))  # type: ignore
 
@@ -86,7 +97,7 @@ def test_only_a_present_voter_shows_its_term() -> None:
 
 
 def test_many_scrapes_share_a_page() -> None:
-    """Each gets one that was begun after its request, so two are made. A page that fails is not handed out."""
+    """Scrapes that arrive while a metrics page is being built share the next page, and a failed build is not reused."""
 
     async def run() -> None:
         made, release = 0, asyncio.Event()

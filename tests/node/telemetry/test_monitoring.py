@@ -1,4 +1,4 @@
-"""The files in deploy/monitoring/, and the pages about them: they use metrics that exist, and each alert can fire."""
+"""Tests of the alerts and dashboards in deploy/monitoring/, and of their documentation."""
 
 import json
 import re
@@ -19,29 +19,32 @@ OF_PROCESS = {"up", "process_open_fds", "process_max_fds", "process_cpu_seconds_
 
 
 def series() -> dict[str, set[str]]:
-    """The labels of each series that a node has."""
-    found = {name: set(OF_PROMETHEUS) for name in OF_PROCESS}
+    """Return the label names of each Prometheus series that a node exports."""
+    labels_by_series = {name: set(OF_PROMETHEUS) for name in OF_PROCESS}
     for metric in METRICS.values():
         endings = ("_bucket", "_sum", "_count") if metric.kind is MetricType.HISTOGRAM else ("",)
-        found |= {metric.prometheus_name + ending: OF_PROMETHEUS | set(metric.labels) for ending in endings}
-    return found
+        labels_by_series |= {metric.prometheus_name + ending: OF_PROMETHEUS | set(metric.labels) for ending in endings}
+    return labels_by_series
 
 
 def expressions() -> Iterator[str]:
     yield from (rule["expr"] for rule in RULES)
     dashboard = json.loads((MONITORING / "grafana" / "dashboards" / "quorumlog.json").read_text())
     yield from (target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", ()))
-    yield from (one["query"]["query"] for one in dashboard["templating"]["list"])
+    yield from (variable["query"]["query"] for variable in dashboard["templating"]["list"])
 
 
-def test_the_page_is_as_the_code_says() -> None:
-    """`python -m quorumlog.node metrics > docs/reference/metrics.md` renews it."""
+def test_the_metrics_page_is_up_to_date() -> None:
+    """The metrics reference page matches the metric definitions in the code.
+
+    `python -m quorumlog.node metrics > docs/reference/metrics.md` renews it.
+    """
     assert (ROOT / "docs" / "reference" / "metrics.md").read_text(encoding="utf-8") == render()
 
 
 @pytest.mark.parametrize("expression", list(expressions()))
-def test_expressions_use_what_exists(expression: str) -> None:
-    """An expression about a series without values is never true, and nobody notices."""
+def test_expressions_use_only_existing_series_and_labels(expression: str) -> None:
+    """Alert and dashboard expressions use only existing series and labels, or they would silently never match."""
     known = series()
     names = re.findall(r"\b(?:quorumlog|process)_\w+|\bup\b", expression)
     assert names
@@ -52,7 +55,7 @@ def test_expressions_use_what_exists(expression: str) -> None:
 
 
 def test_each_alert_is_in_the_runbook_and_is_raised() -> None:
-    """In the same order, so that a missing one is found by eye, too."""
+    """The runbook and the promtool test file list all alerts, in the order of the rules file."""
     runbook = re.findall(r"^### (\w+)$", (ROOT / "docs" / "runbook.md").read_text(encoding="utf-8"), re.MULTILINE)
     assert runbook == ALERTS
     tests = yaml.safe_load((MONITORING / "alerts_test.yml").read_text())["tests"]
@@ -61,7 +64,7 @@ def test_each_alert_is_in_the_runbook_and_is_raised() -> None:
 
 @pytest.mark.needs("promtool")
 def test_prometheus_raises_each_alert() -> None:
-    """By its own judge of rules. The first case of the file is a healthy node, for which no alert may fire."""
+    """`promtool` accepts the configuration, fires each alert in its test case, and fires none for a healthy node."""
     for command in (["check", "config", "prometheus.yml"], ["test", "rules", "alerts_test.yml"]):
         done = subprocess.run(["promtool", *command], cwd=MONITORING, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 0, done.stdout + done.stderr

@@ -1,4 +1,4 @@
-"""A collector receives the metrics of a node, by OTLP over gRPC."""
+"""Tests of exporting a node's metrics and traces to a collector by OTLP over gRPC."""
 
 import asyncio
 import logging
@@ -44,7 +44,7 @@ from tests.support.waiting import wait_until
 
 
 class Collector(MetricsServiceServicer, TraceServiceServicer):
-    """Keeps what it receives."""
+    """A fake OTLP collector that records the metrics and spans that it receives."""
 
     def __init__(self) -> None:
         self.received: list[ExportMetricsServiceRequest] = []
@@ -68,12 +68,12 @@ class Collector(MetricsServiceServicer, TraceServiceServicer):
 
 
 def is_of_client(request: ExportMetricsServiceRequest) -> bool:
-    return any(one.key == "client_id" for one in request.resource_metrics[0].resource.attributes)
+    return any(attribute.key == "client_id" for attribute in request.resource_metrics[0].resource.attributes)
 
 
 @pytest.fixture
 def collector() -> Iterator[tuple[Collector, str]]:
-    """It runs, and its URL."""
+    """A running fake OTLP collector and its URL."""
     service, server = Collector(), grpc.server(futures.ThreadPoolExecutor(max_workers=4))
     add_MetricsServiceServicer_to_server(service, server)  # type: ignore[no-untyped-call]
     add_TraceServiceServicer_to_server(service, server)  # type: ignore[no-untyped-call]
@@ -85,7 +85,7 @@ def collector() -> Iterator[tuple[Collector, str]]:
 
 @pytest.mark.process
 def test_nodes_send_metrics_and_traces(collector: tuple[Collector, str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """A batch is traced until it is on the disks of all nodes, in the trace of the request that brought it.
+    """A cluster exports its metrics, and traces a produce request until its batch is synced on all nodes.
 
     librdkafka pushes its own metrics, which the node passes on.
     """
@@ -119,21 +119,27 @@ def test_nodes_send_metrics_and_traces(collector: tuple[Collector, str], monkeyp
 
 
 def connect_until(cluster: LocalCluster, condition: Callable[[], object]) -> None:
-    """A client that sends nothing but its metrics. It ends before the cluster, because it tries to push once more."""
+    """Keep a client connected that only pushes its metrics, until the condition holds.
+
+    The client must close before the cluster stops, because it tries a final push.
+    """
     client = Producer({"bootstrap.servers": cluster.bootstrap_servers, "client.id": "shop-7"})
     wait_until(lambda: client.poll(0.1) or condition())
 
 
 def subscribe_to_clients(cluster: LocalCluster) -> None:
-    """To all metrics of each client, at the shortest interval. Each node knows it then: clients ask once in five minutes."""
+    """Subscribe to all client metrics at the shortest interval, and wait until every node has the subscription.
+
+    Clients request their subscription only once in five minutes.
+    """
     wanted = {"metrics": "*", "interval.ms": "100"}
     configs = [{"name": name, "config_operation": 0, "value": value} for name, value in wanted.items()]
     resource = {"resource_type": CLIENT_METRICS, "resource_name": "all"}
     with RawConnection(cluster.nodes[0].kafka) as node:
         changed = node.ask("incremental_alter_configs", 1, resources=[resource | {"configs": configs}], validate_only=False)
         assert changed.responses[0].error_code == 0, changed.responses[0].error_message
-    for one in cluster.nodes:
-        with RawConnection(one.kafka) as node:
+    for broker in cluster.nodes:
+        with RawConnection(broker.kafka) as node:
             wait_until(lambda node=node: node.ask("describe_configs", 4, resources=[resource]).results[0].configs)  # type: ignore[misc]
 
 
@@ -143,7 +149,7 @@ def metrics_in(request: ExportMetricsServiceRequest) -> list[Metric]:
 
 
 def metrics_of(partitions: int) -> MetricsData:
-    """A gauge with a value per partition, and a histogram."""
+    """Build OTLP metrics data with one gauge value per partition and one histogram."""
     durations = Durations()
     durations.add(0.3)
     values = [Observation(index, {"partition": index}) for index in range(partitions)]
@@ -152,7 +158,7 @@ def metrics_of(partitions: int) -> MetricsData:
 
 
 def test_a_collector_receives_each_partition(collector: tuple[Collector, str]) -> None:
-    """Also if there are more than one message can have."""
+    """The collector receives a value for every partition, even if the values do not fit in one message."""
     service, endpoint = collector
     data = metrics_of(partitions=6000)
 
@@ -169,7 +175,7 @@ def test_a_collector_receives_each_partition(collector: tuple[Collector, str]) -
 
 
 def test_a_missing_collector_is_logged_once(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The node goes on, and the next values replace the lost ones."""
+    """Repeated exports to an unreachable collector raise no error, and only the first failure is logged."""
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_METRICS_TIMEOUT", "0.2")
     caplog.set_level(logging.INFO, "quorumlog")
 
@@ -186,7 +192,7 @@ def test_a_missing_collector_is_logged_once(caplog: pytest.LogCaptureFixture, mo
 
 
 def test_repeated_lines_of_a_library_are_left_out() -> None:
-    """Each kind passes once in ten minutes, also if other kinds come between."""
+    """The log filter passes each kind of line once in ten minutes, even if other kinds come in between."""
     now = 0.0
     seldom = Seldom(lambda: now)
     lines = [
@@ -199,7 +205,7 @@ def test_repeated_lines_of_a_library_are_left_out() -> None:
 
 
 def test_the_standard_variable_names_a_collector() -> None:
-    """A setting of the node takes precedence. Traces without a collector are a mistake."""
+    """`otlp_endpoint` overrides OTEL_EXPORTER_OTLP_ENDPOINT, and tracing without either is a configuration error."""
     standard = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://a:4317"}
     plain = NodeConfig(node_id=1, cluster_id="c", data_dir="d", voters="1@h:1")
     assert (collector_of(plain, {}), collector_of(plain, standard)) == ("", "http://a:4317")

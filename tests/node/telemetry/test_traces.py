@@ -1,4 +1,4 @@
-"""One of many produce requests is followed until its batches are committed."""
+"""Tests of tracing, which follows sampled produce requests until their batches are committed."""
 
 import asyncio
 import json
@@ -30,17 +30,17 @@ TP = TopicPartition("orders", 3)
 CALL = Call(9, None, "shop", Client("10.0.0.1"))
 
 
-class Led:
-    """As much of a partition as traces read."""
+class FakeLeaderPartition:
+    """A fake partition with only the attributes that tracing reads."""
 
     tp, isr, leader_epoch = TP, (1, 2, 3), 7
 
 
-PARTITION = cast(Partition, Led())
+PARTITION = cast(Partition, FakeLeaderPartition())
 
 
 class TracingHarness:
-    """Node 1 leads a partition; each request appends one record to it."""
+    """A traced fake Produce API on node 1, where each request appends one record to a partition."""
 
     def __init__(self, one_in: int = 1) -> None:
         self._exporter = InMemorySpanExporter()
@@ -65,18 +65,21 @@ class TracingHarness:
         assert await self.api.handle(cast(Any, None), CALL) == "answer"
 
     async def spans(self) -> list[ReadableSpan]:
-        """Those that have ended, without that of the request."""
+        """Return the finished spans, except those of the produce requests."""
         await asyncio.sleep(0)
         return [span for span in self._exporter.get_finished_spans() if span.name != "produce"]
 
 
 def nodes(spans: list[ReadableSpan], status: StatusCode = StatusCode.UNSET) -> list[object]:
-    """The nodes of the spans of syncs with this status; None for that of the commit."""
+    """Return the node id of each span that has the given status, with None for a commit span."""
     return [(span.attributes or {}).get("quorumlog.node") for span in spans if span.status.status_code is status]
 
 
-def test_a_batch_is_followed_to_the_last_disk() -> None:
-    """A replica that leaves the ISR ends its span with an error, because the commit does not wait for it."""
+def test_a_traced_batch_has_a_sync_span_for_each_replica() -> None:
+    """The sync span of each replica ends when that replica has synced the batch.
+
+    The span of a replica that leaves the ISR ends with an error, because the commit does not wait for it.
+    """
 
     async def run() -> None:
         scene = TracingHarness()
@@ -96,7 +99,7 @@ def test_a_batch_is_followed_to_the_last_disk() -> None:
 
 
 def test_a_batch_of_a_deposed_leader_ends_with_an_error() -> None:
-    """It will not learn whether the batch is committed."""
+    """A deposed leader ends all spans of a pending batch with an error, because it will not learn the outcome."""
 
     async def run() -> None:
         scene = TracingHarness()
@@ -109,7 +112,10 @@ def test_a_batch_of_a_deposed_leader_ends_with_an_error() -> None:
 
 
 def test_each_span_ends_once(caplog: pytest.LogCaptureFixture) -> None:
-    """If the ISR becomes too small, the commit fails before the leader's own sync ends."""
+    """A span that a failed commit has ended is not ended again by a later sync or acknowledgment.
+
+    If the ISR becomes too small, the commit fails before the leader's own sync ends.
+    """
 
     async def run() -> None:
         scene = TracingHarness()
@@ -125,7 +131,7 @@ def test_each_span_ends_once(caplog: pytest.LogCaptureFixture) -> None:
 
 
 def test_a_bounded_number_of_batches_is_traced_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The others are not traced; when batches end, new ones are."""
+    """At most `OPEN_MAX` batches are traced at a time, and tracing resumes when they are committed."""
     monkeypatch.setattr(traces, "OPEN_MAX", 2)
 
     async def run() -> None:
@@ -140,7 +146,7 @@ def test_a_bounded_number_of_batches_is_traced_at_once(monkeypatch: pytest.Monke
 
 
 def test_a_task_that_outlives_its_request_logs_no_trace() -> None:
-    """The context of a request stays with every task that begins in it."""
+    """A log line has no trace id once the request's span has ended, although tasks inherit the request's context."""
     span = TracerProvider().get_tracer("test").start_span("produce")
     with use_span(span):
         span.end()
@@ -148,7 +154,7 @@ def test_a_task_that_outlives_its_request_logs_no_trace() -> None:
 
 
 def test_one_of_many_requests_is_traced() -> None:
-    """Its log lines have the id of the trace, and those of the others do not."""
+    """With `one_in=3`, every third request is traced, and only its log lines have a trace id."""
 
     async def run() -> None:
         scene = TracingHarness(one_in=3)
@@ -164,7 +170,7 @@ def test_one_of_many_requests_is_traced() -> None:
 
 
 def test_the_traces_of_producers_are_linked() -> None:
-    """The header `traceparent` is that of the W3C; each trace is linked once, and invalid ones are not."""
+    """Each distinct valid W3C `traceparent` header in a batch becomes one span link."""
     first, second = f"00-{1:032x}-{2:016x}-01", f"00-{3:032x}-{4:016x}-00"
     parents = [first, second, first, f"00-{0:032x}-{2:016x}-01", "01-what-is-this"]
     records = [

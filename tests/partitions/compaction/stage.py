@@ -1,4 +1,4 @@
-"""What the tests of compaction stand on: keyed batches, a pass over a log, what is left of it, and the last value of each key."""
+"""Helpers for compaction tests that write keyed batches, compact a log, and read the remaining records."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
@@ -21,13 +21,13 @@ Pair = tuple[bytes, bytes | None]
 
 
 def keyed(pairs: Sequence[Pair], *, timestamp: int = 1000, compression: Compression = Compression.NONE, **producer: Any) -> bytes:
-    """What a producer sends."""
+    """Build a producer's batch with one record for each key-value pair."""
     records = [Record(i, timestamp + i, key, value, (("n", b"%d" % i),)) for i, (key, value) in enumerate(pairs)]
     return build_batch(records, compression=compression, **producer)
 
 
 def put(partition: Partition, pairs: Sequence[Pair], *, wall_ms: int = 1000, **how: Any) -> int:
-    """Append as a client does; the base offset."""
+    """Append the key-value pairs as one client batch, and return its base offset."""
     batch = keyed(pairs, **how)
     return inspect_and_append(partition, batch, acks=1, now=0.0, wall_ms=wall_ms).base_offset
 
@@ -41,9 +41,9 @@ def compact(
     between: Callable[[], None] = lambda: None,
     unfinished: Callable[[], None] = lambda: None,
 ) -> CleanedLog | None:
-    """One pass, with `between` done at every pause, `unfinished` in the middle of each swap.
+    """Run one compaction pass and return its result, or None if the log is damaged or changed during the pass.
 
-    None if the log changed under it, or is damaged.
+    Call `between` at every pause of the pass, and `unfinished` in the middle of each segment swap.
     """
     host.store.sync()
     cleaning = partition.compaction.begin(wall_ms, map_bytes=map_bytes, map_load=0.9)
@@ -80,7 +80,7 @@ def _run(
 
 
 def close_segment(partition: Partition, host: Host, *, wall_ms: int = 1000) -> None:
-    """Let all that was written be compacted."""
+    """Roll and flush the active segment, so that all written records can be compacted."""
     if partition.log.active.size:
         partition.log.roll(wall_ms)
     host.flush(partition)
@@ -91,7 +91,7 @@ def headers(partition: Partition) -> list[BatchHeader]:
 
 
 def records(partition: Partition) -> list[Record]:
-    """All that is left."""
+    """Return all records in the partition's log, except control records."""
     return [
         record
         for _, _, data in stored(partition)
@@ -102,7 +102,7 @@ def records(partition: Partition) -> list[Record]:
 
 
 def last_values(found: Iterable[Record]) -> dict[bytes, bytes]:
-    """What a reader from the beginning ends with."""
+    """Return the latest value of each key, omitting keys whose latest record is a tombstone."""
     values: dict[bytes, bytes] = {}
     for record in found:
         assert record.key is not None

@@ -1,4 +1,4 @@
-"""Compaction against a dictionary: what goes, what stays, and that nothing else changes for anybody."""
+"""Tests of which records compaction removes and keeps, compared with a dictionary of the latest values."""
 
 from dataclasses import replace
 
@@ -50,8 +50,8 @@ plans = st.lists(
 )
 
 
-class Walk:
-    """A partition, and beside it all records that were ever written, in a list."""
+class CompactionModel:
+    """A compacted partition, paired with a list of all records ever written to it as a reference model."""
 
     def __init__(self) -> None:
         self.host = Host(config=COMPACT)
@@ -95,7 +95,7 @@ class Walk:
         self.wall_ms += ms
 
     def check(self, before: list[Record], end_offset: int) -> None:
-        """Nothing came up that was not there, and of each key the last is there, unless that was a deletion."""
+        """Check that a pass invented no record, kept the latest value of each key, and left no duplicate key."""
         left = records(self.partition)
         was = {record.offset: record for record in before}
         assert all(was[record.offset] == record for record in left)
@@ -113,9 +113,9 @@ class Walk:
 
 @given(plans)
 @settings(max_examples=examples(quick=20, rest=410), deadline=None, suppress_health_check=[HealthCheck.too_slow])
-def test_a_compacted_log_says_what_the_whole_one_said(plan: list[tuple[str, object]]) -> None:
-    """However it is written, compacted in one pass or many, led and crashed: the same last values, offsets and producers."""
-    walk = Walk()
+def test_compaction_preserves_latest_values_offsets_and_producers(plan: list[tuple[str, object]]) -> None:
+    """Random writes, compaction passes, elections and crashes preserve the latest values, offsets and producers."""
+    walk = CompactionModel()
     for step, argument in plan:
         getattr(walk, step)(argument)
     walk.host.flush(walk.partition)
@@ -128,7 +128,7 @@ def test_a_compacted_log_says_what_the_whole_one_said(plan: list[tuple[str, obje
 
 
 def _check_reads(partition: Partition) -> None:
-    """From every offset a reader gets what comes next, whatever was there."""
+    """Check that a read from any offset, including a removed one, returns the next remaining batch."""
     whole = stored(partition)
     for offset in range(partition.log_end_offset):
         result = partition.reader.read(offset, max_bytes=1)
@@ -140,8 +140,8 @@ def _last_delta(data: bytes) -> int:
     return int.from_bytes(data[23:27], "big")
 
 
-def _check_rebuilt(walk: Walk) -> None:
-    """The segments alone tell all of it, holes and epochs included."""
+def _check_rebuilt(walk: CompactionModel) -> None:
+    """Check that a store rebuilt from the segments alone yields the same batches and leader epochs."""
     store = SimStore(walk.host.store._rng)
     walk.host.flush(walk.partition)
     reports = rebuild(walk.host.disk, store, wall_ms=walk.wall_ms, config=COMPACT)
@@ -155,7 +155,7 @@ def _check_rebuilt(walk: Walk) -> None:
 
 
 def test_the_last_of_each_key_stays_at_its_offset() -> None:
-    """A thousand records of ten keys become ten."""
+    """Compaction reduces 1,000 records with ten keys to the latest ten, at their original offsets."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for i in range(200):
@@ -169,8 +169,8 @@ def test_the_last_of_each_key_stays_at_its_offset() -> None:
     assert partition.compaction.dirty_stats(1000).ratio == 0
 
 
-def test_deletions_go_when_their_time_is_over() -> None:
-    """The first pass notes when that is, in the batch; one that comes later takes them away."""
+def test_tombstones_are_removed_at_their_delete_horizon() -> None:
+    """The first pass sets a tombstone's delete horizon, and a pass at or after that time removes the tombstone."""
     host = Host(config=with_config(delete_retention_ms=50))
     partition = host.leader()
     put(partition, [(b"a", b"1"), (b"b", b"1")])
@@ -190,7 +190,7 @@ def test_deletions_go_when_their_time_is_over() -> None:
 
 
 def test_a_map_that_is_full_leaves_the_rest_to_later_passes() -> None:
-    """Each pass goes as far as its map holds; the log is clean in the end, and right all the way."""
+    """With a small offset map, compaction takes several passes, and each pass preserves the latest values."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for i in range(300):
@@ -209,7 +209,7 @@ def test_a_map_that_is_full_leaves_the_rest_to_later_passes() -> None:
 
 
 def test_a_batch_of_more_keys_than_the_map_holds_is_compacted_all_the_same() -> None:
-    """Otherwise nothing behind it ever would be."""
+    """A batch with more keys than the offset map holds is still compacted, or it would block all later batches."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for _ in range(2):
@@ -220,8 +220,8 @@ def test_a_batch_of_more_keys_than_the_map_holds_is_compacted_all_the_same() -> 
     assert len(records(partition)) == 100
 
 
-def test_what_is_not_committed_or_active_is_not_touched() -> None:
-    """The newest segment, and those with records above the high watermark, stay as they are."""
+def test_active_and_uncommitted_segments_are_not_compacted() -> None:
+    """Compaction skips the active segment and every segment with records above the high watermark."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for _ in range(40):
@@ -239,8 +239,8 @@ def test_what_is_not_committed_or_active_is_not_touched() -> None:
     assert offsets == list(range(done.end_offset - 1, 80))
 
 
-def test_young_records_stay_for_the_shortest_lag() -> None:
-    """Consumers that are not further behind than this see every record."""
+def test_records_within_the_minimum_lag_are_kept() -> None:
+    """Records younger than `min.compaction.lag.ms` are kept, so a consumer with less lag sees every record."""
     host = Host(config=with_config(min_compaction_lag_ms=500))
     partition = host.leader()
     for i in range(60):
@@ -252,8 +252,8 @@ def test_young_records_stay_for_the_shortest_lag() -> None:
     assert [stamp for stamp in stamps if stamp > 1300] == list(range(1310, 1600, 10))
 
 
-def test_the_longest_lag_makes_a_log_due_and_closes_its_segment() -> None:
-    """However clean it is."""
+def test_the_maximum_lag_rolls_the_segment_and_makes_compaction_due() -> None:
+    """After `max.compaction.lag.ms`, the active segment is rolled and compaction is due, whatever the dirty ratio."""
     host = Host(config=with_config(min_cleanable_dirty_ratio=1.0, max_compaction_lag_ms=100))
     partition = host.leader()
     put(partition, [(b"k", b"1")], wall_ms=1000)
@@ -266,7 +266,7 @@ def test_the_longest_lag_makes_a_log_due_and_closes_its_segment() -> None:
 
 
 def test_a_log_is_due_when_it_is_dirty_enough() -> None:
-    """The part that is not compacted counts against the whole, without the active segment."""
+    """Compaction is due only if the uncompacted share of the closed segments reaches the configured ratio."""
     host = Host(config=with_config(min_cleanable_dirty_ratio=0.4))
     partition = host.leader()
     for i in range(30):
@@ -281,8 +281,8 @@ def test_a_log_is_due_when_it_is_dirty_enough() -> None:
     assert partition.compaction.urgency(1000) == 0
 
 
-def test_a_request_compacts_all_there_is_once() -> None:
-    """The active segment is closed for it, and what was asked for is remembered, restarts included."""
+def test_a_manual_request_compacts_the_entire_log_once() -> None:
+    """A manual compaction request covers the active segment too, and is not repeated after a restart."""
     host = Host(config=with_config(min_cleanable_dirty_ratio=1.0))
     partition = host.leader()
     put(partition, [(b"k", b"1")])
@@ -300,8 +300,8 @@ def test_a_request_compacts_all_there_is_once() -> None:
     assert host.leader(leader_epoch=2).compaction.urgency(1000) == 0
 
 
-def test_a_request_waits_until_all_that_it_means_is_committed() -> None:
-    """What was written before it may not be left out."""
+def test_a_manual_request_waits_until_earlier_records_are_committed() -> None:
+    """A manual compaction request waits until all records written before it are committed."""
     host = Host(config=with_config(quorumlog_compaction_request=5))
     partition = host.leader()
     put(partition, [(b"k", b"1")])
@@ -310,8 +310,8 @@ def test_a_request_waits_until_all_that_it_means_is_committed() -> None:
     assert partition.compaction.urgency(1000) > 2
 
 
-def test_a_known_producer_goes_on_where_it_was() -> None:
-    """Its last batch stays, without records if need be; it is told of a repeat, and of a gap."""
+def test_a_producer_keeps_its_sequence_after_compaction() -> None:
+    """Compaction keeps a producer's last batch, even if empty, so duplicates and sequence gaps are still detected."""
     host = Host(config=COMPACT)
     partition = host.leader()
     put(partition, [(b"a", b"1"), (b"b", b"1")], producer_id=7, producer_epoch=0, base_sequence=0)
@@ -336,7 +336,7 @@ def test_a_known_producer_goes_on_where_it_was() -> None:
 
 
 def test_small_segments_become_one_as_long_as_they_fit() -> None:
-    """A log of few keys does not end as thousands of files."""
+    """Compaction merges small segments, so that a log with few keys does not accumulate thousands of files."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for i in range(400):
@@ -350,7 +350,7 @@ def test_small_segments_become_one_as_long_as_they_fit() -> None:
 
 
 def test_timestamps_find_records_that_are_left() -> None:
-    """An emptied batch keeps its timestamp, and is no answer."""
+    """A timestamp search skips a batch that compaction has emptied, although its header keeps the timestamp."""
     host = Host(config=COMPACT)
     partition = host.leader()
     put(partition, [(b"a", b"1")], timestamp=9000, producer_id=7, producer_epoch=0, base_sequence=0)
@@ -366,7 +366,7 @@ def test_timestamps_find_records_that_are_left() -> None:
 
 
 def test_retention_and_compaction_together_do_both() -> None:
-    """Old segments go whole; in the others each key is there once."""
+    """With `compact,delete`, retention deletes old segments and compaction keeps one record per key in the rest."""
     host = Host(config=with_config(cleanup_policy="compact,delete", retention_ms=1000))
     partition = host.leader()
     for i in range(100):
@@ -380,8 +380,8 @@ def test_retention_and_compaction_together_do_both() -> None:
     assert partition.log_start_offset == 100
 
 
-def test_a_rotten_batch_is_found_and_nothing_is_taken_over() -> None:
-    """What fails its checksum is not copied into a file with a good one."""
+def test_a_corrupt_batch_aborts_the_compaction_pass() -> None:
+    """A checksum failure aborts the compaction pass, so corrupt data is never rewritten with a valid checksum."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for _ in range(20):
@@ -394,8 +394,8 @@ def test_a_rotten_batch_is_found_and_nothing_is_taken_over() -> None:
     assert host.segment_names() == names
 
 
-def test_a_log_that_is_cut_at_damage_behind_a_hole_ends_before_the_hole() -> None:
-    """What lies in the hole was removed, not lost; but the log is known to its last sound batch only."""
+def test_truncating_at_damage_after_a_gap_ends_the_log_before_the_gap() -> None:
+    """A log that is truncated at damage just after a compaction gap ends at the last valid batch before the gap."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for key in (b"a", b"b", b"b", b"c"):
@@ -418,8 +418,11 @@ def test_a_log_that_is_cut_at_damage_behind_a_hole_ends_before_the_hole() -> Non
     assert again.log_end_offset == 1
 
 
-def test_a_follower_takes_the_holes_of_earlier_epochs_above_the_mark_of_its_leader() -> None:
-    """A leader that has crashed knows only an old high watermark, and cannot raise it until a follower has caught up."""
+def test_a_follower_accepts_gaps_of_earlier_epochs_above_the_high_watermark() -> None:
+    """A follower accepts compaction gaps from earlier epochs even above the leader's high watermark.
+
+    A leader that has crashed knows only an old high watermark, and cannot raise it until a follower has caught up.
+    """
     leader = Host(config=COMPACT)
     partition = leader.leader()
     for key in (b"a", b"b", b"b", b"c"):
@@ -433,8 +436,11 @@ def test_a_follower_takes_the_holes_of_earlier_epochs_above_the_mark_of_its_lead
     assert stored(follower) == stored(partition)
 
 
-def test_a_follower_takes_holes_below_the_mark_of_its_leader_only() -> None:
-    """What is missing there was compacted; elsewhere it would be lost. That there are holes is known after any crash."""
+def test_a_follower_accepts_gaps_of_the_current_epoch_only_below_the_high_watermark() -> None:
+    """A follower accepts offset gaps in the current epoch only below the leader's high watermark.
+
+    A gap above it would mean lost records. After a crash, recovery does not mistake accepted gaps for damage.
+    """
     leader = Host(config=COMPACT)
     partition = leader.leader()
     for key in (b"a", b"b", b"b", b"c"):
@@ -459,7 +465,7 @@ def test_a_follower_takes_holes_below_the_mark_of_its_leader_only() -> None:
 
 
 def test_segments_below_the_start_go_from_a_topic_that_only_compacts() -> None:
-    """The start was raised while the topic deleted, too."""
+    """Segments below the log start offset are deleted even after the topic has switched to compaction only."""
     host = Host(config=with_config(cleanup_policy="compact,delete"))
     partition = host.leader()
     put(partition, [(b"a", b"1")])

@@ -1,4 +1,4 @@
-"""A crash before every single thing that a compaction does to the disk and the store: nothing is lost, nothing comes back."""
+"""Tests that a crash at any disk or store operation of a compaction neither loses nor revives records."""
 
 from contextlib import suppress
 
@@ -15,7 +15,7 @@ from tests.sorting import slow_except
 
 
 def written(seed: int) -> tuple[Host, Partition]:
-    """Several segments, compacted once before, and more behind them; all durable but for what the store was told last."""
+    """Return a host and a flushed partition that has compacted segments followed by uncompacted ones."""
     host = Host(seed, config=COMPACT)
     partition = host.leader()
     for i in range(40):
@@ -32,7 +32,7 @@ def written(seed: int) -> tuple[Host, Partition]:
 
 @pytest.mark.parametrize("power", slow_except([True], [False, True]))
 def test_a_crash_before_any_step_leaves_the_log_before_or_after(power: bool) -> None:
-    """And what a start finds half done it finishes, whatever crashes then."""
+    """A crash before any step of compaction preserves the latest values, even if recovery crashes too."""
     step, is_over = 0, False
     while not is_over:
         host, partition = written(step)
@@ -60,7 +60,7 @@ def test_a_crash_before_any_step_leaves_the_log_before_or_after(power: bool) -> 
 
 
 def reopened(host: Host, seed: int, *, power: bool) -> Partition:
-    """The next process, which dies once more on its way; then the one after it."""
+    """Restart the host, crash it again during recovery, and return the partition after a second restart."""
     with crash_before(host, seed % 5):
         try:
             return_early = host.leader(leader_epoch=2)
@@ -74,8 +74,11 @@ def reopened(host: Host, seed: int, *, power: bool) -> Partition:
 
 
 @pytest.mark.slow
-def test_a_power_cut_while_names_change_takes_no_part_of_the_explanation() -> None:
-    """The store may lose all that it was not told to keep: the names on the disk must not be ahead of it."""
+def test_the_log_recovers_from_a_power_cut_during_a_segment_swap() -> None:
+    """The log recovers from a power cut while compaction renames and deletes segment files.
+
+    The store may lose unsynced writes, so the file names must never be ahead of it.
+    """
     host, partition = written(0)
     with crash_before(host, 10**9) as done:
         compact(partition, host)
@@ -93,8 +96,8 @@ def test_a_power_cut_while_names_change_takes_no_part_of_the_explanation() -> No
             assert last_values(records(again)) == expected
 
 
-def test_what_was_swapped_in_stays_after_a_power_cut() -> None:
-    """A pass that ended is durable."""
+def test_a_finished_pass_survives_a_power_cut() -> None:
+    """The result of a finished compaction pass survives a power cut."""
     for seed in range(20):
         host, partition = written(seed)
         compact(partition, host)
@@ -106,7 +109,7 @@ def test_what_was_swapped_in_stays_after_a_power_cut() -> None:
 
 
 def test_rebuild_finishes_an_interrupted_swap() -> None:
-    """The compacted file has its name already, and the segments that it replaces still exist."""
+    """A rebuild completes a swap that crashed after renaming the compacted file but before deleting the old ones."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for number in range(3):
@@ -128,7 +131,7 @@ def test_rebuild_finishes_an_interrupted_swap() -> None:
 
 
 def test_a_disk_that_fails_in_the_middle_leaves_the_log_as_it_was() -> None:
-    """There was no room for the new file, say: nothing is taken over."""
+    """A write error during compaction leaves the log unchanged, and leaves no temporary file."""
     host, partition = written(1)
     before = stored(partition)
     host.disk.fail_next("append", path=host.directory)
@@ -139,8 +142,8 @@ def test_a_disk_that_fails_in_the_middle_leaves_the_log_as_it_was() -> None:
     assert not any(name.endswith(CLEANED_SUFFIX) for name in host.segment_names())
 
 
-def test_nothing_counts_that_was_made_of_a_log_which_changed() -> None:
-    """Retention, a truncation, a deletion: whoever was there first stays in charge."""
+def test_a_pass_is_discarded_if_the_log_changes_meanwhile() -> None:
+    """A compaction pass is discarded if the log is truncated or its start offset is raised during the pass."""
     host, partition = written(2)
 
     def cut() -> None:
@@ -163,8 +166,8 @@ def test_nothing_counts_that_was_made_of_a_log_which_changed() -> None:
 
 
 @pytest.mark.parametrize("power", [False, True])
-def test_the_log_goes_on_in_the_middle_of_a_swap(power: bool) -> None:
-    """It is the new one already, before its files have their names: for readers, writers, truncation, retention, the end."""
+def test_the_log_is_usable_in_the_middle_of_a_swap(power: bool) -> None:
+    """Reads, appends, truncation, retention and closing all work while a swap has not yet renamed its files."""
 
     def read(partition: Partition, _: Host) -> None:
         assert last_values(records(partition)) == expected
@@ -202,15 +205,15 @@ def raise_start(partition: Partition) -> None:
     partition.log.raise_start(80)
 
 
-def test_a_node_that_was_closed_or_deleted_meanwhile_takes_nothing_over() -> None:
-    """The pass ends into nothing."""
+def test_a_pass_is_discarded_if_the_partition_is_closed_meanwhile() -> None:
+    """A compaction pass is discarded if the partition is closed during the pass."""
     host, partition = written(4)
     assert compact(partition, host, between=partition.close) is None
     assert last_values(records(host.leader(leader_epoch=2)))
 
 
 def test_a_flush_under_way_keeps_its_files() -> None:
-    """It may be syncing one that was rolled a moment ago; it is closed after that."""
+    """Compaction does not close a recently rolled segment file while a flush still has to sync it."""
     host, partition = written(5)
     put(partition, [(b"k", b"v" * 2000)])
     put(partition, [(b"k", b"v" * 2000)])

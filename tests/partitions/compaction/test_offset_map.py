@@ -1,4 +1,4 @@
-"""The map of keys against a dictionary."""
+"""Tests of compaction's `OffsetMap`, compared with a dictionary."""
 
 import hypothesis.strategies as st
 from hypothesis import given
@@ -8,7 +8,7 @@ from quorumlog.partitions.compaction.offset_map import ENTRY_BYTES, OffsetMap
 
 @given(st.lists(st.tuples(st.binary(max_size=3), st.integers(0, 2**62))), st.integers(1, 60))
 def test_map_is_a_dictionary_until_it_is_full(puts: list[tuple[bytes, int]], entries: int) -> None:
-    """A key that is known finds room always; a new one as long as there is some."""
+    """The offset map behaves like a dictionary, except that it refuses new keys when it is full."""
     offsets = OffsetMap(bytes_max=entries * ENTRY_BYTES, load_max=0.9)
     twin: dict[bytes, int] = {}
     for key, offset in puts:
@@ -21,8 +21,8 @@ def test_map_is_a_dictionary_until_it_is_full(puts: list[tuple[bytes, int]], ent
     assert all(offsets.get(key) == twin.get(key, -1) for key, _ in puts)
 
 
-def test_map_grows_only_as_far_as_it_may() -> None:
-    """A hundred thousand keys, of which the first so many fit."""
+def test_the_map_grows_only_up_to_its_limit() -> None:
+    """The offset map refuses new keys at its memory and load limits, and accepts them again after `widen`."""
     offsets = OffsetMap(bytes_max=50_000 * ENTRY_BYTES, load_max=0.9)
     taken = sum(offsets.put(b"%d" % i, i) for i in range(100_000))
     assert 44_000 <= taken <= 45_100

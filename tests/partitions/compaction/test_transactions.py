@@ -1,4 +1,4 @@
-"""Compaction of transactions: aborted records go, and the marks that tell of it stay as long as anybody may need them."""
+"""Tests that compaction removes aborted records, and keeps transaction markers as long as they are needed."""
 
 import struct
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ ABORT, COMMIT = 0, 1
 
 
 class Transactions:
-    """A log that gets batches of transactions, past the doors that refuse them."""
+    """A compacted log to which tests append transactional batches directly, bypassing validation."""
 
     def __init__(self) -> None:
         self.host = Host(config=with_config(delete_retention_ms=100))
@@ -72,7 +72,7 @@ class Transactions:
         ):
             done = compact(self.partition, self.host, wall_ms=wall_ms)
         assert done is not None
-        self.aborted = [one for one in self.aborted if one.last_offset not in gone]
+        self.aborted = [transaction for transaction in self.aborted if transaction.last_offset not in gone]
         return done
 
     def marks(self) -> list[BatchHeader]:
@@ -80,7 +80,7 @@ class Transactions:
 
 
 def test_aborted_records_go_at_once_and_do_not_hide_older_ones() -> None:
-    """The last committed value of a key is its last."""
+    """Compaction removes aborted records in the first pass, and keeps the latest committed value of their keys."""
     log = Transactions()
     put(log.partition, [(b"a", b"old"), (b"b", b"old")])
     first = log.records(7, 0, b"a", b"c")
@@ -97,8 +97,8 @@ def test_aborted_records_go_at_once_and_do_not_hide_older_ones() -> None:
     ]
 
 
-def test_a_mark_stays_until_its_records_are_gone_and_then_for_a_while() -> None:
-    """Pass by pass: records go, the mark gets its time, the mark goes, but for what its producer needs."""
+def test_a_marker_outlives_its_records_until_its_delete_horizon() -> None:
+    """Successive passes remove the aborted records, set the marker's delete horizon, and then remove the marker."""
     log = Transactions()
     first = log.records(7, 0, b"a")
     log.abort(7, first)
@@ -119,8 +119,8 @@ def test_a_mark_stays_until_its_records_are_gone_and_then_for_a_while() -> None:
     assert [record.key for record in records(log.partition)] == [b"first", b"b", b"z"]
 
 
-def test_the_mark_of_a_commit_goes_when_all_its_records_were_replaced() -> None:
-    """Nothing is left that a reader would have to wait for."""
+def test_a_commit_marker_is_removed_after_all_its_records_are_replaced() -> None:
+    """A commit marker is removed after newer values have replaced all records of its transaction."""
     log = Transactions()
     log.records(7, 0, b"a")
     log.mark(7, COMMIT)
@@ -136,8 +136,11 @@ def test_the_mark_of_a_commit_goes_when_all_its_records_were_replaced() -> None:
     assert [record.key for record in records(log.partition)] == [b"first", b"a"]
 
 
-def test_a_mark_that_is_all_that_is_known_of_a_producer_stays_whole() -> None:
-    """Who replays the log must understand it; and the next transaction of that producer is another."""
+def test_a_marker_that_is_the_last_trace_of_a_producer_is_not_emptied() -> None:
+    """A marker that is a producer's only remaining batch keeps its record, so that a log replay can read it.
+
+    The marker does not affect the producer's next transaction.
+    """
     log = Transactions()
     first = log.records(7, 0, b"a")
     log.abort(7, first)
@@ -155,8 +158,11 @@ def test_a_mark_that_is_all_that_is_known_of_a_producer_stays_whole() -> None:
     assert [record.key for record in records(log.partition)] == [b"first", b"z", b"a", b"y"]
 
 
-def test_a_mark_that_another_broker_emptied_ends_nothing_that_follows() -> None:
-    """Kafka leaves such; a log may have been copied from one."""
+def test_an_emptied_abort_marker_does_not_abort_later_batches() -> None:
+    """An emptied abort marker still ends its transaction, so later batches do not count as aborted.
+
+    Kafka leaves such markers, and a log may have been copied from Kafka.
+    """
     transactions = CleanedTransactions([AbortedTransaction(7, 0, 1, 0)])
     marks = [_header(number, is_control=number == 1) for number in range(3)]
     assert transactions.is_aborted(marks[0])

@@ -1,6 +1,7 @@
-"""Compaction of a log with a batch whose records cannot be read.
+"""Tests of compacting a log that contains a batch whose records cannot be parsed.
 
-Such a batch came before leaders read them, or on a topic that leaves compressed batches closed.
+Such a batch comes from a version whose leaders did not validate records, or from a topic that does not validate compressed
+batches.
 """
 
 from dataclasses import replace
@@ -21,13 +22,13 @@ CLOSED = replace(COMPACT, cleanup_policy="delete", quorumlog_record_validation="
 
 
 def garbage(**producer: int) -> bytes:
-    """What does not decompress."""
+    """Build a gzip batch with a valid header and a payload that cannot be decompressed."""
     batch = keyed([(b"a", b"lost")], compression=Compression.GZIP, **producer)
     return changed(batch[:HEADER_SIZE] + b"garbage", batch_length=HEADER_SIZE + 7 - LENGTH_OVERHEAD)
 
 
-def half_good() -> bytes:
-    """The record of key a is sound, and the one behind it is not."""
+def partly_malformed_batch() -> bytes:
+    """Build a batch whose first record, with key `a`, is valid, but which has a malformed record later."""
     batch = bytearray(build_batch([Record(i, 1000, b"a" if not i else b"b", b"v" * 20) for i in range(200)]))
     batch[batch.rindex(b"v" * 20, 0, len(batch) // 2) - 3] = 0xFE  # the length of a key
     return changed(bytes(batch))
@@ -37,9 +38,12 @@ def append(partition: Partition, batch: bytes) -> None:
     inspect_and_append(partition, batch, acks=1, now=0.0, wall_ms=1000)
 
 
-@pytest.mark.parametrize("odd", [garbage(), half_good()])
+@pytest.mark.parametrize("odd", [garbage(), partly_malformed_batch()])
 def test_a_batch_that_cannot_be_read_stays_and_stops_nothing(odd: bytes) -> None:
-    """None of its keys counts: the record that they would make obsolete may be the last one that can be read."""
+    """Compaction keeps an unreadable batch, ignores its keys, and continues after it.
+
+    A record that those keys would replace may be the last readable one.
+    """
     host = Host(config=CLOSED)
     partition = host.leader()
     put(partition, [(b"a", b"readable")])
@@ -60,8 +64,8 @@ def test_a_batch_that_cannot_be_read_stays_and_stops_nothing(odd: bytes) -> None
     assert [base for base, _, _ in after[2:]] == [before[-1][0]]
 
 
-def test_the_mark_of_an_aborted_transaction_stays_with_what_cannot_be_read() -> None:
-    """Without it the batch would belong to a transaction that is open, or committed."""
+def test_the_abort_marker_of_an_unreadable_batch_is_kept() -> None:
+    """The abort marker of an unreadable batch is kept, or its transaction would appear open or committed."""
     host = Host(config=CLOSED)
     partition = host.leader()
     batch = changed(garbage(producer_id=7, producer_epoch=0, base_sequence=0), attributes=0x11)
@@ -77,8 +81,8 @@ def test_the_mark_of_an_aborted_transaction_stays_with_what_cannot_be_read() -> 
     assert [header.is_control for header in headers(partition)][:2] == [False, True]
 
 
-def test_a_batch_that_holds_more_than_is_read_stays() -> None:
-    """By default 64 MiB: a bound is no reason to stop either."""
+def test_a_batch_above_the_decompression_limit_counts_as_unreadable() -> None:
+    """A batch above the decompression limit (64 MiB by default) counts as unreadable and does not stop compaction."""
     host = Host(config=TopicConfig(segment_bytes=1 << 20), settings=replace(Host().settings, decompressed_bytes_max=1000))
     partition = host.leader()
     partition.apply_config(replace(CLOSED, max_message_bytes=1 << 20))

@@ -1,4 +1,4 @@
-"""Compaction and transactions on one log, against a dictionary of what was committed, read as consumers read it."""
+"""Tests of what a read-committed consumer sees in a compacted log, compared with a model of committed values."""
 
 from collections import deque
 from typing import Literal
@@ -26,8 +26,8 @@ passes = st.tuples(st.sampled_from(["compact", "later", "restart"]), st.just(0),
 Step = tuple[Literal["write", "commit", "abort", "compact", "later", "restart"], int, list[bytes]]
 
 
-class Twin:
-    """What the writes that are committed come to; a log whose values are their own numbers."""
+class CommittedValuesModel:
+    """A reference model that tracks open transactions and the latest committed value of each key."""
 
     def __init__(self) -> None:
         self.values: dict[bytes, bytes] = {}
@@ -41,25 +41,27 @@ class Twin:
                 self.values[key], self.order[key] = value, offset
 
 
-def write(partition: Partition, twin: Twin, producer_id: int, keys: list[bytes], number: int) -> None:
+def write(partition: Partition, twin: CommittedValuesModel, producer_id: int, keys: list[bytes], number: int) -> None:
     sequence = twin.sequences[producer_id]
     made = [Record(i, 1000, key, b"%d" % (number * 10 + i)) for i, key in enumerate(keys)]
     batch = build_batch(made, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, is_transactional=True)
-    asked = to_verify(partition, batch)
-    base = inspect_and_append(partition, batch, acks=1, now=0.0, wall_ms=1000, guard=asked[1] if asked else None).base_offset
+    verification = to_verify(partition, batch)
+    base = inspect_and_append(
+        partition, batch, acks=1, now=0.0, wall_ms=1000, guard=verification[1] if verification else None
+    ).base_offset
     twin.sequences[producer_id] += len(keys)
     opened = twin.open.setdefault(producer_id, [])
-    opened += [(base + one.offset, one.key or b"", one.value or b"") for one in made]
+    opened += [(base + record.offset, record.key or b"", record.value or b"") for record in made]
 
 
 def read_committed(partition: Partition) -> list[Record]:
-    """As consumers do it (KIP-98): whose batches to leave out follows from the answer's list and the marks between them."""
-    offset, found = partition.log_start_offset, list[Record]()
+    """Return the committed records, filtering out aborted transactions as a consumer does (KIP-98)."""
+    offset, committed = partition.log_start_offset, list[Record]()
     while offset < partition.last_stable_offset:
-        answer = partition.reader.read(offset, max_bytes=150, isolation_committed=True)
-        coming = deque(sorted(answer.aborted, key=lambda one: one.first_offset))
+        response = partition.reader.read(offset, max_bytes=150, isolation_committed=True)
+        coming = deque(sorted(response.aborted, key=lambda transaction: transaction.first_offset))
         ignored: set[int] = set()
-        data = b"".join(answer.buffers)
+        data = b"".join(response.buffers)
         for position, header in iterate_headers(data):
             batch = data[position : position + header.size]
             while coming and coming[0].first_offset <= header.last_offset:
@@ -69,17 +71,17 @@ def read_committed(partition: Partition) -> list[Record]:
                 if marker is not None and not marker.is_commit:
                     ignored.discard(header.producer_id)
             elif not (header.is_transactional and header.producer_id in ignored):
-                found += iterate_records(batch, header, decompressed_bytes_max=1 << 20)
-        offset = answer.next_offset
-    return found
+                committed += iterate_records(batch, header, decompressed_bytes_max=1 << 20)
+        offset = response.next_offset
+    return committed
 
 
 @settings(max_examples=examples(quick=25, rest=400), deadline=None)
 @given(st.lists(st.one_of(writes, writes, ends, passes), max_size=40))
-def test_readers_of_what_is_committed_end_with_what_was_committed(steps: list[Step]) -> None:
-    """Whatever is compacted when, between transactions, in the middle of some, and behind aborted ones."""
+def test_read_committed_yields_the_latest_committed_values(steps: list[Step]) -> None:
+    """A read-committed consumer gets the latest committed values, however compaction and transactions interleave."""
     host = Host(config=with_config(delete_retention_ms=DELETE_RETENTION_MS))
-    partition, twin, wall_ms = host.leader(), Twin(), 1000
+    partition, twin, wall_ms = host.leader(), CommittedValuesModel(), 1000
     steps = [*steps, *(("commit", producer_id, []) for producer_id in PRODUCERS)]
     for number, (what, producer_id, keys) in enumerate(steps):
         match what:
@@ -109,9 +111,9 @@ def test_readers_of_what_is_committed_end_with_what_was_committed(steps: list[St
 
 
 def test_a_pass_over_the_dirty_part_knows_which_transactions_are_over() -> None:
-    """An aborted one that ended in the clean part says nothing of its producer's later records."""
+    """A transaction aborted in the compacted part of the log does not affect its producer's later records."""
     host = Host(config=with_config(delete_retention_ms=DELETE_RETENTION_MS))
-    partition, twin = host.leader(), Twin()
+    partition, twin = host.leader(), CommittedValuesModel()
     write(partition, twin, 7, [b"a"], 1)
     end(partition, producer_id=7, commit=False)
     close_segment(partition, host)

@@ -1,4 +1,4 @@
-"""Events that come again are dropped and acknowledged, whatever happens in between; against a twin that reads the whole log."""
+"""Tests that a partition drops and acknowledges duplicate events, also across crashes and failovers."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -31,8 +31,11 @@ KEYS = Keys(TOPIC_ID, 0)
 
 
 def events(ids: Sequence[str | None], *, compression: Compression = Compression.NONE, **producer: Any) -> bytes:
-    """What a producer sends: records with these ids."""
-    records = [Record(n, 1000 + n, b"k", b"v", () if one is None else (("event-id", one.encode()),)) for n, one in enumerate(ids)]
+    """Build a producer's batch with one record for each event id, where None gives a record without an id."""
+    records = [
+        Record(n, 1000 + n, b"k", b"v", () if event_id is None else (("event-id", event_id.encode()),))
+        for n, event_id in enumerate(ids)
+    ]
     return build_batch(records, compression=compression, **producer)
 
 
@@ -45,15 +48,15 @@ def put(partition: Partition, batch: bytes, *, wall_ms: int = 1000) -> AppendRes
 
 
 def in_log(partition: Partition) -> list[tuple[int, str | None]]:
-    """(offset, event id) of each record that is there, whatever the role."""
-    found = []
+    """Return the offset and event id of each record in the replica's log."""
+    entries = []
     for _, _, data in stored(partition):
         for _, header in iterate_headers(data):
             if not header.is_control:
                 for record in iterate_records(data, header, decompressed_bytes_max=1 << 20):
                     value = dict(record.headers).get("event-id")
-                    found.append((record.offset, None if value is None else value.decode()))
-    return found
+                    entries.append((record.offset, None if value is None else value.decode()))
+    return entries
 
 
 def headers(partition: Partition) -> list[BatchHeader]:
@@ -69,7 +72,7 @@ def chunks(host: Host) -> list[int]:
     return [KEYS.number_of(key) for key, _ in host.store.scan(KEYS.event_ids(0), KEYS.end_of(b"d"))]
 
 
-# --- what is left of a batch, and what its producer is told
+# --- the stored batch, and the response to its producer
 
 
 def test_a_batch_of_new_events_is_stored_as_it_came() -> None:
@@ -80,8 +83,8 @@ def test_a_batch_of_new_events_is_stored_as_it_came() -> None:
     assert in_log(partition) == [(0, "a"), (1, None), (2, "b")]
 
 
-def test_what_came_before_leaves_a_hole() -> None:
-    """Offsets, sequences and the end of the batch are as if it were there."""
+def test_a_dropped_duplicate_leaves_an_offset_gap() -> None:
+    """A dropped duplicate leaves an offset gap, so the batch keeps its offset and sequence ranges."""
     partition = Host(config=DEDUP).leader()
     put(partition, events(["a", "b"]))
     appended = put(partition, idempotent(["c", "a", "d", None, "b"], 0))
@@ -94,14 +97,14 @@ def test_what_came_before_leaves_a_hole() -> None:
     assert partition.dedup.dropped == 2
 
 
-def test_an_event_may_come_twice_in_one_batch() -> None:
+def test_duplicates_within_one_batch_are_dropped() -> None:
     partition = Host(config=DEDUP).leader()
     put(partition, events(["a", "a", "b", "a"]))
     assert in_log(partition) == [(0, "a"), (2, "b")]
 
 
-def test_of_a_batch_of_which_nothing_is_left_nothing_is_stored() -> None:
-    """It is safe when all originals are."""
+def test_a_batch_of_only_duplicates_is_not_stored() -> None:
+    """A batch of only duplicates is not stored, and its acknowledgment waits for the last of the originals."""
     partition = Host(config=DEDUP).leader()
     put(partition, events(["a", "b", "c"]))
     again = put(partition, events(["b", "c", "a"]))
@@ -110,7 +113,10 @@ def test_of_a_batch_of_which_nothing_is_left_nothing_is_stored() -> None:
 
 
 def test_an_idempotent_producer_leaves_an_empty_batch() -> None:
-    """Its sequence goes on, here and after a restart; the answer is the first record's original."""
+    """An idempotent batch of only duplicates is stored empty, so the producer's sequence survives a restart.
+
+    The response has the offset of the first record's original.
+    """
     host = Host(config=DEDUP)
     partition = host.leader()
     put(partition, events(["a", "b"]))
@@ -125,7 +131,7 @@ def test_an_idempotent_producer_leaves_an_empty_batch() -> None:
 
 
 def test_a_repeated_batch_is_answered_as_the_first_time() -> None:
-    """Whether it was stored whole, in part, or nothing of it was."""
+    """A resent idempotent batch gets the same offset as before, whether none, some or all records were dropped."""
     partition = Host(config=DEDUP).leader()
     for sequence, ids in enumerate((["a"], ["b"], ["a"], ["c"])):
         put(partition, idempotent(ids, sequence))
@@ -139,7 +145,10 @@ def test_a_repeated_batch_is_answered_as_the_first_time() -> None:
 
 
 def test_records_without_an_id_and_those_of_transactions_are_never_dropped() -> None:
-    """An aborted one must not swallow the one that replaces it."""
+    """Deduplication ignores records without an event id and records in transactions.
+
+    Otherwise an aborted record would suppress the record that replaces it.
+    """
     partition = Host(config=DEDUP).leader()
     put(partition, events([None, "", None]))
     put(partition, events([None, "", None]))
@@ -152,7 +161,7 @@ def test_records_without_an_id_and_those_of_transactions_are_never_dropped() -> 
     assert [one for _, one in in_log(partition)].count("x") == 2
 
 
-def test_it_ends_with_the_window() -> None:
+def test_an_event_id_is_accepted_again_after_the_window() -> None:
     partition = Host(config=DEDUP).leader()
     put(partition, events(["a"]))
     assert put(partition, events(["a"]), wall_ms=1000 + HOUR_MS).duplicate
@@ -162,8 +171,8 @@ def test_it_ends_with_the_window() -> None:
 
 @pytest.mark.parametrize("wanted", ["producer", "uncompressed", "gzip", "zstd"])
 @pytest.mark.parametrize("sent", list(Compression))
-def test_every_compression_can_be_looked_into(sent: Compression, wanted: str) -> None:
-    """And what is left is compressed as the topic wants it."""
+def test_deduplication_works_with_every_compression(sent: Compression, wanted: str) -> None:
+    """Deduplication works with every codec, and stores the remaining records with the topic's compression."""
     partition = Host(config=replace(DEDUP, compression_type=wanted)).leader()
     put(partition, events(["a"] + ["b"] * 3, compression=sent))
     put(partition, events(["c"], compression=sent))
@@ -175,7 +184,7 @@ def test_every_compression_can_be_looked_into(sent: Compression, wanted: str) ->
     assert headers(partition)[0].compression == (Compression[wanted.upper()] if expected is None else expected)
 
 
-def test_the_time_of_the_append_is_that_of_what_is_left() -> None:
+def test_the_append_time_of_an_emptied_batch_is_not_indexed() -> None:
     partition = Host(config=replace(DEDUP, message_timestamp_type="LogAppendTime")).leader()
     put(partition, events(["a"]))
     put(partition, idempotent(["b", "a"], 0), wall_ms=5000)
@@ -184,8 +193,8 @@ def test_the_time_of_the_append_is_that_of_what_is_left() -> None:
     assert partition.log.active.max_timestamp == 5000, "nobody can find the time of an empty batch"
 
 
-def test_what_cannot_be_read_is_refused() -> None:
-    """On such a topic a record that was not read might have an id that came before."""
+def test_a_batch_with_an_unreadable_record_is_refused() -> None:
+    """A deduplicating topic refuses a batch with an unreadable record, because that record might be a duplicate."""
     batch = events(["a"])
     other = changed(batch[:-1] + b"\x7f", base_offset=0)
     damaged = changed(batch[:-2] + b"\x04a", base_offset=0)
@@ -197,8 +206,8 @@ def test_what_cannot_be_read_is_refused() -> None:
     assert put(partition, other).base_offset == 0, "another id, that is all"
 
 
-def test_it_costs_nothing_where_it_is_off() -> None:
-    """No state, no key in the store, no look into a batch."""
+def test_disabled_deduplication_keeps_no_state() -> None:
+    """With deduplication off, a partition stores duplicates and keeps no event ids in memory or in the store."""
     host = Host()
     partition = host.leader()
     put(partition, events(["a"]))
@@ -212,8 +221,8 @@ def test_it_costs_nothing_where_it_is_off() -> None:
 # --- settings that change
 
 
-def test_it_is_switched_on_and_off_while_the_log_is_open() -> None:
-    """On: learns from then on. Off: forgets all, in the store, too."""
+def test_deduplication_can_be_switched_while_the_log_is_open() -> None:
+    """Enabling deduplication tracks only later event ids, and disabling it deletes all ids, also from the store."""
     host = Host()
     partition = host.leader()
     put(partition, events(["a"]))
@@ -235,7 +244,7 @@ def test_it_is_switched_on_and_off_while_the_log_is_open() -> None:
     assert chunks(host) == [], "switched off while the node was down"
 
 
-def test_the_room_is_bounded_and_what_goes_early_is_counted() -> None:
+def test_remembered_ids_are_bounded_and_evictions_are_counted() -> None:
     host = Host(config=replace(DEDUP, quorumlog_dedup_ids_max=16))
     partition = host.leader()
     for number in range(100):
@@ -254,8 +263,8 @@ def test_the_room_is_bounded_and_what_goes_early_is_counted() -> None:
 # --- restarts
 
 
-def test_a_clean_restart_reads_no_segment_and_knows_all() -> None:
-    """With the times at which it was learned."""
+def test_a_clean_restart_restores_all_event_ids_from_the_store() -> None:
+    """A clean restart restores all event ids and their ages without reading a segment."""
     host = Host(config=DEDUP)
     partition = host.leader()
     for number in range(60):
@@ -270,7 +279,7 @@ def test_a_clean_restart_reads_no_segment_and_knows_all() -> None:
     assert not put(partition, events(["e5"]), wall_ms=8_000 + HOUR_MS + HOUR_MS // 64).duplicate
 
 
-def test_what_has_left_the_window_leaves_the_store() -> None:
+def test_expired_event_ids_are_deleted_from_the_store() -> None:
     host = Host(config=DEDUP)
     partition = host.leader()
     put(partition, events(["a"]))
@@ -282,8 +291,8 @@ def test_what_has_left_the_window_leaves_the_store() -> None:
     assert chunks(host) == [2]
 
 
-def test_an_id_goes_with_its_record_and_none_below_the_cut_does() -> None:
-    """Cut in the middle of what a chunk holds, and crashed right behind the cut."""
+def test_truncation_forgets_exactly_the_ids_of_removed_records() -> None:
+    """Truncation forgets exactly the ids of the removed records, even within a saved chunk and before a crash."""
     for seed in range(20):
         host = Host(seed, config=DEDUP)
         partition = host.leader()
@@ -311,7 +320,10 @@ def test_an_id_goes_with_its_record_and_none_below_the_cut_does() -> None:
 
 @pytest.mark.parametrize("power", [False, True])
 def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: bool) -> None:
-    """Of saving, syncing, cutting, expiring and closing; and once more on the way back."""
+    """After a crash at any step of saving, truncating or closing, the remembered event ids match the log.
+
+    The test also crashes a second time, during recovery.
+    """
     step, is_over = 0, False
     while not is_over:
         host = Host(step, config=DEDUP)
@@ -321,7 +333,7 @@ def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: 
         host.flush(partition, sync_store=True)
         with crash_before(host, step) as done:
             try:
-                saved_cut_and_closed(host, partition)
+                save_truncate_and_close(host, partition)
                 is_over = len(done) < step
             except Crash:
                 pass
@@ -336,7 +348,7 @@ def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: 
     assert step > 25
 
 
-def saved_cut_and_closed(host: Host, partition: Partition) -> None:
+def save_truncate_and_close(host: Host, partition: Partition) -> None:
     partition.log.roll(1000)
     for number in range(20, 40):
         put(partition, events([f"e{number}", "e0"]))
@@ -350,7 +362,7 @@ def saved_cut_and_closed(host: Host, partition: Partition) -> None:
 
 
 def test_a_rebuilt_store_knows_the_ids_of_a_known_topic() -> None:
-    """Without its settings nothing is learned: the command says so."""
+    """A rebuild that is given the topic's settings recovers the event ids from the segments."""
     host = Host(config=DEDUP)
     partition = host.leader()
     put(partition, events(["a", "b"]))
@@ -362,9 +374,10 @@ def test_a_rebuilt_store_knows_the_ids_of_a_known_topic() -> None:
 # --- everything at once
 
 
-class Everything:
-    """One replica that leads, and the list of what is in its log: of each record when it was learned at the earliest and the
-    latest (who reads it again after a crash takes it for new).
+class DedupModel:
+    """A deduplicating leader, paired with a reference model of its records and of when their ids were learned.
+
+    Each id has an earliest and a latest time, because recovery treats an id that it reads again as new.
     """
 
     def __init__(self, seed: int) -> None:
@@ -415,21 +428,21 @@ class Everything:
         producer = self.producer(detail % 2, len(ids)) if is_idempotent else {}
         self.now_ms = max(self.now_ms, self.wall_ms)
         self.latest_ms = max(self.latest_ms, self.now_ms)
-        newest = {one: offset for offset, one in self.known}
-        dropped = {one: at for one, at in newest.items() if self.latest_ms - self.learned[at][0] <= 1000}
-        gone = {one for one, at in newest.items() if self.now_ms - self.learned[at][1] > 1016}
+        newest = {event_id: offset for offset, event_id in self.known}
+        dropped = {event_id: at for event_id, at in newest.items() if self.latest_ms - self.learned[at][0] <= 1000}
+        gone = {event_id for event_id, at in newest.items() if self.now_ms - self.learned[at][1] > 1016}
         base, count = self.partition.log_end_offset, len(self.known)
         batch = events(ids, compression=list(Compression)[detail % len(Compression)], **producer)
         answer = put(self.partition, batch, wall_ms=self.wall_ms)
         self.known = in_log(self.partition)
         fresh = self.known[count:]
-        stored_now = [one for _, one in fresh]
+        stored_now = [event_id for _, event_id in fresh]
         assert not set(stored_now) & dropped.keys(), "it was seen within the window"
-        assert {one for one in ids if one in gone or one not in newest} <= set(stored_now), "swallowed"
+        assert {event_id for event_id in ids if event_id in gone or event_id not in newest} <= set(stored_now), "swallowed"
         assert len(set(stored_now)) == len(stored_now)
         expected = base if fresh else newest[ids[0]]
         assert answer.answered_offset == expected
-        assert answer.last_offset >= max(newest.get(one, -1) for one in ids)
+        assert answer.last_offset >= max(newest.get(event_id, -1) for event_id in ids)
         self.learned |= {offset: (self.now_ms, self.now_ms) for offset, _ in fresh}
 
     def producer(self, number: int, count: int) -> dict[str, int]:
@@ -441,8 +454,8 @@ class Everything:
     def check(self) -> None:
         held = remembered(self.partition)
         assert max(held.values(), default=-1) < self.partition.log_end_offset, "an id without its record"
-        there = {hashed(str(one).encode()): offset for offset, one in self.known}
-        assert held.items() <= there.items()
+        ids_in_log = {hashed(str(event_id).encode()): offset for offset, event_id in self.known}
+        assert held.items() <= ids_in_log.items()
 
 
 STEPS = st.lists(
@@ -459,15 +472,15 @@ STEPS = st.lists(
 
 @settings(max_examples=examples(quick=20, rest=200), deadline=None)
 @given(STEPS, st.integers(0, 100))
-def test_no_event_is_there_twice_and_none_is_swallowed(steps: list[tuple[str, int]], seed: int) -> None:
-    everything = Everything(seed)
+def test_duplicates_are_always_dropped_and_new_events_never(steps: list[tuple[str, int]], seed: int) -> None:
+    everything = DedupModel(seed)
     for action, detail in steps:
         everything.step(action, detail)
         everything.check()
 
 
 class DedupTrio(Trio):
-    """Producers send the same few events to whoever leads; who is acknowledged finds his event, once."""
+    """A three-replica simulation that resends a few events, and checks that each acknowledged one is stored once."""
 
     TOPIC = {"quorumlog_dedup_window_ms": HOUR_MS}  # noqa: RUF012
 
@@ -520,15 +533,15 @@ class DedupTrio(Trio):
         super().heal()
         partition = self.nodes[1].partition
         assert partition is not None
-        found = [(offset, one) for offset, one in in_log(partition) if offset >= partition.log_start_offset]
-        assert len({one for _, one in found}) == len(found), "an event is there twice"
+        entries = [(offset, event_id) for offset, event_id in in_log(partition) if offset >= partition.log_start_offset]
+        assert len({event_id for _, event_id in entries}) == len(entries), "an event is there twice"
         for event, offset in self.acknowledged.items():
-            assert offset < partition.log_start_offset or (offset, event) in found, (event, offset)
+            assert offset < partition.log_start_offset or (offset, event) in entries, (event, offset)
 
 
 @pytest.mark.parametrize("seed", slow_except(range(5), range(25)))
 def test_replicas_agree_on_which_events_were_seen(seed: int) -> None:
-    """Through crashes, elections and truncations, with late answers and old leaders."""
+    """Each replica's event ids match its log despite crashes, elections, truncations and stale leaders."""
     trio = run(seed, steps=200, kind=DedupTrio, min_insync_replicas=1 + seed % 2)
     assert isinstance(trio, DedupTrio)
 

@@ -1,4 +1,4 @@
-"""What is remembered of event ids, against a list of all that was ever learned."""
+"""Tests of `EventIds`, the deduplication window, compared with a list of all ids ever learned."""
 
 from dataclasses import dataclass, field, replace
 
@@ -13,7 +13,10 @@ POOL = [hashed(b"%d" % number) for number in range(12)]
 
 
 def test_an_id_is_known_for_the_window_and_no_longer() -> None:
-    """Exact to a sixty-fourth, never shorter; the offset is that of the newest record that has it."""
+    """An event id maps to the offset of its newest record until the window has passed.
+
+    An id may expire up to 1/64 of the window late, but never early.
+    """
     ids = EventIds(window_ms=HOUR_MS, ids_max=100)
     ids.remember([(POOL[0], 10), (POOL[1], 11)], 1000)
     assert ids.lookup(POOL[:3], 1000 + HOUR_MS) == {POOL[0]: 10, POOL[1]: 11}
@@ -24,7 +27,7 @@ def test_an_id_is_known_for_the_window_and_no_longer() -> None:
 
 
 def test_a_clock_that_goes_back_makes_ids_live_longer() -> None:
-    """Not shorter: time stands still until the clock has caught up."""
+    """If the wall clock goes back, event ids do not age until the clock has caught up."""
     ids = EventIds(window_ms=1000, ids_max=100)
     ids.remember([(POOL[0], 0)], 50_000)
     ids.remember([(POOL[1], 1)], 10_000)
@@ -33,8 +36,8 @@ def test_a_clock_that_goes_back_makes_ids_live_longer() -> None:
     assert ids.lookup(POOL[:2], 51_100) == {}
 
 
-def test_where_there_is_no_room_the_oldest_go_early_and_are_counted() -> None:
-    """An eighth at a time; of what was learned last seven eighths are there always."""
+def test_the_oldest_ids_are_evicted_and_counted_at_the_limit() -> None:
+    """At `ids_max`, the oldest eighth of the ids is evicted and counted, and the newest seven eighths remain."""
     ids = EventIds(window_ms=HOUR_MS, ids_max=80)
     every = [hashed(b"n%d" % number) for number in range(1000)]
     for offset, one in enumerate(every):
@@ -54,8 +57,8 @@ def test_one_batch_may_have_more_ids_than_there_is_room() -> None:
     assert ids.lookup([one for one, _ in every[-14:]], 1000) == dict(every[-14:])
 
 
-def test_a_smaller_room_and_a_shorter_window_hold_at_once() -> None:
-    """A longer one holds for what is still known."""
+def test_a_lower_limit_and_a_shorter_window_apply_at_once() -> None:
+    """A shorter window or a lower limit evicts ids at once, and a longer window applies to the remaining ids."""
     ids = EventIds(window_ms=1000, ids_max=100)
     for offset, one in enumerate(POOL):
         ids.remember([(one, offset)], 100 * offset)
@@ -68,8 +71,8 @@ def test_a_smaller_room_and_a_shorter_window_hold_at_once() -> None:
 
 
 @dataclass
-class Learned:
-    """The simple twin: all that was learned and not cut off."""
+class EventIdsModel:
+    """An `EventIds`, paired with a reference list of all ids that were learned and not truncated."""
 
     window_ms: int
     ids: EventIds
@@ -93,18 +96,18 @@ class Learned:
     def learn(self, numbers: list[int]) -> None:
         known = self.ids.lookup([POOL[number] for number in numbers], self.wall_ms)
         fresh = [POOL[number] for number in dict.fromkeys(numbers) if POOL[number] not in known]
-        pairs = [(one, self.end + place) for place, one in enumerate(fresh)]
+        pairs = [(event_id, self.end + place) for place, event_id in enumerate(fresh)]
         if pairs:
             self.ids.remember(pairs, self.wall_ms)
-        self.seen += [(one, self.now_ms, offset) for one, offset in pairs]
+        self.seen += [(event_id, self.now_ms, offset) for event_id, offset in pairs]
         self.end += len(pairs) + 1
 
     def cut(self, back: int) -> None:
-        """At the beginning of a batch."""
+        """Truncate the ids and the model at the batch boundary that is `back` boundaries before the end."""
         starts = sorted({0, self.end, *(offset for _, _, offset in self.seen)})
         at = starts[max(0, len(starts) - 1 - back)]
         self.ids.forget_from(at)
-        self.seen = [one for one in self.seen if one[2] < at]
+        self.seen = [entry for entry in self.seen if entry[2] < at]
         self.expired = {offset for offset in self.expired if offset < at}
         self.chunks = [chunk for chunk in self.chunks if chunk[0] <= at]
         self.saved_to = min(self.saved_to, self.chunks[-1][0] if self.chunks else 0)
@@ -117,25 +120,25 @@ class Learned:
         self.saved_to = self.end
 
     def reopen(self) -> None:
-        """What was learned and not saved is read again, now."""
+        """Simulate a restart: restore the saved ids, and learn the unsaved ids again at the current time."""
         self.ids = EventIds(window_ms=self.window_ms, ids_max=1000)
         for _, marks, pairs in self.chunks:
             self.ids.restore([replace(mark) for mark in marks], pairs)
         self.now_ms = max([self.wall_ms, *(marks[-1].last_ms for _, marks, _ in self.chunks)])
-        self.seen = [(one, when if at < self.saved_to else self.now_ms, at) for one, when, at in self.seen]
-        for one, _, offset in self.seen:
+        self.seen = [(event_id, when if at < self.saved_to else self.now_ms, at) for event_id, when, at in self.seen]
+        for event_id, _, offset in self.seen:
             if offset >= self.saved_to:
-                self.ids.remember([(one, offset)], self.now_ms)
+                self.ids.remember([(event_id, offset)], self.now_ms)
 
     def check(self) -> None:
-        found = self.ids.lookup(POOL, self.wall_ms)
+        offsets = self.ids.lookup(POOL, self.wall_ms)
         grain = max(1, self.window_ms // MARKS)
-        for one in POOL:
-            seen = [(when, offset) for two, when, offset in self.seen if two == one]
+        for event_id in POOL:
+            seen = [(when, offset) for seen_id, when, offset in self.seen if seen_id == event_id]
             if seen and self.now_ms - seen[-1][0] <= self.window_ms and seen[-1][1] not in self.expired:
-                assert found[one] == seen[-1][1]
+                assert offsets[event_id] == seen[-1][1]
             if not seen or self.now_ms - seen[-1][0] > self.window_ms + grain:
-                assert one not in found, (found[one], seen, self.now_ms)
+                assert event_id not in offsets, (offsets[event_id], seen, self.now_ms)
 
 
 STEPS = st.lists(
@@ -152,9 +155,9 @@ STEPS = st.lists(
 @settings(max_examples=examples(quick=25, rest=550), deadline=None)
 @given(STEPS, st.sampled_from([5, 100, 640]))
 @example([("learn", [0]), ("tick", 10), ("learn", [0]), ("reopen", None), ("cut", 1)], 5)
-def test_it_knows_what_was_seen_within_the_window_whatever_happens(steps: list[tuple[str, object]], window_ms: int) -> None:
-    """The log is cut, clocks step, what was saved is taken back."""
-    twin = Learned(window_ms, EventIds(window_ms=window_ms, ids_max=1000))
+def test_event_ids_match_the_model_after_random_steps(steps: list[tuple[str, object]], window_ms: int) -> None:
+    """`EventIds` holds the ids within its window after random truncations, clock steps and restarts."""
+    twin = EventIdsModel(window_ms, EventIds(window_ms=window_ms, ids_max=1000))
     for action, detail in steps:
         getattr(twin, action)(*([] if detail is None else [detail]))
         twin.check()

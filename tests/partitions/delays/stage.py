@@ -1,4 +1,4 @@
-"""One leader with delayed records, which a test drives step by step in the place of the node."""
+"""A harness that lets tests drive a partition leader with delayed records step by step, without a node."""
 
 from collections import Counter
 from dataclasses import replace
@@ -18,13 +18,16 @@ DELAYING = replace(TINY, quorumlog_delay_enable=True)
 
 
 def record(value, **headers):
-    """`deliver_after_ms=5` becomes the header deliver-after-ms."""
-    named = tuple((name.replace("_", "-"), one if isinstance(one, bytes) else str(one).encode()) for name, one in headers.items())
+    """Build a record with one header per keyword argument, where `deliver_after_ms` becomes `deliver-after-ms`."""
+    named = tuple(
+        (name.replace("_", "-"), content if isinstance(content, bytes) else str(content).encode())
+        for name, content in headers.items()
+    )
     return Record(0, START_MS, b"k", value, named)
 
 
 def batch_of(records, **how):
-    return build_batch([replace(one, offset=number) for number, one in enumerate(records)], **how)
+    return build_batch([replace(source, offset=number) for number, source in enumerate(records)], **how)
 
 
 def replayed(schedule, end_offset):
@@ -37,6 +40,8 @@ def replayed(schedule, end_offset):
 
 
 class DelaysHarness:
+    """A partition leader with its schedule of delayed records, and a clock that the test advances."""
+
     def __init__(self, **settings):
         self.host, self.now_ms, self.epoch = Host(config=replace(DELAYING, **settings)), START_MS, 1
         self.partition = self.host.lead(self.host.open(wall_ms=START_MS))
@@ -51,13 +56,15 @@ class DelaysHarness:
         return [item.origin for item in self.table.by_location(1 << 60)]
 
     def send(self, records, *, transaction=None, **how):
-        """The offset in the response."""
+        """Append and flush the records as one batch, and return the offset that the producer would receive."""
         if transaction is not None:
             how |= {"producer_id": transaction, "producer_epoch": 0, "base_sequence": self.sequences[transaction]}
             self.sequences[transaction] += len(records)
         batch = batch_of(records, is_transactional=transaction is not None, **how)
-        asked = to_verify(self.partition, batch) if transaction is not None else None
-        appended = inspect_and_append(self.partition, batch, acks=-1, now=0.0, wall_ms=self.now_ms, guard=asked and asked[1])
+        verification = to_verify(self.partition, batch) if transaction is not None else None
+        appended = inspect_and_append(
+            self.partition, batch, acks=-1, now=0.0, wall_ms=self.now_ms, guard=verification and verification[1]
+        )
         self.host.flush(self.partition)
         return appended.answered_offset
 
@@ -66,7 +73,7 @@ class DelaysHarness:
         self.host.flush(self.partition)
 
     def run(self, *, is_compaction_requested=False):
-        """Append all that the leader decides now; the records that it delivers."""
+        """Perform all deliveries and cleanups that are due now, and return the delivered records."""
         delivered = []
         while self.table and (
             decision := self.schedule.decide(self.now_ms)
@@ -96,7 +103,7 @@ class DelaysHarness:
         self.lead_again()
 
     def lose_last_batch(self):
-        """As if a follower that lacks it had been elected."""
+        """Truncate the last batch and start a new leader epoch, as if a lagging follower had been elected."""
         offset = stored(self.partition)[-1][0]
         self.partition.log.truncate(offset)
         self.partition.replica.on_truncated(offset)
@@ -105,23 +112,23 @@ class DelaysHarness:
     def shown(self, start=None):
         batches = [(read_header(data), data) for _, _, data in stored(self.partition, start=start)]
         return [
-            one
+            visible
             for header, data in batches
             if not header.is_control
-            for one in iterate_records(data, header, decompressed_bytes_max=1 << 30)
+            for visible in iterate_records(data, header, decompressed_bytes_max=1 << 30)
         ]
 
     def described(self, start):
-        """A line for each batch from this offset on."""
+        """Yield a line of text that describes each batch from offset `start` on."""
         for offset, epoch, data in stored(self.partition, start=max(start, self.partition.log_start_offset)):
             header = read_header(data)
             if is_entry(header):
                 entry = read_entry(data)
                 items = [f"{item.origin}:{'cancel' if item.due_ms < 0 else item.due_ms - START_MS}" for item in entry.items]
-                what = f"{entry.kind.name} {' '.join(map(str, [*items, *entry.offsets, *entry.outcomes]))}"
+                summary = f"{entry.kind.name} {' '.join(map(str, [*items, *entry.offsets, *entry.outcomes]))}"
             elif header.is_control:
-                what = "marker"
+                summary = "marker"
             else:
                 records = iterate_records(data, header, decompressed_bytes_max=1 << 20)
-                what = " ".join(f"{one.offset}={one.value.decode()}" for one in records) or "no records"
-            yield f"offset {offset}, epoch {epoch}: {what}"
+                summary = " ".join(f"{visible.offset}={visible.value.decode()}" for visible in records) or "no records"
+            yield f"offset {offset}, epoch {epoch}: {summary}"

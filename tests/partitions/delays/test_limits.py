@@ -1,4 +1,4 @@
-"""What one decision of a leader may contain, and when it moves a waiting record out of the way."""
+"""Tests of the size limits on deliveries of delayed records, and of moving waiting records forward in the log."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""Delayed records while their log is truncated or deleted, while a transaction cancels them, and with the topic's format."""
+"""Tests of delayed records under log truncation, deletion, transactional cancellation and topic compression."""
 
 from dataclasses import replace
 
@@ -90,7 +90,7 @@ def test_batches_have_the_compression_of_the_topic_and_the_time_of_their_own_rec
 
 
 def test_the_level_of_the_topic_is_not_applied_to_the_codec_of_the_producer():
-    """gzip has no level 19."""
+    """A topic's zstd level 19 is not applied to a producer's gzip batch, because gzip has no such level."""
     stage = DelaysHarness(compression_type="zstd", compression_zstd_level=19)
     stage.send([record(b"now"), later(b"v")], compression=Compression.GZIP)
     assert delivered(stage) == [b"v"]

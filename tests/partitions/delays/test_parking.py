@@ -1,4 +1,4 @@
-"""The headers of delayed records, and what the other rules of a topic mean for them."""
+"""Tests of the headers that delay a record, and of how delayed records interact with other topic settings."""
 
 from dataclasses import replace
 
@@ -184,7 +184,7 @@ def test_a_large_open_transaction_does_not_hold_back_others():
 
 
 def test_a_search_by_time_finds_only_records():
-    """Entries have the node's time, which is later than that of these events."""
+    """A timestamp search ignores the control entries of delayed records, even if their timestamps are newer."""
     stage = DelaysHarness(index_interval_bytes=1, segment_bytes=1 << 20)
     stage.now_ms += 60_000
     offsets = []

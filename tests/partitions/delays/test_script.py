@@ -1,4 +1,7 @@
-"""The script of delayed records. After a change of behaviour, UPDATE_SCRIPTS=1 writes the trace again: read its diff."""
+"""A golden-script test of delayed records.
+
+After a change of behaviour, run it with UPDATE_SCRIPTS=1 to rewrite the trace, and review the diff.
+"""
 
 import os
 from pathlib import Path
@@ -9,7 +12,7 @@ SCRIPT = Path(__file__).with_name("script.txt")
 
 
 def record_of(word):
-    """`a` is plain, `a+5` is delayed by 5 ms and has the id a, `-a` cancels it."""
+    """Parse a script token into a record: `a` is plain, `a+5` has id a and a 5 ms delay, and `-a` cancels id a."""
     name, _, delay_ms = word.partition("+")
     if name.startswith("-"):
         return record(b"", deliver_cancel=name[1:])
@@ -42,12 +45,12 @@ def traced(text):
     for line in commands.splitlines():
         if line and not line.startswith("#"):
             start = stage.partition.log_end_offset
-            said = list(play(stage, line.split()))
-            trace += [f"> {line}", *stage.described(start), *said, f"waiting: {stage.waiting()}"]
+            output = list(play(stage, line.split()))
+            trace += [f"> {line}", *stage.described(start), *output, f"waiting: {stage.waiting()}"]
     return f"{commands}----\n" + "\n".join(trace) + "\n"
 
 
-def test_delayed_records_go_as_written():
+def test_delayed_records_match_the_golden_script():
     written = SCRIPT.read_text()
     if os.environ.get("UPDATE_SCRIPTS"):
         SCRIPT.write_text(written := traced(written))

@@ -1,4 +1,7 @@
-"""A leader with delayed records beside a dictionary, through transactions, crashes, deletions, compactions and failovers."""
+"""Property tests that compare delayed delivery with a dictionary model.
+
+The random steps include transactions, crashes, deletions, compactions and failovers.
+"""
 
 from dataclasses import dataclass
 from unittest.mock import patch
@@ -38,25 +41,31 @@ class Waiting:
     transaction: int | None
 
 
-class Twin:
+class DelaysModel:
+    """A reference model of the delayed records that are waiting, and of pending transactional cancellations."""
+
     def __init__(self):
         self.waiting, self.cancels = {}, {}
 
     def cancel(self, name, before):
-        self.waiting = {origin: one for origin, one in self.waiting.items() if one.name != name or origin > before}
+        self.waiting = {origin: delayed for origin, delayed in self.waiting.items() if delayed.name != name or origin > before}
 
     def end(self, transaction, commit):
         for name, before in self.cancels.pop(transaction):
             if commit:
                 self.cancel(name, before)
-        for origin, one in list(self.waiting.items()):
-            if one.transaction == transaction:
-                one.transaction = None
+        for origin, delayed in list(self.waiting.items()):
+            if delayed.transaction == transaction:
+                delayed.transaction = None
                 if not commit:
                     del self.waiting[origin]
 
     def deliver(self, now_ms):
-        due = sorted((one.due_ms, origin) for origin, one in self.waiting.items() if one.due_ms <= now_ms and not one.transaction)
+        due = sorted(
+            (delayed.due_ms, origin)
+            for origin, delayed in self.waiting.items()
+            if delayed.due_ms <= now_ms and not delayed.transaction
+        )
         return [self.waiting.pop(origin).value for _, origin in due]
 
 
@@ -83,7 +92,7 @@ def send(stage, twin, requests, transaction):
 
 
 def play(stage, twin, step):
-    """The records that the step has delivered."""
+    """Apply one step to the harness and the model, and return the records that the step delivered."""
     match step:
         case ("send", requests, transaction):
             send(stage, twin, requests, transaction)
@@ -121,7 +130,7 @@ def play(stage, twin, step):
 @settings(max_examples=examples(quick=20, rest=140), deadline=None)
 @given(st.lists(STEPS, min_size=8, max_size=40))
 def test_a_leader_delivers_what_a_dictionary_would(steps):
-    stage, twin = DelaysHarness(cleanup_policy="compact,delete", delete_retention_ms=0), Twin()
+    stage, twin = DelaysHarness(cleanup_policy="compact,delete", delete_retention_ms=0), DelaysModel()
     with patch.object(table, "CANCELLED_AT_ONCE_MAX", 2):
         for step in [*steps, ("end", 7, True), ("end", 8, False), ("wait", 20_000)]:
             delivered = play(stage, twin, step) + stage.run()

@@ -1,4 +1,4 @@
-"""A node's storage with a journal and several logs, whose rounds and write-backs a test performs step by step."""
+"""A harness with a journal and several logs, whose flush rounds and write-backs a test performs step by step."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -24,11 +24,11 @@ CONFIG = with_config(cleanup_policy="compact,delete", segment_bytes=1 << 17)
 
 
 class Killed(BaseException):
-    """The process ends in the middle of its work."""
+    """Raised to simulate that the process is killed in the middle of an operation."""
 
 
 class Storage(Host):
-    """Each log begins with the record `first`, which its segment has durably. The journal is empty."""
+    """A node's simulated storage with an empty journal and logs that each hold one synced record, `first`."""
 
     def __init__(self, seed: int = 1, *, logs: int = 1) -> None:
         super().__init__(seed, config=CONFIG)
@@ -78,7 +78,7 @@ class Storage(Host):
             put(log, [(b"key", value)])
 
     def commit(self, *values: bytes) -> None:
-        """To each log, with one round for each value."""
+        """Append each value to every log, and run a flush round after each value."""
         for value in values:
             self.append(value)
             list(self.round())
@@ -113,7 +113,7 @@ class Storage(Host):
         super().crash(power=power)
 
     def cut_power(self) -> None:
-        """The segments lose all that they have not synced."""
+        """Simulate a power cut in which the segments lose all their unsynced bytes."""
         for path in self.disk.files("logs"):
             self.disk.open(path).truncate(self.disk.size(path) - self.disk.unsynced_bytes(path))
         self.crash(power=True)

@@ -1,4 +1,4 @@
-"""The format of the journal tells an interrupted write from damage."""
+"""Tests that the journal's block format distinguishes an interrupted write from corruption."""
 
 import itertools
 import random
@@ -21,7 +21,7 @@ A, B, C = (Write("d/f", 3900 * number, random.Random(number).randbytes(3900)) fo
 
 
 def ring_of(*entries: list[Write], start: int = RING_SIZE) -> bytearray:
-    """Each entry was synced before the next one. The blocks of the previous lap are full of other writes."""
+    """Build a journal ring with the given entries, each synced before the next, over a full lap of stale blocks."""
     ring, number = bytearray(RING_SIZE * BLOCK_BYTES), start - RING_SIZE
     for writes in (*[[Write("old/f", 0, b"o" * 3900)]] * RING_SIZE, *entries):
         blocks = encode_entry(writes, number=number, start=start, synced=number, ring_size=RING_SIZE)
@@ -48,8 +48,8 @@ def test_a_revocation_concerns_the_earlier_writes_of_one_directory() -> None:
 
 
 @pytest.mark.parametrize(("torn", "other"), [(3, 0), (0, 3)])
-def test_every_mix_of_old_and_new_sectors_is_no_damage(torn: int, other: int) -> None:
-    """An entry of two blocks counts only if it is whole. Its other block is old, new, or torn as well."""
+def test_a_torn_entry_is_ignored_and_not_reported_as_damage(torn: int, other: int) -> None:
+    """A torn two-block entry is ignored without a damage report, whichever of its sectors were written."""
     old, new = ring_of([A], start=6), ring_of([A], [B, C], start=6)
     for written, of_other in itertools.product(range(256), (0, 0x5A, 0xFF)):
         ring, sectors = old.copy(), written << 8 * torn | of_other << 8 * other
@@ -61,7 +61,10 @@ def test_every_mix_of_old_and_new_sectors_is_no_damage(torn: int, other: int) ->
 
 @pytest.mark.parametrize("slot", [0, 1], ids=["an earlier block", "the newest block"])
 def test_every_damaged_byte_is_reported_or_harmless(slot: int) -> None:
-    """This bit turns the number in a sector into that of the previous lap."""
+    """A flipped bit in any byte of a journal block is either reported as damage or loses no write.
+
+    The chosen bit turns the number in a sector into that of the previous lap.
+    """
     ring = ring_of([A], [B])
     for at in range(slot * BLOCK_BYTES, (slot + 1) * BLOCK_BYTES):
         ring[at] ^= RING_SIZE
@@ -91,5 +94,5 @@ def test_damage_of_a_free_block_is_harmless() -> None:
 
 
 @pytest.mark.parametrize("size", [0, 100, BLOCK_BYTES, RING_SIZE * BLOCK_BYTES - 1, RING_SIZE * BLOCK_BYTES + 1])
-def test_another_size_is_damage(size: int) -> None:
+def test_a_journal_of_the_wrong_size_is_damaged(size: int) -> None:
     assert decode_ring((ring_of([A], [B]) + b"x")[:size]).damage is not None

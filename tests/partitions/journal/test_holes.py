@@ -1,4 +1,4 @@
-"""After a damaged journal, recovery finds every hole that it has left, also before the last snapshot."""
+"""Tests that recovery finds every hole that a damaged journal leaves in a log, even before the last snapshot."""
 
 import itertools
 from contextlib import suppress
@@ -19,7 +19,7 @@ HOLE = 2  # the offset of the record in the journal's block 1
 
 
 def journaled(seed: int = 1) -> Storage:
-    """A log whose snapshot and checkpoint cover records that only the journal has."""
+    """Return storage whose snapshot and checkpoint cover records that are durable only in the journal."""
     storage = Storage(seed)
     storage.commit(*VALUES)
     save_snapshot(storage)
@@ -32,7 +32,7 @@ def save_snapshot(storage: Storage) -> None:
 
 
 def zero_unsynced(storage: Storage) -> None:
-    """Cut the power as on ext4: the files keep their sizes."""
+    """Simulate a power cut as on ext4, where files keep their sizes and unsynced bytes become zeros."""
     for path in storage.disk.files("logs"):
         file, count = storage.disk.open(path), storage.disk.unsynced_bytes(path)
         file.truncate(file.size() - count)
@@ -53,7 +53,7 @@ def files_of(storage: Storage) -> list[bytes]:
 
 
 def roll(storage: Storage, count: int) -> None:
-    """With records that bypass the journal, and much time between the segments."""
+    """Roll the log `count` times at long intervals, and give each new segment a record that bypasses the journal."""
     for number in range(1, count + 1):
         storage.logs[0].log.roll(2 * number * WRITE_BACK_MARGIN_MS)
         storage.commit(LARGE)
@@ -95,7 +95,7 @@ def test_a_hole_in_a_segment_that_version_0_4_has_rolled_is_found(monkeypatch: p
 
 
 def test_a_rolled_segment_does_not_depend_on_the_journal() -> None:
-    """However late the write-back is, and whatever the clock says."""
+    """The records of a rolled segment survive a damaged journal, even if no write-back has run."""
     storage = journaled()
     roll(storage, 3)
     save_snapshot(storage)
@@ -152,7 +152,10 @@ def test_checked_bytes_that_were_only_in_the_page_cache_are_synced(monkeypatch: 
 
 @pytest.mark.parametrize("has_hole", [False, True])
 def test_the_producers_are_those_of_the_valid_records(has_hole: bool) -> None:
-    """Also those whose records are deleted. A batch in the hole is no duplicate."""
+    """After journal damage, the producer state covers valid and deleted records, but not batches lost in a hole.
+
+    A producer can therefore resend a lost batch, and it does not count as a duplicate.
+    """
     storage = Storage()
     put(storage.logs[0], [(b"key", b"deleted")], producer_id=7, producer_epoch=0, base_sequence=0)
     storage.logs[0].log.roll(1000)
@@ -181,7 +184,7 @@ def test_the_producers_are_those_of_the_valid_records(has_hole: bool) -> None:
 
 
 def test_a_leader_with_a_hole_truncates_nothing_and_lets_no_follower_truncate() -> None:
-    """If all replicas have holes, each may have the last copy of a record."""
+    """A leader with a hole in its log forbids truncation, because any replica may hold the last copy of a record."""
     storage = with_hole()
     storage.start()
     log, before = storage.logs[0], files_of(storage)

@@ -1,4 +1,4 @@
-"""What the journal takes, and when it releases its blocks."""
+"""Tests of which writes go to the journal, and of when the journal reuses its blocks."""
 
 import itertools
 
@@ -29,7 +29,7 @@ def test_only_a_round_of_few_bytes_has_one_sync(value: bytes, logs: int, syncs: 
 
 
 def test_a_full_ring_is_not_overwritten() -> None:
-    """Only the journal has the record of the second log. Later rounds sync the segment of the first."""
+    """When the journal is full, flushes sync the segments instead of overwriting records that only the journal has."""
     storage = Storage(logs=2)
     storage.commit(b"a")
     storage.logs.pop()

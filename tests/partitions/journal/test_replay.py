@@ -1,4 +1,4 @@
-"""A start after a crash restores what only the journal has, or puts the logs in doubt."""
+"""Tests of journal replay after a crash, which restores the records or marks the logs as possibly damaged."""
 
 import errno
 import itertools
@@ -59,7 +59,7 @@ def test_a_replay_without_space_can_be_repeated() -> None:
 
 
 def test_a_file_whose_write_back_has_failed_is_copied() -> None:
-    """Its bytes are in the page cache and below the checkpoint, but no sync of that file saves them."""
+    """After a failed write-back, startup copies the segment, because another fsync would not save its cached bytes."""
     storage = Storage()
     storage.commit(b"a", b"b")
     storage.disk.fail_next("sync", path="logs")
@@ -161,7 +161,7 @@ def test_a_journal_that_has_lost_a_revocation_overwrites_nothing() -> None:
 
 
 def test_a_bad_sector_of_a_segment_concerns_only_its_log() -> None:
-    """Also if the replay is interrupted."""
+    """An I/O error in one segment during journal replay leaves the other logs intact, even if replay is interrupted."""
     for step in range(15):
         storage = after_power_cut()
         for operation in ("read", "append"):

@@ -1,4 +1,7 @@
-"""Logs with a small journal, against dictionaries. Rounds and write-backs advance step by step between all other changes."""
+"""Property tests that compare logs that share a small journal with dictionary models.
+
+The steps of flush rounds and write-backs are interleaved with all other changes.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -19,8 +22,8 @@ KINDS = (*["commit"] * 8, *["append", "round", "write back"] * 4, *RARE)
 FAILURES = (("sync", "logs"), ("sync", "journal"), ("append", "logs"), ("append", "journal"))
 
 
-class Twin:
-    """Of one log."""
+class LogModel:
+    """A reference model of one log: the records that it may contain, and the offsets that it must contain."""
 
     def __init__(self) -> None:
         self.values = {0: b"first"}  # by offset: all that the log may have
@@ -34,10 +37,12 @@ class Twin:
         assert self.needed - found.keys() == set()
 
 
-class Run(Storage):
+class JournalSimulation(Storage):
+    """Journaled storage that performs random steps, and checks its logs against their models after each crash."""
+
     def __init__(self, seed: int) -> None:
         super().__init__(seed, logs=LOGS)
-        self.twins = [Twin() for _ in range(LOGS)]
+        self.twins = [LogModel() for _ in range(LOGS)]
         self.running = {}  # the round and the write-back
         self.appended = 0
 
@@ -107,7 +112,7 @@ class Run(Storage):
         list(self.running.pop("round", ()))
 
     def restart(self, number: int) -> None:
-        """The first start is mostly interrupted, too."""
+        """Crash and restart twice, usually interrupting the first start, and check each log against its model."""
         first_power, second_power = bool(number & 1), bool(number & 2)
         if first_power or second_power:
             for log, twin in zip(self.logs, self.twins, strict=True):
@@ -126,10 +131,10 @@ class Run(Storage):
                 assert (first_power or second_power) and not log.damage.is_certain, log.damage
                 assert "journal" not in log.damage.reason
             self.elect(log)
-            found = {record.offset: record.value for record in records(log)}
-            twin.check(found)
+            recovered = {record.offset: record.value for record in records(log)}
+            twin.check(recovered)
             deleted = {offset: value for offset, value in twin.values.items() if offset < log.log_start_offset}
-            twin.values, twin.needed = deleted | found, set(found)  # an interrupted move forgets the log start
+            twin.values, twin.needed = deleted | recovered, set(recovered)  # an interrupted move forgets the log start
 
 
 STEPS = st.lists(st.tuples(st.sampled_from(KINDS), st.integers(0, LOGS - 1), st.integers(0, 99)), min_size=40, max_size=120)
@@ -138,4 +143,4 @@ STEPS = st.lists(st.tuples(st.sampled_from(KINDS), st.integers(0, LOGS - 1), st.
 @settings(max_examples=examples(quick=10, rest=100), deadline=None)
 @given(seed=st.integers(0, 10_000), steps=STEPS)
 def test_no_flushed_record_is_lost_and_no_removed_one_returns(seed: int, steps: list[tuple[str, int, int]]) -> None:
-    Run(seed).play(steps)
+    JournalSimulation(seed).play(steps)

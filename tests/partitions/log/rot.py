@@ -1,7 +1,7 @@
-"""Three replicas of one partition whose bytes rot, with a controller that hears of it.
+"""A simulation of three replicas of one partition whose files suffer bit rot.
 
-A replica with an invalid batch does what a node does if it cannot fetch the batch by itself: it reports damage, the controller
-takes it out of the ISR if another replica is complete, and then it is cut at the damage and copies the rest from its leader.
+A replica with an invalid batch acts like a node that cannot refetch that batch. It reports damage, and the controller removes it
+from the ISR if another replica is complete. The replica then truncates at the damage and copies the rest from its leader.
 """
 
 from collections.abc import Iterable
@@ -28,7 +28,7 @@ def damage_of(partition: Partition) -> Damage | None:
 
 
 class RottingTrio(Trio):
-    """All that it holds is committed and never changes, whatever rots: `batches` are its bytes."""
+    """Three replicas of a fully committed log whose files a test corrupts; `batches` holds the correct content."""
 
     EXPECTED = Trio.EXPECTED | {ErrorCode.kafka_storage_error}
 
@@ -37,7 +37,7 @@ class RottingTrio(Trio):
         self.batches: list[tuple[int, int, bytes]] = []
 
     def fill(self) -> None:
-        """Several segments, leader epochs, sizes of batches, and an idempotent producer."""
+        """Write and commit a log with several segments, leader epochs and batch sizes, and an idempotent producer."""
         sequence = 0
         for number in range(24):
             if number % 9 == 8:
@@ -61,7 +61,7 @@ class RottingTrio(Trio):
     # --- what rots, and when
 
     def place(self, n: int, number: int) -> tuple[str, int]:
-        """The file in which the so-manieth batch lies on a node, and where."""
+        """Return the segment path and the byte position of batch `number` on node `n`."""
         partition = self.nodes[n].partition
         assert partition is not None
         segment = partition.log.segment_at(self.batches[number][0])
@@ -72,7 +72,7 @@ class RottingTrio(Trio):
         self.nodes[n].host.disk._files[path].live[at] ^= mask
 
     def stop(self, n: int, *, is_clean: bool) -> None:
-        """Its process ends; the others go on without it."""
+        """Stop node `n`, cleanly or by a kill, and remove it from the ISR unless it is the last member."""
         node = self.nodes[n]
         assert node.partition is not None
         if is_clean:
@@ -83,7 +83,7 @@ class RottingTrio(Trio):
         self.exclude(n)
 
     def lose_store(self, n: int) -> None:
-        """Nothing is known of its log any more."""
+        """Replace the store of node `n` with an empty one, which loses its indexes and checkpoints."""
         self.nodes[n].host.store = SimStore(self.rng)
 
     def start(self, n: int) -> None:
@@ -93,7 +93,7 @@ class RottingTrio(Trio):
             self.learn(n)
 
     def exclude(self, n: int) -> bool:
-        """As the controller does when a replica is gone or damaged: False if no other is complete."""
+        """Remove node `n` from the ISR as the controller does, or return False if the ISR has no other member."""
         rest = tuple(m for m in self.state.isr if m != n)
         if n in self.state.isr and rest:
             self.elect(rest, self.state.leader if self.state.leader != n else NO_LEADER)
@@ -102,7 +102,10 @@ class RottingTrio(Trio):
     # --- healing
 
     def check(self) -> None:
-        """Between the steps of `heal`: whoever found damage says so, and is repaired when it counts no more."""
+        """Remove each damaged replica from the ISR, and repair it once it is a follower outside the ISR.
+
+        `heal` calls this method between its steps.
+        """
         for n, node in self.nodes.items():
             if node.partition is None or damage_of(node.partition) is None:
                 continue
@@ -120,8 +123,9 @@ class RottingTrio(Trio):
     # --- readers
 
     def audit(self, nodes: Iterable[int], number: int) -> None:
-        """Let each of the nodes lead, and read everything from it, all the more the so-manieth batch. Whatever is wrong must be
-        found, and heal.
+        """Elect each of the nodes in turn, and check that it serves the entire log after any repairs.
+
+        Batch `number` and its neighbours get additional reads.
         """
         for n in nodes:
             for _ in range(ATTEMPTS):
@@ -136,7 +140,7 @@ class RottingTrio(Trio):
         self.heal()
 
     def reads_all(self, n: int, number: int) -> bool:
-        """Whether a node serves its whole log; False if it refuses, and knows why."""
+        """Read and check the entire log on node `n`, and return False if the node reports damage instead."""
         partition = self.nodes[n].partition
         assert partition is not None
         try:
@@ -145,9 +149,9 @@ class RottingTrio(Trio):
                 if abs(at - number) < 2:
                     header = read_header(data)
                     self.check_read(partition, header.last_offset, data)
-                    found = at_once(partition.reader.search_time(header.base_timestamp))
-                    assert found is not None, (n, base)
-                    assert found[0] == base, (n, base, found)
+                    hit = at_once(partition.reader.search_time(header.base_timestamp))
+                    assert hit is not None, (n, base)
+                    assert hit[0] == base, (n, base, hit)
         except ClusterError as error:
             assert error.code is ErrorCode.kafka_storage_error, error
             assert damage_of(partition) is not None, error

@@ -1,4 +1,4 @@
-"""A drawn history of three replicas, one of which rots as well: crashes, cuts and new leaders come before, between and after."""
+"""A random simulation of three replicas with crashes, truncations and elections, and bit rot on one replica."""
 
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.partitions.log.scan import DamagedBatch
@@ -12,15 +12,18 @@ OFFSET_BYTES, EPOCH_BYTES = range(8), range(12, 16)  # outside the CRC
 
 
 class Unrecoverable(Exception):
-    """The replica that rots is the last complete one."""
+    """Raised when the corrupted replica is the last ISR member, so that no intact copy is guaranteed."""
 
 
 class RottingHistory(RottingTrio):
-    """For `trio.run`, with `finish` behind it. Every other seed has a log in which offsets may be missing."""
+    """A three-replica simulation that corrupts random bytes on one replica.
+
+    Run it with `trio.run`, and then call `finish`. With odd seeds, the log may have offset gaps.
+    """
 
     def __init__(self, seed: int, **_options: object) -> None:
         super().__init__(seed)
-        self.rotten = -1  # the one node that does
+        self.rotten = -1  # the only node that gets corrupted
         self.place_count = 0
         self.may_have_gaps = seed % 2 == 1
         for node in self.nodes.values():
@@ -35,14 +38,14 @@ class RottingHistory(RottingTrio):
         super().produce(n)
 
     def rot(self, n: int) -> None:
-        """A byte of one of its batches, mostly of the header."""
+        """Flip a random bit in a batch on node `n`, usually in the header, unless the fault limits forbid it."""
         disk = self.nodes[n].host.disk
         places = [(path, start) for path in disk.files("logs") if path.endswith(".log") for start in starts(disk.read_file(path))]
         is_last = not set(self.state.isr) - {n}
         if self.rotten not in (-1, n) or self.place_count == PLACES_MAX or is_last or not places:
             return
         path, start = self.rng.choice(places)
-        # No checkpoint may tell of the epoch yet; if offsets may be missing, nothing tells of that of the last batch.
+        # Undetectable: an epoch that no checkpoint covers yet, and the last batch's offset if gaps are allowed.
         missed = {*EPOCH_BYTES, *(OFFSET_BYTES if self.may_have_gaps else ())}
         byte = self.rng.choice([byte for byte in range(HEADER_SIZE + 8) if byte not in missed])
         self.flip(n, path, start + byte, 1 << self.rng.randrange(8))
@@ -67,10 +70,10 @@ class RottingHistory(RottingTrio):
             raise Unrecoverable
 
     def check_readers(self) -> None:
-        """`finish` reads from all."""
+        """Skip the reader checks of the base class, because `finish` reads from every replica."""
 
     def finish(self) -> None:
-        """Each node, leading, has all that was ever committed and is not deleted; the rotten one after it has healed."""
+        """Elect each node in turn, and check that after any repairs it has every committed, undeleted batch."""
         for n in NODES:
             for _ in range(ATTEMPTS):
                 self.heal()
@@ -97,9 +100,9 @@ class RottingHistory(RottingTrio):
 
 
 def starts(segment: bytes) -> list[int]:
-    """Where its batches begin, up to the first whose length has rotted."""
-    found, at = [], 0
+    """Return the byte positions of the batches in a segment, up to the first with a corrupt length or magic byte."""
+    positions, at = [], 0
     while at + HEADER_SIZE <= len(segment) and segment[at + 16] == 2 and segment[at + 8 : at + 10] == b"\0\0":
-        found.append(at)
+        positions.append(at)
         at += BatchHeader._make(HEADER.unpack_from(segment, at)).size
-    return found
+    return positions

@@ -1,4 +1,4 @@
-"""A log has no files until its first record."""
+"""Tests of empty logs, which have no files until their first record."""
 
 import pytest
 
@@ -22,8 +22,8 @@ def test_an_empty_log_has_no_directory_also_after_a_start(end: str) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("is_flushed", [True, False])
-def test_a_power_failure_after_the_first_records(seed: int, is_flushed: bool) -> None:
-    """Their flush makes the new names durable. Without it they may be lost, which is never certain damage."""
+def test_the_first_records_survive_a_power_cut_if_flushed(seed: int, is_flushed: bool) -> None:
+    """The first records of a log survive a power cut if flushed; otherwise their loss is not definite damage."""
     host = Host(seed)
     partition = host.leader()
     host.flush(partition)

@@ -1,4 +1,4 @@
-"""The leader epoch history, against the list of the epoch of every offset."""
+"""Tests of the leader epoch history, compared with a list of the epoch of every offset."""
 
 import random
 
@@ -18,7 +18,7 @@ from tests.partitions.stage import TOPIC_ID
     asked=st.lists(st.integers(0, 40), max_size=5),
 )
 def test_history_equals_a_list_of_epochs(runs: list[tuple[int, int]], cut: int | None, asked: list[int]) -> None:
-    """What it says of an epoch's end, of an offset, after a cut, and after a restart."""
+    """Lookups in the epoch history match a plain list, also after a truncation and after reloading from the store."""
     store, keys = SimStore(random.Random(1)), Keys(TOPIC_ID, 0)
     history, epoch = LeaderEpochs(keys), 0
     twin: list[int] = []
@@ -47,7 +47,7 @@ def end_in(twin: list[int], epoch: int) -> tuple[int, int]:
 
 
 def test_epochs_below_the_log_start_go_and_the_newest_stays() -> None:
-    """It is the floor of what may be appended next."""
+    """Epochs below the log start are dropped, except the newest, which is the lower bound for later appends."""
     store, keys = SimStore(random.Random(1)), Keys(TOPIC_ID, 0)
     history, batch = LeaderEpochs(keys), WriteBatch()
     for epoch, start in ((1, 0), (2, 10), (3, 20)):

@@ -1,4 +1,4 @@
-"""A process dies of a failed sync, the machine goes on: what the next one calls flushed must be so."""
+"""Tests that a process restarted after a failed fsync reports only truly durable records as flushed."""
 
 import errno
 
@@ -13,7 +13,7 @@ from tests.partitions.stage import Host, send, stored
 
 
 def die_of_a_failed_sync(host: Host, partition: Partition) -> None:
-    """No file that is dirty gets synced."""
+    """Fail the fsync of every dirty file of the partition, and then kill the process."""
     flush = partition.flushes.begin()
     assert flush is not None
     for file in flush.files:
@@ -24,7 +24,7 @@ def die_of_a_failed_sync(host: Host, partition: Partition) -> None:
 
 
 def cut_power(host: Host) -> Partition:
-    """With what the store has synced, so that it claims the most that it can."""
+    """Sync the store so that its newest checkpoint survives, cut the power, and return the reopened partition."""
     host.store.sync()
     host.crash(power=True)
     return host.open()
@@ -32,7 +32,10 @@ def cut_power(host: Host) -> Partition:
 
 @pytest.mark.parametrize("seed", range(8))
 def test_what_a_failed_sync_left_in_memory_is_saved_before_it_counts_as_flushed(seed: int) -> None:
-    """Otherwise the recovery's own sync succeeds, saves nothing, and a power cut takes what was claimed."""
+    """Records that a failed fsync left in the page cache are rewritten at startup, and survive a power cut.
+
+    Otherwise the fsync during recovery would succeed without saving them.
+    """
     host = Host(seed)
     partition = host.leader()
     send(partition, [b"a"])
@@ -49,8 +52,8 @@ def test_what_a_failed_sync_left_in_memory_is_saved_before_it_counts_as_flushed(
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_without_it_flushed_records_are_lost(seed: int) -> None:
-    """The disk of these tests lies as a kernel does."""
+def test_without_copy_unsynced_unsaved_records_count_as_flushed(seed: int) -> None:
+    """Without `copy_unsynced`, recovery reports unsaved records as flushed, because the fake disk mimics the kernel."""
     host = Host(seed)
     partition = host.leader()
     send(partition, [b"a"] * 5)
@@ -60,7 +63,7 @@ def test_without_it_flushed_records_are_lost(seed: int) -> None:
 
 
 def test_all_segments_behind_the_checkpoint_are_copied() -> None:
-    """The log rolled several times during the sync that failed."""
+    """If the log rolled several times before a failed fsync, every segment after the checkpoint is saved."""
     host = Host(3)
     partition = host.leader()
     send(partition, [b"first" * 50] * 4)
@@ -80,8 +83,8 @@ def test_all_segments_behind_the_checkpoint_are_copied() -> None:
     assert host.segment_names() == names
 
 
-def test_what_a_checkpoint_vouches_for_is_left_alone() -> None:
-    """Of many partitions only those that were being written to cost something."""
+def test_segments_covered_by_a_checkpoint_are_not_copied() -> None:
+    """After a failed fsync, segments that a checkpoint covers are not copied, so idle partitions cost nothing."""
     host = Host()
     partition = host.leader()
     for i in range(60):
@@ -98,7 +101,7 @@ def test_what_a_checkpoint_vouches_for_is_left_alone() -> None:
 
 
 def test_without_a_failed_sync_nothing_is_copied() -> None:
-    """kill -9 alone leaves the kernel with what it has to write."""
+    """After a plain kill, no segment is copied, because the kernel still writes the dirty pages."""
     host = Host()
     partition = host.leader()
     send(partition, [b"a"])
@@ -107,8 +110,8 @@ def test_without_a_failed_sync_nothing_is_copied() -> None:
 
 
 @pytest.mark.parametrize("operation", ["append", "sync", "read"])
-def test_a_renewal_that_fails_is_done_again(operation: str) -> None:
-    """Until it has succeeded the disk remembers, and the old file is there."""
+def test_a_failed_copy_is_retried_at_the_next_start(operation: str) -> None:
+    """If copying an unsynced segment fails, the old file remains and the next start retries the copy."""
     host = Host(5)
     partition = host.leader()
     send(partition, [b"a"])
@@ -125,8 +128,8 @@ def test_a_renewal_that_fails_is_done_again(operation: str) -> None:
     assert stored(cut_power(host)) == before
 
 
-def test_rebuild_vouches_for_nothing_that_a_failed_sync_left_in_memory() -> None:
-    """It ends with a checkpoint, so it has to care as a start does."""
+def test_a_rebuild_saves_what_a_failed_sync_left_in_memory() -> None:
+    """A rebuild saves the records that a failed fsync left in the page cache, because it ends with a checkpoint."""
     host = Host(5)
     partition = host.leader()
     send(partition, [b"a"])
@@ -137,7 +140,7 @@ def test_rebuild_vouches_for_nothing_that_a_failed_sync_left_in_memory() -> None
 
 
 def after_a_failed_sync(seed: int = 1) -> tuple[Host, bytes, bytes]:
-    """A file whose first two pages are durable, and whose other pages are only in memory."""
+    """Create a file whose fsync failed, and return the host, the durable bytes and the bytes that are only cached."""
     host = Host(seed)
     durable, lost = b"d" * 2 * failed_sync.PAGE_BYTES, b"lost" * 5000 + bytes(5000)
     host.disk.write_atomic("file", durable)
@@ -151,7 +154,7 @@ def after_a_failed_sync(seed: int = 1) -> tuple[Host, bytes, bytes]:
 
 
 def leave_no_space(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Files cannot grow, but can be overwritten."""
+    """Simulate a full disk, on which appends fail with ENOSPC but overwrites succeed."""
 
     def refuse(*_):
         raise StorageError("ENOSPC")
@@ -199,7 +202,7 @@ def test_a_disk_without_uncached_reads_gets_a_copy_and_a_failed_copy_is_deleted(
 
 
 def test_no_page_is_evicted_while_there_is_space_for_a_copy(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A process that is killed after the eviction has lost the page."""
+    """With enough space, `save_cached` does not evict unsaved pages, because a kill would then lose them."""
     monkeypatch.setattr("tests.fakes.disk.SimFile.forget_cached", lambda *_: pytest.fail("it has evicted unsaved pages"))
     host, durable, lost = after_a_failed_sync()
     failed_sync.save_cached(host.disk, "file", 0)

@@ -1,4 +1,4 @@
-"""What remains of a batch that was never written to its end, and what only looks like it."""
+"""Tests of `is_half_written`, which distinguishes a partly written batch from a corrupted complete one."""
 
 import struct
 from types import SimpleNamespace
@@ -14,17 +14,20 @@ LENGTH = slice(8, 12)  # of a batch header
 
 
 def ends_with(data: bytes) -> DamagedBatch:
-    """A segment that ends with these bytes. A valid batch is before them."""
+    """Return a `DamagedBatch` that points at `data`, placed at the end of a fake segment."""
     segment = SimpleNamespace(path="log", size=BEFORE + len(data), read=lambda position, size: data[position - BEFORE :][:size])
     return DamagedBatch(cast(Any, segment), BEFORE, 0, "not valid")
 
 
-def test_the_beginning_of_a_batch_was_never_synced() -> None:
+def test_a_batch_prefix_counts_as_half_written() -> None:
     assert is_half_written(ends_with(BATCH[:100]), segment_bytes=1000)
 
 
-def test_a_whole_batch_with_a_length_that_no_batch_has_there_may_have_been_synced() -> None:
-    """Another byte has rotted, too, so that the CRC does not match with any length."""
+def test_a_batch_with_an_impossible_length_is_not_half_written() -> None:
+    """A corrupt batch whose length field would overrun the segment size limit does not count as half written.
+
+    A second byte is also corrupt, so that the CRC matches with no length.
+    """
     rotten = bytearray(BATCH)
     rotten[LENGTH] = struct.pack(">i", 700)
     rotten[-1] ^= 1

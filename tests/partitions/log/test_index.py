@@ -1,4 +1,4 @@
-"""The sparse index, against a list of its entries."""
+"""Tests of the sparse offset index, compared with a list of its entries."""
 
 import random
 
@@ -16,7 +16,7 @@ from tests.partitions.stage import TOPIC_ID
 SEGMENT_OFFSETS = 1000
 
 
-class Twin:
+class IndexModel:
     def __init__(self) -> None:
         self.entries: list[tuple[int, IndexEntry]] = []
 
@@ -37,7 +37,7 @@ STEPS = st.lists(
 
 @given(steps=STEPS)
 def test_index_equals_a_list(steps: list[tuple[str, int]]) -> None:
-    """However entries moved to the store, were cut, dropped or found again by another process."""
+    """Index lookups match a plain list after random additions, saves, truncations, deletions and restarts."""
     index_module.BLOCK_ENTRIES, index_module.TAIL_ENTRIES_MAX = 4, 6
     try:
         run(steps)
@@ -46,7 +46,7 @@ def test_index_equals_a_list(steps: list[tuple[str, int]]) -> None:
 
 
 def run(steps: list[tuple[str, int]]) -> None:
-    store, keys, twin = SimStore(random.Random(1)), Keys(TOPIC_ID, 0), Twin()
+    store, keys, twin = SimStore(random.Random(1)), Keys(TOPIC_ID, 0), IndexModel()
     index = OffsetIndex(store, keys)
     base, offset, position, timestamp = 0, 0, 0, -1
     for action, amount in steps:
@@ -81,7 +81,7 @@ def run(steps: list[tuple[str, int]]) -> None:
         compare(index, twin, offset)
 
 
-def compare(index: OffsetIndex, twin: Twin, end: int) -> None:
+def compare(index: OffsetIndex, twin: IndexModel, end: int) -> None:
     bases = sorted({own for own, _ in twin.entries})
     for base, following in zip(bases, [*bases[1:], end + 1], strict=False):
         for offset in range(base, following, max(1, (following - base) // 7)):

@@ -1,4 +1,4 @@
-"""A log on one node: append, read, flush, crash, recover, against a list of batches."""
+"""Tests of appending, reading, flushing and crash recovery of a log on one node."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -22,7 +22,7 @@ from tests.sorting import examples
 
 
 def test_appended_batches_are_read_back_as_they_were_stored() -> None:
-    """Across many segments, from every offset, each read begins with the batch that holds the offset."""
+    """In a log of many segments, a read from any offset begins with the batch that contains that offset."""
     host = Host()
     partition = host.leader()
     bases = [send(partition, [b"x" * (i % 90), b"y"]) for i in range(60)]
@@ -38,7 +38,7 @@ def test_appended_batches_are_read_back_as_they_were_stored() -> None:
 
 
 def test_first_batch_is_whole_even_if_it_exceeds_the_limit() -> None:
-    """A reader always progresses."""
+    """A read returns the complete first batch even if it exceeds `max_bytes`, so that a consumer makes progress."""
     host = Host()
     partition = host.leader()
     send(partition, [b"z" * 5000])
@@ -51,7 +51,7 @@ def test_first_batch_is_whole_even_if_it_exceeds_the_limit() -> None:
 
 
 def test_consumers_see_nothing_above_the_high_watermark() -> None:
-    """Unflushed records are there for followers only."""
+    """Records above the high watermark are readable by followers, but not by consumers."""
     host = Host()
     partition = host.leader()
     send(partition, [b"a"])
@@ -65,7 +65,7 @@ def test_consumers_see_nothing_above_the_high_watermark() -> None:
 
 
 def test_clean_close_leaves_nothing_to_scan() -> None:
-    """The next open believes the catalogue and reads no batch."""
+    """After a clean close, opening the log trusts the store and reads no batch."""
     host = Host()
     partition = host.leader()
     for i in range(50):
@@ -80,7 +80,7 @@ def test_clean_close_leaves_nothing_to_scan() -> None:
 
 
 def test_lost_store_is_rebuilt_from_the_segments() -> None:
-    """A node with an empty store opens its logs all the same."""
+    """A node with an empty store recovers its log and producer state by scanning the segments."""
     host = Host()
     partition = host.leader()
     for i in range(80):
@@ -98,7 +98,7 @@ def test_lost_store_is_rebuilt_from_the_segments() -> None:
 
 
 def test_damage_below_the_checkpoint_is_reported_and_nothing_is_cut() -> None:
-    """A rotten byte in synced data is no torn tail."""
+    """Recovery reports a corrupt byte in synced data as damage, instead of truncating it as a torn tail."""
     host = Host()
     partition = host.leader()
     for i in range(8):
@@ -118,7 +118,7 @@ def test_damage_below_the_checkpoint_is_reported_and_nothing_is_cut() -> None:
 
 
 def test_damage_found_by_a_reader_is_never_served() -> None:
-    """Sound batches before it are; then the reader is told, and the batch is noted for the repair."""
+    """A read stops before a corrupt batch, and a read of that batch fails and records it for repair."""
     host = Host()
     partition = host.leader()
     for i in range(4):
@@ -135,7 +135,7 @@ def test_damage_found_by_a_reader_is_never_served() -> None:
 
 
 def test_missing_tail_below_the_checkpoint_is_damage() -> None:
-    """A file that lost synced bytes is reported, also when what is left is sound."""
+    """Recovery reports damage if a segment is shorter than its checkpoint says."""
     host = Host()
     partition = host.leader()
     for i in range(4):
@@ -149,8 +149,8 @@ def test_missing_tail_below_the_checkpoint_is_damage() -> None:
 
 
 @pytest.mark.parametrize("producers", [0, 1])
-def test_what_was_saved_is_not_read_again_after_a_crash(producers: int) -> None:
-    """Only the batches behind it are, and what they say of producers is known with the rest."""
+def test_recovery_scans_only_batches_after_the_last_snapshot(producers: int) -> None:
+    """Recovery scans only the batches after the last snapshot, and still restores the full producer state."""
     host = Host(config=TopicConfig(index_interval_bytes=100), settings=replace(SETTINGS, checkpoint_interval_bytes=1 << 20))
     partition = host.leader()
 
@@ -171,15 +171,15 @@ def test_what_was_saved_is_not_read_again_after_a_crash(producers: int) -> None:
 
 
 def test_name_of_a_segment_that_a_dead_process_made_is_synced() -> None:
-    """One process rolls a segment and dies. The next one appends and syncs, and then the power fails."""
+    """A segment that was rolled just before a kill survives a power cut once the next process has flushed to it."""
     run(
         Host(22475),
         [("append", 3, 400), ("flush", False), ("roll",), ("crash", False), ("append", 2, 10), ("flush", True), ("crash", True)],
     )
 
 
-class Twin:
-    """A list of (base offset, bytes), and how much of it must survive."""
+class BatchListModel:
+    """A reference model of a log: its start offset and a list of (base offset, batch bytes)."""
 
     def __init__(self) -> None:
         self.batches: list[tuple[int, bytes]] = []
@@ -214,12 +214,12 @@ STEPS = st.lists(
 @settings(max_examples=examples(quick=50, rest=800), deadline=None)
 @given(seed=st.integers(0, 10_000), steps=STEPS)
 def test_log_is_a_list_that_forgets_only_what_was_not_synced(seed: int, steps: list[tuple[Any, ...]]) -> None:
-    """Whatever is done, the log equals its twin; after a power cut it is a beginning of it that holds all that was flushed."""
+    """A log matches a list model after random operations, and a power cut leaves a prefix with all flushed batches."""
     run(Host(seed), steps)
 
 
 def run(host: Host, steps: list[tuple[Any, ...]]) -> None:
-    twin, epoch = Twin(), 1
+    twin, epoch = BatchListModel(), 1
     partition = host.leader(leader_epoch=epoch)
     flush = None
     for step in steps:
@@ -284,14 +284,14 @@ def run(host: Host, steps: list[tuple[Any, ...]]) -> None:
 
 
 def reopened(host: Host, *, power: bool) -> Partition:
-    """After a crash: only a power failure may leave a torn tail, which the next election resolves."""
+    """Open the partition after a crash, and check that it has no damage other than a torn tail after a power cut."""
     partition = host.open()
     assert partition.damage is None or (power and not partition.damage.is_certain), partition.damage
     return partition
 
 
 def fail_sync(host: Host, partition: Partition, where: str, back: int) -> int:
-    """Let the process meet a failing sync, if it has anything to sync; what the log's end may not fall below then."""
+    """Fail the next fsync during a flush, truncation or open, and return the lowest acceptable log end offset."""
     if where == "open":
         host.crash(power=False)
     kept = max(partition.log_start_offset, partition.log_end_offset - back) if where == "truncate" else partition.log_end_offset
@@ -319,7 +319,7 @@ def end_flush(host: Host, partition: Partition, flush: Flush) -> None:
     partition.flushes.end(flush)
 
 
-def check(partition: Partition, twin: Twin) -> None:
+def check(partition: Partition, twin: BatchListModel) -> None:
     assert partition.damage is None, partition.damage
     visible = [(base, data) for base, data in twin.batches if base + read_header(data).record_count > twin.start]
     assert [(base, data) for base, _, data in stored(partition)] == visible
@@ -329,7 +329,7 @@ def check(partition: Partition, twin: Twin) -> None:
 
 
 def test_nothing_is_appended_behind_an_append_that_failed() -> None:
-    """A part of it may be there: what came behind would not be found where it is looked for."""
+    """After a failed append, the log refuses further appends, because a partial write would shift their positions."""
     host = Host()
     partition = host.leader()
     host.disk.fail_next("append")
@@ -341,7 +341,10 @@ def test_nothing_is_appended_behind_an_append_that_failed() -> None:
 
 @pytest.mark.parametrize("then", ["append", "roll", "save", "close"])
 def test_a_batch_whose_append_failed_is_no_duplicate_after_the_restart(then: str) -> None:
-    """The process does a little more before it exits. A snapshot from that time would know a batch that the log lacks."""
+    """A producer's retry of a batch whose append failed is stored after a restart, not dropped as a duplicate.
+
+    The process does some more work before it exits. A snapshot from that time would list a batch that the log lacks.
+    """
     host = Host()
     partition = host.leader()
     send(partition, [b"first"], producer_id=5, base_sequence=0)
@@ -364,7 +367,7 @@ def test_a_batch_whose_append_failed_is_no_duplicate_after_the_restart(then: str
 
 
 def test_files_of_rolled_segments_do_not_stay_open() -> None:
-    """A log of thousands of segments would use up the file descriptors of its node."""
+    """A log keeps a bounded number of segment files open, so that it cannot exhaust the node's file descriptors."""
     host = Host()
     partition = host.leader()
     for _ in range(3 * OPEN_SEGMENTS_MAX):

@@ -1,4 +1,4 @@
-"""Reads and searches of a log that is not in memory: the event loop's part of them never waits for the disk."""
+"""Tests that reads and searches of uncached log data never block the event loop on the disk."""
 
 import pytest
 
@@ -12,7 +12,10 @@ COUNT = 60
 
 
 def cold_leader():
-    """Record N has the timestamp 1000 + N. There are several segments, and their index is only in the store."""
+    """Return a host and a leader partition of several segments, with neither records nor index in any cache.
+
+    Record N has the timestamp 1000 + N.
+    """
     host = Host()
     partition = host.leader()
     for number in range(COUNT):
@@ -58,7 +61,7 @@ def test_an_old_segment_is_opened_only_after_another_thread_has_done_so() -> Non
     assert read_in_rounds(partition, 0)[1] == 1
 
 
-def test_aborted_transactions_are_brought_for_a_reader_of_committed_records() -> None:
+def test_a_read_committed_read_prefetches_the_aborted_transactions() -> None:
     host, partition = cold_leader()
     partition.log.aborted.newest = COUNT - 1
     before = cold_reads(host)
@@ -66,7 +69,7 @@ def test_aborted_transactions_are_brought_for_a_reader_of_committed_records() ->
     assert cold_reads(host) == before
 
 
-def test_a_place_that_never_stays_in_memory_is_read_in_the_end(monkeypatch) -> None:
+def test_a_read_falls_back_to_the_disk_if_prefetching_has_no_effect(monkeypatch) -> None:
     host, partition = cold_leader()
     monkeypatch.setattr(host.disk, "prefetch", lambda *_: None)
     monkeypatch.setattr(host.store, "prefetcher", lambda *_: lambda: None)
@@ -75,7 +78,7 @@ def test_a_place_that_never_stays_in_memory_is_read_in_the_end(monkeypatch) -> N
 
 
 def watched(host, steps):
-    """The same steps. It fails if a segment or a cold key is read between them."""
+    """Yield the steps of a search, and assert that no segment or uncached key is read between the steps."""
     result = None
     while True:
         before = host.disk.read_bytes, host.store.cold_read_count

@@ -1,4 +1,4 @@
-"""Whichever byte of a log rots, wherever and whenever: it is never served, and a healthy replica heals it."""
+"""Tests that a corrupted byte anywhere in a log is never served, and is repaired from a healthy replica."""
 
 from contextlib import suppress
 
@@ -19,8 +19,8 @@ MASKS = (0x01, 0x80, 0x12)
 )
 @pytest.mark.parametrize("where", ["on the leader", "on a follower", "on both"])
 @pytest.mark.slow
-def test_every_byte_of_a_batch_heals(when: str, where: str) -> None:
-    """Of its header and its records; the batch is another one each time, in old segments and in the active one."""
+def test_corruption_of_any_byte_of_a_batch_is_repaired(when: str, where: str) -> None:
+    """Corruption of any byte of a batch's header or first records is repaired, in old and in active segments."""
     trio = RottingTrio()
     trio.fill()
     rot_everywhere(trio, when=when, where=where)
@@ -28,8 +28,8 @@ def test_every_byte_of_a_batch_heals(when: str, where: str) -> None:
 
 @pytest.mark.parametrize("when", ["in a running process", "after a crash"])
 @pytest.mark.slow
-def test_every_byte_heals_where_offsets_may_be_missing(when: str) -> None:
-    """In a log that was compacted an offset that is too high could be that of the next batch after a hole."""
+def test_corruption_is_repaired_in_a_log_that_allows_gaps(when: str) -> None:
+    """Corrupt bytes are repaired in a log that allows offset gaps, where a corrupt offset can look like a gap."""
     trio = RottingTrio()
     trio.fill()
     for node in trio.nodes.values():
@@ -57,7 +57,7 @@ def rot_everywhere(trio: RottingTrio, *, when: str, where: str) -> None:
 
 
 def test_a_log_that_seems_to_end_in_the_middle_of_a_batch_is_cut() -> None:
-    """The offset of its last batch rotted after a hole; the leader has gone on, and what it sends fits nowhere."""
+    """A follower truncates and refetches if a corrupt offset puts its log end inside one of the leader's batches."""
     trio = RottingTrio()
     trio.fill()
     follower = next(n for n in trio.state.isr if n != trio.state.leader)
@@ -80,7 +80,10 @@ def test_a_log_that_seems_to_end_in_the_middle_of_a_batch_is_cut() -> None:
 
 
 def test_an_epoch_that_rots_while_the_store_is_lost_is_cut() -> None:
-    """Nothing tells the replica that an epoch begins too early in its log. The leader sees it, and sends nothing older."""
+    """If a follower with a lost store has a corrupt leader epoch, the leader detects it and the log is repaired.
+
+    The follower itself cannot see that an epoch begins too early in its log.
+    """
     trio = RottingTrio()
     trio.fill()
     follower = next(n for n in trio.state.isr if n != trio.state.leader)
@@ -94,7 +97,7 @@ def test_an_epoch_that_rots_while_the_store_is_lost_is_cut() -> None:
 
 
 def test_nothing_is_left_of_a_log_whose_first_batch_rots() -> None:
-    """The log starts in that batch, so all goes, also segments that recovery did not come to."""
+    """If the batch at the log start is corrupt, the repair deletes all segments, even those recovery did not scan."""
     host = Host()
     partition = host.leader()
     for number in range(30):
@@ -116,7 +119,7 @@ def test_nothing_is_left_of_a_log_whose_first_batch_rots() -> None:
 
 @pytest.mark.parametrize("seed", range(16))
 def test_a_replica_that_rots_heals_whatever_else_happens(seed: int) -> None:
-    """Up to three places of one node, with crashes, cuts and new leaders."""
+    """A replica with up to three corrupt bytes is repaired despite random crashes, truncations and elections."""
     with suppress(Unrecoverable):
         history = run(seed, steps=300, kind=RottingHistory)
         assert isinstance(history, RottingHistory)

@@ -1,4 +1,4 @@
-"""A survey finds every batch that damage has not touched, and takes nothing else for one."""
+"""Tests that a segment survey finds every undamaged batch, and mistakes nothing else for a batch."""
 
 import errno
 from dataclasses import replace
@@ -28,7 +28,7 @@ def filled(values=(b"a", b"b")):
 
 
 def check(segment, before, start, end):
-    """The bytes from `start` to `end` have changed. Only their batches may be missing, and the findings cover all offsets."""
+    """Check that the survey covers all offsets, and misses only the batches that overlap bytes `start` to `end`."""
     findings = list(segment.survey())
     valid = [finding for finding in findings if isinstance(finding, LocatedBatch)]
     assert [batch for batch in before if batch.end <= start or batch.position >= end] == valid
@@ -72,7 +72,7 @@ def test_no_changed_byte_of_the_batch_before_it_costs_the_last_batch():
         check(replace(segment, is_end_known=False), before, before[-2].position, before[-2].end)
 
 
-def test_a_read_error_that_passes_is_no_corruption():
+def test_a_transient_read_error_is_not_corruption():
     host, segment, before = filled()
     host.disk.fail_next("read", errno.EIO)
     assert list(segment.survey()) == before

@@ -1,4 +1,4 @@
-"""A crash leaves the beginning of a batch, which nobody was promised; rotten bytes are another matter."""
+"""Tests that recovery truncates a partly written last batch, but reports corrupt bytes as damage."""
 
 import pytest
 
@@ -9,7 +9,7 @@ EPOCH_BYTES = range(12, 16)  # compared with the history of epochs, which ends w
 
 
 def filled(batch_count: int) -> tuple[Host, str, list[int]]:
-    """A log that was synced after its last checkpoint: its host, the path of its segment, and where its batches begin."""
+    """Write and sync batches after the last checkpoint, and return the host, segment path and batch positions."""
     host = Host()
     partition = host.leader()
     send(partition, [b"before"])
@@ -24,8 +24,8 @@ def filled(batch_count: int) -> tuple[Host, str, list[int]]:
 
 
 @pytest.mark.parametrize("power", [False, True])
-def test_the_beginning_of_a_batch_is_truncated(power: bool) -> None:
-    """Wherever the write ended: the log goes on before it, and nothing is in doubt."""
+def test_a_partly_written_batch_is_truncated(power: bool) -> None:
+    """Recovery truncates a partly written last batch without reporting damage, wherever the write stopped."""
     for size in range(1, 60, 7):
         host, path, (place,) = filled(1)
         file = host.disk.open(path)
@@ -39,7 +39,10 @@ def test_the_beginning_of_a_batch_is_truncated(power: bool) -> None:
 
 @pytest.mark.parametrize("is_last", [False, True])
 def test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently(is_last: bool) -> None:
-    """Each byte of a batch that was synced, its length included, which no CRC covers."""
+    """Recovery reports, and does not truncate, a corrupt batch that was synced after the last checkpoint.
+
+    This includes a corrupt length field, which no CRC covers.
+    """
     for byte in range(HEADER_SIZE + 4):
         if byte in EPOCH_BYTES:
             continue
@@ -53,8 +56,11 @@ def test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently(is_last:
         assert host.disk.size(path) == size
 
 
-def test_a_replica_in_doubt_goes_on_when_it_is_elected() -> None:
-    """The controller elects it only if no other replica has more."""
+def test_a_replica_with_a_torn_tail_accepts_writes_once_elected() -> None:
+    """A replica with a torn tail truncates it and accepts writes when it becomes the leader.
+
+    The controller elects such a replica only if no other replica has more records.
+    """
     host, path, places = filled(2)
     host.crash(power=False)
     host.disk.corrupt(path, places[1] + HEADER_SIZE)

@@ -1,4 +1,4 @@
-"""The list of aborted transactions in a response must also be right for a client that takes one of them at each record."""
+"""Tests that a fetch response orders aborted transactions correctly for clients that pop only one per record."""
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -12,13 +12,13 @@ STEPS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from(["record", "record
 
 
 def aborted_in(steps):
-    begun, found = {}, []
+    begun, aborted = {}, []
     for offset, (producer, kind) in enumerate(steps):
         if kind in ("record", "emptied"):
             begun.setdefault(producer, offset)
         elif (first := begun.pop(producer, None)) is not None and kind == "abort":
-            found.append(AbortedTransaction(producer, first, offset, -1))
-    return found
+            aborted.append(AbortedTransaction(producer, first, offset, -1))
+    return aborted
 
 
 def batch_of(offset, producer, kind):

@@ -1,4 +1,4 @@
-"""A replica whose log begins after deleted records still recognises a retry of these records."""
+"""Tests that a replica whose log starts after deleted records still recognises retries of those records."""
 
 import pytest
 
@@ -13,7 +13,7 @@ BATCHES, RECORDS = 4, 3  # of producer 7; records of one batch
 
 
 def sent(partition: Partition, number: int, producer_id: int = 7) -> int:
-    """The base offset of a producer's batch with this number."""
+    """Append the producer's batch with the given number, and return its base offset."""
     return send(partition, [b"x"] * RECORDS, producer_id=producer_id, base_sequence=number * RECORDS)
 
 
@@ -33,7 +33,7 @@ def fill(leader: Partition, *, segment_count: int) -> None:
 
 
 def begin(follower: Partition, leader: Partition) -> list[type]:
-    """Send positions until the leader accepts one. Returns the kinds of its other answers."""
+    """Send the follower's position until the leader accepts it, and return the types of the earlier responses."""
     kinds: list[type] = []
     while (answer := leader.leader.on_position(2, follower.follower.position(), 0.0)) is not None:
         kinds.append(type(answer))
@@ -103,7 +103,10 @@ def test_a_replica_that_had_the_deleted_batches_reads_them_again_if_it_has_no_sn
 @pytest.mark.parametrize("lost", [slice(1), slice(None)], ids=["the first segment", "all segments"])
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_a_snapshot_is_ignored_if_the_batches_behind_it_are_lost(lost: slice, is_killed: bool) -> None:
-    """It has old sequences, and a transaction that seems open for ever."""
+    """A producer snapshot is ignored if the batches after it are lost.
+
+    The snapshot would have stale sequences, and a transaction that never ends.
+    """
     leaders_host, host = Host(), Host(node_id=2)
     leader, follower = leading(leaders_host), followed(host)
     sent(leader, 0)
@@ -145,7 +148,10 @@ def test_the_earlier_producers_are_durable_before_the_first_flush_has_ended(seed
 
 
 def test_batches_that_the_follower_has_not_fetched_are_not_sent() -> None:
-    """They may never be committed. Their retry must then be appended."""
+    """The producer state sent to a follower omits unfetched batches, so a retry after a failover is appended.
+
+    Such batches may never be committed.
+    """
     leader, host = leader_from(6), Host(node_id=2)
     sent(leader, 0, producer_id=8)
     follower = followed(host)
@@ -158,7 +164,7 @@ def test_a_leader_without_earlier_producers_accepts_the_position() -> None:
     assert begin(followed(Host(node_id=2)), leader_from(1)) == [OutOfRange]
 
 
-def test_a_late_answer_changes_nothing() -> None:
+def test_a_late_producer_snapshot_is_ignored() -> None:
     leader, host = leader_from(6), Host(node_id=2)
     follower = followed(host)
     begin(follower, leader)

@@ -1,4 +1,4 @@
-"""Idempotent producers, against a dictionary of everything ever appended."""
+"""Tests of the sequence and epoch checks for idempotent producers."""
 
 import hypothesis.strategies as st
 import pytest
@@ -29,7 +29,10 @@ def refusal(producers: ProducerStates, next_header: BatchHeader) -> ErrorCode:
 
 
 def test_repeats_of_the_last_five_are_known_and_older_ones_refused() -> None:
-    """A sixth request in flight is against the protocol."""
+    """A retry of a producer's last five batches is recognised as a duplicate, and an older retry is refused.
+
+    The protocol allows at most five requests in flight.
+    """
     producers = states()
     for i in range(8):
         assert producers.check(header(i, offset=100 + i), 0) is None
@@ -44,7 +47,7 @@ def test_repeats_of_the_last_five_are_known_and_older_ones_refused() -> None:
 
 
 def test_sequences_wrap_to_zero() -> None:
-    """Also within a batch."""
+    """A producer's sequence wraps from its maximum to 0, both between batches and within a batch."""
     producers = states()
     producers.update(header(LAST - 1, count=4, offset=10), 0)
     assert producers.check(header(2), 0) is None
@@ -56,7 +59,7 @@ def test_sequences_wrap_to_zero() -> None:
 
 
 def test_epochs_fence_and_start_at_zero() -> None:
-    """An older epoch is refused, a newer one begins anew."""
+    """An older producer epoch is refused, and a newer epoch must start at sequence 0."""
     producers = states()
     producers.update(header(5, epoch=3), 0)
     assert refusal(producers, header(6, epoch=2)) is ErrorCode.invalid_producer_epoch
@@ -65,7 +68,10 @@ def test_epochs_fence_and_start_at_zero() -> None:
 
 
 def test_unknown_and_expired_producers_may_begin_anywhere() -> None:
-    """As Kafka does it: what they sent before may have been deleted."""
+    """An unknown or expired producer may start at any sequence, as in Kafka, since its batches may be deleted.
+
+    An unknown producer first gets one retriable error.
+    """
     producers = states()
     assert refusal(producers, header(50)) is ErrorCode.not_leader_or_follower, "it is to come again"
     assert producers.check(header(50), 0) is None
@@ -75,8 +81,8 @@ def test_unknown_and_expired_producers_may_begin_anywhere() -> None:
     assert len(producers) == 0
 
 
-def test_least_recently_heard_goes_when_there_are_too_many() -> None:
-    """Memory is bounded, whatever clients do."""
+def test_the_least_recently_active_producer_is_evicted_at_the_limit() -> None:
+    """At `producers_max`, the least recently active producer is evicted, which keeps memory bounded."""
     producers = states(producers_max=3)
     for producer_id in (1, 2, 3, 1, 4):
         producers.update(header(0, producer_id=producer_id), 0)
@@ -89,7 +95,7 @@ def test_least_recently_heard_goes_when_there_are_too_many() -> None:
     snapshots=st.sets(st.integers(0, 60)),
 )
 def test_states_equal_a_simple_twin(sent: list[tuple[int, int, int, int]], snapshots: set[int]) -> None:
-    """Decisions follow from the list of all appended batches; a snapshot changes nothing."""
+    """The sequence checks match a model that lists all appended batches, also after restoring a snapshot."""
     producers, offset = states(), 0
     appended: list[BatchHeader] = []
     for i, (producer_id, epoch, sequence, count) in enumerate(sent):
@@ -129,7 +135,7 @@ def twin_decision(appended: list[BatchHeader], seen: BatchHeader) -> object:
 
 
 def test_states_survive_crash_and_truncation() -> None:
-    """What recovery and truncation leave is what the log says, not what memory said."""
+    """After a truncation and a crash, the producer state reflects exactly the batches that remain in the log."""
     host = Host()
     partition = host.leader()
     for i in range(40):
@@ -148,7 +154,10 @@ def test_states_survive_crash_and_truncation() -> None:
 
 
 def test_a_new_producer_begins_in_order_unless_some_were_forgotten() -> None:
-    """Two requests are under way when the leader dies; the second comes to the new leader first."""
+    """An unknown producer's batch with a sequence above 0 gets a retriable error, unless a producer was evicted.
+
+    If two requests are in flight when the leader dies, the second may reach the new leader first.
+    """
     producers = states(producers_max=1)
     assert refusal(producers, header(20)) is ErrorCode.not_leader_or_follower
     assert producers.check(header(0), 0) is None
@@ -162,7 +171,7 @@ def test_a_new_producer_begins_in_order_unless_some_were_forgotten() -> None:
 
 
 def test_a_producer_that_outlived_its_topic_goes_on() -> None:
-    """Its next batches are sent back once, all that are under way; the first of them is taken when it comes again."""
+    """A producer that outlived its topic has each in-flight batch refused once, and its first retry is accepted."""
     producers = states()
     for sequence in (LAST, 5, 6):  # the sequences go on at 0 after the last
         assert refusal(producers, header(sequence)) is ErrorCode.not_leader_or_follower
@@ -172,7 +181,7 @@ def test_a_producer_that_outlived_its_topic_goes_on() -> None:
 
 
 def test_an_earlier_batch_comes_first_when_a_later_one_was_sent_back() -> None:
-    """Whichever way the requests took, the sequences are stored in order."""
+    """An unknown producer's batch is refused again if an earlier sequence has arrived, which preserves the order."""
     producers = states()
     assert refusal(producers, header(9)) is ErrorCode.not_leader_or_follower
     assert refusal(producers, header(8)) is ErrorCode.not_leader_or_follower
@@ -181,8 +190,11 @@ def test_an_earlier_batch_comes_first_when_a_later_one_was_sent_back() -> None:
     assert producers.check(header(0), 0) is None
 
 
-def test_what_was_sent_back_takes_little_room() -> None:
-    """Of more producers than are remembered some are taken at once: else none would be known when it comes again."""
+def test_the_number_of_tracked_refused_producers_is_bounded() -> None:
+    """At most `SENT_BACK_MAX` refused producers are tracked, and some producers beyond that are accepted at once.
+
+    Otherwise every producer could be forgotten before its retry arrives.
+    """
     producers = states()
     for producer_id in range(SENT_BACK_MAX):
         assert refusal(producers, header(5, producer_id=producer_id)) is ErrorCode.not_leader_or_follower

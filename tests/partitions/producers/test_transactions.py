@@ -1,4 +1,4 @@
-"""Transactions on a partition: what is stable, what was aborted, who may begin and end, against a twin that reads every batch."""
+"""Tests of transactions on a partition: the last stable offset, the aborted index, verification and markers."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -20,7 +20,7 @@ from quorumlog.wire.records.markers import Marker, build_marker, read_marker
 from tests.partitions.appending import inspect_and_append, to_verify
 from tests.partitions.searching import at_once
 from tests.partitions.stage import TINY, TOPIC_ID, Host, batch_of, send, stored
-from tests.partitions.transactions import ReadByHand, end, transactional, write
+from tests.partitions.transactions import ScannedTransactions, end, transactional, write
 from tests.partitions.trio import Node, Trio, run
 from tests.sorting import examples
 
@@ -40,8 +40,8 @@ def committed(host: Host, partition: Partition) -> Partition:
 # --- the last stable offset
 
 
-def test_what_is_open_holds_back_readers_of_committed_records() -> None:
-    """Also what others have committed behind it; an end releases as far as the next open one."""
+def test_an_open_transaction_holds_back_the_last_stable_offset() -> None:
+    """The last stable offset stays at the oldest open transaction until that transaction's marker is committed."""
     host = Host()
     partition = host.leader()
     send(partition, [b"before"])
@@ -59,8 +59,8 @@ def test_what_is_open_holds_back_readers_of_committed_records() -> None:
     assert partition.log.producers.transactions.first_unstable(partition.high_watermark) is None
 
 
-def test_a_reader_of_committed_records_is_told_what_was_aborted() -> None:
-    """Of what it reads and no more; who reads all is told nothing."""
+def test_a_read_committed_read_lists_the_aborted_transactions() -> None:
+    """A read-committed read lists only the aborted transactions in its range, and other reads list none."""
     host = Host()
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)
@@ -78,8 +78,8 @@ def test_a_reader_of_committed_records_is_told_what_was_aborted() -> None:
     assert partition.reader.read(0, max_bytes=1 << 20).aborted == ()
 
 
-def test_times_are_looked_up_below_what_the_reader_may_see() -> None:
-    """ListOffsets by time, of both isolation levels."""
+def test_a_timestamp_search_respects_the_isolation_level() -> None:
+    """A timestamp search skips records of open transactions only under read-committed isolation."""
     host = Host()
     partition = host.leader()
     send(partition, [b"x"], timestamp=500)
@@ -96,7 +96,7 @@ def test_times_are_looked_up_below_what_the_reader_may_see() -> None:
 
 
 def test_records_deleted_from_an_open_transaction_are_not_waited_for() -> None:
-    """Readers begin at the start of the log."""
+    """If the first records of an open transaction are deleted, the last stable offset moves to the log start."""
     host = Host()
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)
@@ -109,8 +109,8 @@ def test_records_deleted_from_an_open_transaction_are_not_waited_for() -> None:
 # --- beginning and ending
 
 
-def test_nobody_begins_without_the_coordinators_word() -> None:
-    """Nor with a word that was given before the transaction ended (the delayed write of KIP-890)."""
+def test_a_transaction_cannot_begin_without_verification() -> None:
+    """The first batch of a transaction needs a verification, and a marker invalidates an earlier one (KIP-890)."""
     partition = Host().leader()
     batch = transactional([b"a"], producer_id=1)
     assert refused(inspect_and_append, partition, batch, acks=1, now=0.0, wall_ms=0) is ErrorCode.invalid_txn_state
@@ -128,7 +128,10 @@ def test_nobody_begins_without_the_coordinators_word() -> None:
 
 
 def test_the_marker_of_the_transaction_before_breaks_no_guard() -> None:
-    """With version 2 a producer goes on while the last marker is on its way; also where nothing was written in between."""
+    """The marker of a producer's previous transaction does not invalidate the verification of its next one.
+
+    With transaction version 2, a producer continues while that marker is in flight, also to partitions where it wrote nothing.
+    """
     partition = Host().leader()
     write(partition, [b"last"], producer_id=1)
     batch = transactional([b"next"], producer_id=1, epoch=1)
@@ -142,7 +145,10 @@ def test_the_marker_of_the_transaction_before_breaks_no_guard() -> None:
 
 
 def test_the_marker_of_its_own_transaction_breaks_a_guard() -> None:
-    """An end that overtook the first batch: of version 2 with the next epoch, by the coordinator with one that nobody uses."""
+    """A marker that overtakes the first batch of its own transaction invalidates that batch's verification.
+
+    The marker has the next epoch, either because of transaction version 2 or because the coordinator fenced the producer.
+    """
     for is_strict in (True, False):
         partition = Host().leader()
         guard = partition.appender.begin_verification(1, 1)
@@ -151,7 +157,7 @@ def test_the_marker_of_its_own_transaction_breaks_a_guard() -> None:
 
 
 def test_a_refused_marker_breaks_no_guard() -> None:
-    """A replaced coordinator resends the marker of the previous transaction, while the next one is being verified."""
+    """A refused marker from a replaced coordinator does not invalidate the verification of the next transaction."""
     partition = Host().leader()
     end(partition, producer_id=1, commit=True, coordinator_epoch=2)
     guard = partition.appender.begin_verification(1, 0)
@@ -159,8 +165,8 @@ def test_a_refused_marker_breaks_no_guard() -> None:
     partition.appender.check_writer(1, 0, guard)
 
 
-def test_a_question_that_a_new_leadership_forgot_is_asked_again() -> None:
-    """INVALID_TXN_STATE would end the producer."""
+def test_a_verification_cleared_by_a_leader_change_fails_retriably() -> None:
+    """A verification that a leader change has cleared fails retriably, because INVALID_TXN_STATE would be fatal."""
     host = Host()
     partition = host.leader()
     batch = transactional([b"a"], producer_id=1)
@@ -175,7 +181,7 @@ def test_a_question_that_a_new_leadership_forgot_is_asked_again() -> None:
 
 
 def test_a_later_request_is_not_the_first_to_be_stored() -> None:
-    """The first was refused for the moment: its repeat must still find its place."""
+    """The second batch of a transaction is refused until the first is stored, so the first can still be retried."""
     partition = Host().leader()
     first = transactional([b"a"], producer_id=1, sequence=5)
     second = transactional([b"b"], producer_id=1, sequence=6)
@@ -188,8 +194,11 @@ def test_a_later_request_is_not_the_first_to_be_stored() -> None:
     assert refusals == [ErrorCode.not_leader_or_follower, ErrorCode.out_of_order_sequence_number], "sent back, and refused then"
 
 
-def test_a_second_request_waits_for_the_word_that_the_first_has_asked_for() -> None:
-    """Refused at once for its sequence, it would be told so after the first was acknowledged: its producer would see a gap."""
+def test_pipelined_batches_share_one_verification() -> None:
+    """A second pipelined batch shares the pending verification of the first, and both are stored in order.
+
+    If the second were refused for its sequence, the producer would see a gap after the first was acknowledged.
+    """
     partition = Host().leader()
     write(partition, [b"last"], producer_id=1)
     end(partition, producer_id=1, commit=True, epoch=1, is_strict=True)
@@ -202,8 +211,8 @@ def test_a_second_request_waits_for_the_word_that_the_first_has_asked_for() -> N
     assert offsets == [2, 3]
 
 
-def test_words_are_forgotten_with_the_leadership_and_bounded() -> None:
-    """A hostile producer makes up ids."""
+def test_verification_state_is_bounded_and_can_be_cleared() -> None:
+    """Verification state is bounded, because a hostile producer can invent ids, and `clear` discards it."""
     verifications = Verifications()
     guard = verifications.begin(1, 0, 0)
     for number in range(VERIFYING_MAX):
@@ -218,8 +227,8 @@ def test_words_are_forgotten_with_the_leadership_and_bounded() -> None:
     assert not verifications.is_ended(1, 1)
 
 
-def test_one_producer_has_one_thing_open() -> None:
-    """No plain batch beside a transaction, and none of the next epoch before the last one has ended."""
+def test_an_open_transaction_blocks_other_writes_of_its_producer() -> None:
+    """While a transaction is open, its producer can write neither a plain batch nor a batch of the next epoch."""
     partition = Host().leader()
     write(partition, [b"a"], producer_id=1)
     plain = batch_of([b"b"], producer_id=1, base_sequence=1)
@@ -228,8 +237,8 @@ def test_one_producer_has_one_thing_open() -> None:
     assert code is ErrorCode.concurrent_transactions
 
 
-def test_markers_fence_producers_and_coordinators_of_before() -> None:
-    """Also where nothing was open."""
+def test_a_marker_fences_older_producer_and_coordinator_epochs() -> None:
+    """A marker fences older producer and coordinator epochs, even if no transaction was open."""
     partition = Host().leader()
     end(partition, producer_id=1, commit=False, epoch=3, coordinator_epoch=7)
     assert refused(write, partition, [b"a"], producer_id=1, epoch=2) is ErrorCode.invalid_producer_epoch
@@ -240,7 +249,10 @@ def test_markers_fence_producers_and_coordinators_of_before() -> None:
 
 
 def test_a_strict_marker_ends_no_transaction_of_its_own_epoch() -> None:
-    """It is a repeat (KIP-1228): done where nothing is open, refused where the next transaction is."""
+    """A version 2 marker with the producer's current epoch is a duplicate, and ends no transaction (KIP-1228).
+
+    It is ignored if no transaction is open, and refused otherwise.
+    """
     partition = Host().leader()
     write(partition, [b"a"], producer_id=1, epoch=0)
     assert end(partition, producer_id=1, commit=True, epoch=1, is_strict=True) is not None
@@ -250,8 +262,8 @@ def test_a_strict_marker_ends_no_transaction_of_its_own_epoch() -> None:
     assert end(partition, producer_id=1, commit=False, epoch=2, is_strict=True) is not None
 
 
-def test_a_decision_is_carried_out_once() -> None:
-    """A marker that was sent again overtakes its first copy: the late one ends no later transaction of an old client either."""
+def test_a_duplicate_marker_does_not_end_the_next_transaction() -> None:
+    """A late duplicate of a marker does not end the producer's next transaction, even if the epoch is unchanged."""
     partition = Host().leader()
     write(partition, [b"a"], producer_id=1)
     assert end(partition, producer_id=1, commit=True, decision=10) is not None
@@ -261,8 +273,8 @@ def test_a_decision_is_carried_out_once() -> None:
     assert end(partition, producer_id=1, commit=False, decision=11) is not None
 
 
-def test_who_has_something_open_is_never_forgotten() -> None:
-    """Neither for being silent nor for want of room."""
+def test_a_producer_with_an_open_transaction_is_never_evicted() -> None:
+    """A producer with an open transaction is neither expired nor evicted at the producer limit."""
     host = Host()
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)
@@ -277,7 +289,7 @@ def test_who_has_something_open_is_never_forgotten() -> None:
 
 
 def test_a_snapshot_of_before_transactions_can_be_read() -> None:
-    """Version 2, as nodes wrote it until now."""
+    """A producer snapshot in format version 2, which has no transaction state, can be restored."""
     old = bytes.fromhex("020000000001" + "0000000000000007" + "0003" + "0000000000000064" + "01" + "00000000" + "00000002")
     producers = ProducerStates(expiration_ms=1000, producers_max=2)
     producers.restore(old + (40).to_bytes(8, "big") + (-1).to_bytes(8, "big", signed=True))
@@ -294,8 +306,8 @@ def test_a_snapshot_of_before_transactions_can_be_read() -> None:
     assert again.get(7) == state
 
 
-def test_a_snapshot_knows_what_may_still_be_undone() -> None:
-    """Ends whose markers were not committed when it was made."""
+def test_a_snapshot_keeps_transactions_with_uncommitted_markers() -> None:
+    """A producer snapshot includes ended transactions whose markers were not yet committed."""
     producers = ProducerStates(expiration_ms=1000, producers_max=2)
     producers.update(read_header(transactional([b""], producer_id=1))._replace(base_offset=5), 0)
     control = read_header(build_marker(Marker(True, 1), producer_id=1, producer_epoch=0, wall_ms=0))
@@ -307,7 +319,7 @@ def test_a_snapshot_knows_what_may_still_be_undone() -> None:
 
 @pytest.mark.parametrize("seed", range(8))
 def test_an_abort_that_the_log_lost_is_lost_from_the_index(seed: int) -> None:
-    """The store may have kept what the segment did not, behind a clean end."""
+    """After a power cut, the aborted index matches the log, even if the store kept an abort that the segment lost."""
     host = Host(seed)
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)
@@ -317,12 +329,12 @@ def test_an_abort_that_the_log_lost_is_lost_from_the_index(seed: int) -> None:
     host.crash(power=True)
     again = host.leader(leader_epoch=2)
     told = [(one.producer_id, one.first_offset) for one in again.reader.aborted_between(0, 1 << 40)]
-    assert told == ReadByHand.of(stored(again)).aborted(0, 1 << 40)
+    assert told == ScannedTransactions.of(stored(again)).aborted(0, 1 << 40)
 
 
 @pytest.mark.parametrize("is_commit", [False, True])
 def test_markers_read_as_written(is_commit: bool) -> None:
-    """And other control batches, or emptied ones, are none."""
+    """`read_marker` returns the marker that was written, and None for an emptied marker or a plain batch."""
     marker = Marker(is_commit, 5)
     batch = build_marker(marker, producer_id=3, producer_epoch=2, wall_ms=9)
     header = read_header(batch)
@@ -350,8 +362,8 @@ STEPS = st.lists(
 )
 
 
-class Story:
-    """One partition, led by one node that crashes and comes back. Sequences do not matter here."""
+class TransactionLogSimulation:
+    """A single-replica partition that performs transactional writes, crashes and truncations, ignoring sequences."""
 
     def __init__(self) -> None:
         self.host = Host()
@@ -391,29 +403,32 @@ class Story:
 
     def check(self) -> None:
         partition = self.partition
-        twin = ReadByHand.of(stored(partition))
+        twin = ScannedTransactions.of(stored(partition))
         assert dict(partition.log.producers.transactions.first_offsets) == twin.opened
-        decided = [one for one in twin.ended if one.marker_offset >= partition.high_watermark]
+        decided = [transaction for transaction in twin.ended if transaction.marker_offset >= partition.high_watermark]
         assert partition.last_stable_offset == twin.last_stable_offset(partition.high_watermark), (twin, decided)
         end_offset = partition.log_end_offset
         for start in range(0, end_offset + 1, 1 + end_offset // 7):
             for stop in (start + 1, start + 3, end_offset):
-                told = [(one.producer_id, one.first_offset) for one in partition.reader.aborted_between(start, stop)]
-                assert told == twin.aborted(start, stop), (start, stop)
+                reported = [
+                    (transaction.producer_id, transaction.first_offset)
+                    for transaction in partition.reader.aborted_between(start, stop)
+                ]
+                assert reported == twin.aborted(start, stop), (start, stop)
 
 
 @settings(max_examples=examples(quick=25, rest=400), deadline=None)
 @given(STEPS)
-def test_what_is_stable_and_aborted_survives_everything(steps: list[tuple[str, int]]) -> None:
-    """Crashes of process and power, truncation, a clean end, a store made anew: as if every batch were read each time."""
-    story = Story()
+def test_transaction_state_matches_a_full_scan_after_random_steps(steps: list[tuple[str, int]]) -> None:
+    """The last stable offset and aborted index match a full log scan after crashes, truncations and rebuilds."""
+    story = TransactionLogSimulation()
     for action, detail in steps:
         story.step(action, int(detail))
         story.check()
 
 
 class TransactingTrio(Trio):
-    """Three producers write transactions and end them; the leader's word is taken for the coordinator's."""
+    """A three-replica simulation in which three producers write and end transactions, without a coordinator."""
 
     def produce(self, n: int) -> None:
         partition = self.nodes[n].partition
@@ -441,27 +456,32 @@ class TransactingTrio(Trio):
         stable = partition.last_stable_offset
         assert stable <= partition.high_watermark
         batches = stored(partition)
-        twin = ReadByHand.of(batches)
+        twin = ScannedTransactions.of(batches)
         if partition.log_start_offset == 0:
             assert stable == twin.last_stable_offset(partition.high_watermark), (n, twin)
         if partition.role is ReplicaRole.OFFLINE:
             return
         assert stable <= max(partition.log_start_offset, twin.last_stable_offset(partition.high_watermark)), (n, twin)
-        told = [
-            (one.producer_id, one.first_offset) for one in partition.reader.aborted_between(partition.log_start_offset, stable)
+        reported = [
+            (transaction.producer_id, transaction.first_offset)
+            for transaction in partition.reader.aborted_between(partition.log_start_offset, stable)
         ]
-        missing = [one for one in twin.aborted(partition.log_start_offset, stable) if one not in told]
-        assert not [one for one in missing if one[0] not in {producer for producer, _ in told}], (n, told, missing)
+        missing = [transaction for transaction in twin.aborted(partition.log_start_offset, stable) if transaction not in reported]
+        assert not [transaction for transaction in missing if transaction[0] not in {producer for producer, _ in reported}], (
+            n,
+            reported,
+            missing,
+        )
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_followers_know_what_the_leader_knows(seed: int) -> None:
-    """Under crashes, elections and truncations, each replica judges as a reader of all its batches would."""
+def test_the_transaction_state_of_each_replica_matches_its_log(seed: int) -> None:
+    """Each replica's transaction state matches a scan of its log, despite crashes, elections and truncations."""
     run(seed, steps=250, kind=TransactingTrio, min_insync_replicas=1 + seed % 2)
 
 
-def test_the_index_forgets_what_nobody_can_read() -> None:
-    """With the segments below the start of the log."""
+def test_the_aborted_index_drops_entries_below_the_log_start() -> None:
+    """Deleting records also removes the aborted transactions below the new log start from the index."""
     host = Host()
     partition = host.leader()
     for number in range(30):
@@ -479,7 +499,10 @@ def test_the_index_forgets_what_nobody_can_read() -> None:
 
 @pytest.mark.parametrize("has_begun_another", [False, True])
 def test_new_records_under_the_sequence_of_an_aborted_batch_are_refused(has_begun_another: bool) -> None:
-    """librdkafka can go back to the sequence of a batch that it gave up. As a repeat, the new one would be lost in a commit."""
+    """A batch that reuses the sequence of an aborted batch is refused, not acknowledged as a duplicate.
+
+    librdkafka can reuse the sequence of a batch that it gave up. The commit would then lack the new records.
+    """
     partition = Host().leader()
     write(partition, [b"a"], producer_id=1)
     end(partition, producer_id=1, commit=False)
@@ -489,7 +512,10 @@ def test_new_records_under_the_sequence_of_an_aborted_batch_are_refused(has_begu
 
 
 def test_a_first_batch_that_is_too_large_holds_back_the_next() -> None:
-    """Its producer splits it, and sends the halves. The inspection therefore returns its header with the refusal."""
+    """If the first batch of a transaction is too large, the next batch is refused too.
+
+    The producer splits the first batch and resends the halves. The inspection therefore returns its header with the refusal.
+    """
     partition = Host(config=replace(TINY, max_message_bytes=200)).leader()
     batches = [transactional([b"a" * 300], producer_id=1), transactional([b"b"], producer_id=1, sequence=1)]
     inspected = [partition.appender.inspect(batch, wall_ms=0) for batch in batches]
@@ -502,7 +528,10 @@ def test_a_first_batch_that_is_too_large_holds_back_the_next() -> None:
 
 
 def test_an_abort_before_the_snapshot_survives_a_scan_that_begins_earlier() -> None:
-    """The scan begins at an entry of the index, but learns of transactions only from the snapshot on."""
+    """Recovery keeps an aborted transaction that lies between the start of its scan and the producer snapshot.
+
+    The scan begins at an index entry, but tracks transactions only from the snapshot on.
+    """
     host = Host(config=replace(TINY, index_interval_bytes=1000))
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)

@@ -1,4 +1,4 @@
-"""The scrubber's ranges, compared with a set; its turns; and the choice among objects without a manifest."""
+"""Tests of the scrubber's offset ranges and schedule, and of choosing objects when no manifest exists."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -26,17 +26,17 @@ def test_too_many_ranges_are_joined_and_none_is_forgotten() -> None:
 
 
 @given(st.integers(0, 2**32 - 1), st.integers(0, 10**12))
-def test_each_object_has_one_turn_in_an_interval(crc: int, first_ms: int) -> None:
+def test_each_object_is_scrubbed_once_per_interval(crc: int, first_ms: int) -> None:
     rounds = range(first_ms, first_ms + 9_000, 600)
     assert sum(is_scrub_due(crc, from_ms=at, to_ms=at + 600, interval_ms=9_000) for at in rounds) == 1
 
 
 def chosen(*objects: tuple[int, int, int]) -> list[tuple[int, int]]:
-    """Each object has its offsets and the leader epoch of its records. They were written in this order."""
+    """Return the offset ranges that a `Chain` picks from objects given as (base, end, leader epoch) in write order."""
     chain = Chain()
-    for (base, end, epoch), number in sorted((one, number) for number, one in enumerate(objects)):
+    for (base, end, epoch), number in sorted((candidate, number) for number, candidate in enumerate(objects)):
         chain.add(PackedSegment(b"", RemoteSegment(base, end, 9, number, 0, 0, 0, 0, 0), ((epoch, base),), 0, 0))
-    return [span(one.segment) for one in chain.finish()]
+    return [span(candidate.segment) for candidate in chain.finish()]
 
 
 def test_a_failed_merge_does_not_hide_the_objects_before_a_later_one() -> None:

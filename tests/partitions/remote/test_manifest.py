@@ -1,4 +1,4 @@
-"""A manifest, written and read again after each change, compared with a list of its segments."""
+"""Tests of encoding, paging and validating the manifest of a tiered partition."""
 
 from dataclasses import replace
 from uuid import UUID
@@ -21,7 +21,7 @@ def appended(manifest: Manifest, records: int, stamp: Stamp) -> Manifest:
 
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "add", "page", "trim", "elect"]), st.integers(1, 20)), max_size=30))
-def test_it_reads_back_as_the_list_of_its_segments(steps: list[tuple[str, int]]) -> None:
+def test_a_manifest_reads_back_as_the_list_of_its_segments(steps: list[tuple[str, int]]) -> None:
     manifest, twin, epochs, pages, epoch = Manifest("orders"), [], {}, {}, 0
     for sequence, (action, count) in enumerate(steps):
         stamp = Stamp(epoch, sequence)

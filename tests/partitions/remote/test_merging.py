@@ -1,4 +1,4 @@
-"""The choice of objects to merge, on long runs of uploads."""
+"""Tests of which uploaded objects are chosen for merging, over long series of uploads."""
 
 import pytest
 
@@ -14,12 +14,15 @@ FULL, MINUTE_MS, WEEK = 8 << 20, 60_000, 7 * 1440
 
 
 def uploaded(sizes: list[int], config: TopicConfig, time_ms=lambda minute: minute * MINUTE_MS) -> tuple[list, int]:
-    """The objects after one upload a minute, whose offset is that minute; and the bytes that merges have written."""
+    """Simulate one upload per minute with merges, and return the final objects and the bytes that merges wrote.
+
+    The offset of each upload is its minute.
+    """
     segments, written, limits = [], 0, MergeLimits.of(config, FULL)
     for minute, size in enumerate(sizes):
         segments.append(RemoteSegment(minute, minute + 1, 0, minute, size, size, 0, time_ms(minute), 0))
         while minute % 8 == 7 and (parts := next_merge(list(groups(segments, limits)), count_min=64)):
-            at, newest = segments.index(parts[0]), max(one.max_timestamp for one in parts)
+            at, newest = segments.index(parts[0]), max(segment.max_timestamp for segment in parts)
             segments[at : at + len(parts)] = [
                 parts[0]._replace(end_offset=parts[-1].end_offset, size=size_of(parts), max_timestamp=newest)
             ]
@@ -49,7 +52,7 @@ def test_an_object_has_at_most_a_tenth_of_what_retention_keeps() -> None:
 
 
 def part(offset: int, kind: str) -> MergeInput:
-    """An object with one batch, whose record is "stamped" or "unstamped", or which is "empty"."""
+    """Build a merge input with one batch, which is "stamped" (has a timestamp), "unstamped" or "empty"."""
     batch = batch_of([b"value"], timestamp=-1 if kind == "unstamped" else 1_000)
     ((_, header),) = iterate_headers(batch)
     header = header._replace(base_offset=offset)

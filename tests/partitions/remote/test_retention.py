@@ -1,4 +1,4 @@
-"""Retention of a tiered log, compared with a count of the bytes of each offset."""
+"""Tests of the retention of a tiered log, compared with a byte count per offset."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Which entries count when a leader searches for the delayed records that wait only in the object store."""
+"""Tests of how a leader finds delayed records that are waiting only in the object store."""
 
 from unittest.mock import patch
 

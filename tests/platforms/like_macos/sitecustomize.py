@@ -1,4 +1,7 @@
-"""Takes from a Python on Linux what macOS lacks. This finds the use of a missing function, and nothing about Apple's kernel."""
+"""A startup hook that makes Python on Linux resemble macOS by removing the Linux-only functions.
+
+It detects the use of a missing function, but does not simulate Apple's kernel.
+"""
 
 import ctypes
 import errno
@@ -27,7 +30,10 @@ def _find(library, name, real=ctypes.CDLL.__getattr__):
 
 
 def _audit(event, arguments):
-    """psutil may read /proc, because it has other means on macOS."""
+    """Block /proc and abstract Unix sockets, which macOS lacks.
+
+    psutil and prometheus_client may still read /proc, because they do not depend on it on macOS.
+    """
     if event in ("open", "os.listdir", "os.scandir") and str(arguments[0]).startswith("/proc"):
         frame = sys._getframe(1)
         while frame and "psutil" not in frame.f_code.co_filename and "prometheus_client" not in frame.f_code.co_filename:

@@ -1,4 +1,4 @@
-"""Small Kafka clients for the simulator, which behave as librdkafka does and write down all that they were told.
+"""Small Kafka clients for the simulator, which behave like librdkafka and record the outcome of each operation.
 
     Workload -> Producer, Reader, Admin -> Client (connections, metadata) -> Connection -> SimWire
 

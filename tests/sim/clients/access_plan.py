@@ -1,4 +1,4 @@
-"""Rules that come and go while clients ask what they may do. Plain data, like the other plans."""
+"""The plan of the ACL workload, which creates and deletes ACLs while clients probe their permissions."""
 
 import random
 from dataclasses import dataclass, replace
@@ -19,7 +19,7 @@ RULES = tuple(
 
 @dataclass(frozen=True, slots=True)
 class AccessOp:
-    """`at` seconds after the beginning: create or delete a rule, or ask node number `number` for an operation."""
+    """A scheduled step of the ACL workload: create or delete ACL `number`, or probe a permission on node `number`."""
 
     at: float
     action: str  # create, delete, ask
@@ -36,7 +36,7 @@ class AccessPlan:
 
 
 def draw_access(rng: random.Random, nodes: int, lasts_s: float) -> AccessPlan:
-    """A few changes per second, and many questions, most of them soon after a change."""
+    """Generate a random plan with a few ACL changes per second, each followed closely by several permission probes."""
     ops, at = [], BEGIN_S
     while at < lasts_s:
         ops.append(AccessOp(round(at, 4), rng.choice(("create", "create", "delete")), rng.randrange(len(RULES))))

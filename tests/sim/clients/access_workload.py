@@ -1,4 +1,4 @@
-"""An administrator that changes ACLs, and a client for each node that asks for what they permit."""
+"""The simulator's ACL workload: an admin client changes ACLs, and one client per node probes its permissions."""
 
 import asyncio
 import random
@@ -21,8 +21,8 @@ FETCH_BY_NAME = 12
 TRIES_MAX = 5
 
 
-class Asked(NamedTuple):
-    """What a node said when it was asked for an operation."""
+class PermissionProbe(NamedTuple):
+    """The result of one permission probe: the node, the operation, its timing, and whether it was refused."""
 
     node_id: int
     operation: Operation
@@ -32,7 +32,10 @@ class Asked(NamedTuple):
 
 
 class AccessWorkload:
-    """Used once. `now` are the seconds of the simulation, by which `on_answer` judges."""
+    """A single-use workload that changes ACLs and passes the result of each permission probe to `on_answer`.
+
+    `now` returns the simulated time in seconds, with which the probes are stamped.
+    """
 
     def __init__(
         self,
@@ -41,7 +44,7 @@ class AccessWorkload:
         node_ids: Sequence[int],
         rng: random.Random,
         now: Callable[[], float],
-        on_answer: Callable[[Asked], None],
+        on_answer: Callable[[PermissionProbe], None],
     ) -> None:
         self._plan = plan
         self._node_ids = list(node_ids)
@@ -62,16 +65,18 @@ class AccessWorkload:
                 await perform(op)
 
         changes = [op for op in self._plan.ops if op.action != "ask"]
-        asked = [[op for op in self._plan.ops if op.action == "ask" and op.number == n] for n in range(len(self._node_ids))]
-        await asyncio.gather(drive(changes, self._change), *(drive(ops, self._ask) for ops in asked))
+        probes_by_node = [
+            [op for op in self._plan.ops if op.action == "ask" and op.number == n] for n in range(len(self._node_ids))
+        ]
+        await asyncio.gather(drive(changes, self._change), *(drive(ops, self._ask) for ops in probes_by_node))
 
     async def finish(self) -> None:
-        """All faults are over: every node has the rules that were acknowledged last."""
+        """Check that every node has the last acknowledged ACLs once the faults have ended, and close the clients."""
         for node_id in self._node_ids:
             connection = await self._askers[node_id].reach(node_id)
-            found = _rules_in(await connection.ask(DESCRIBE_ACLS, _filter(None)))
+            listed = _rules_in(await connection.ask(DESCRIBE_ACLS, _filter(None)))
             for acl, is_in_force in self._in_force.items():
-                if acl not in self._unsure and (acl in found) is not is_in_force:
+                if acl not in self._unsure and (acl in listed) is not is_in_force:
                     raise Violation("acls-survive", f"node {node_id}: {acl} should {'' if is_in_force else 'not '}be in force")
         for client in (self._admin, *self._askers.values()):
             await client.close()
@@ -103,7 +108,7 @@ class AccessWorkload:
         except ConnectionError:
             return
         is_refused = code_of(answer) == ErrorCode.topic_authorization_failed
-        self._on_answer(Asked(node_id, operation, sent_at, self._now(), is_refused))
+        self._on_answer(PermissionProbe(node_id, operation, sent_at, self._now(), is_refused))
 
 
 PARTITION = {"partition_index": 0, "timestamp": -1, "current_leader_epoch": -1}
@@ -140,7 +145,7 @@ def _creation(acl: Acl) -> dict[str, Any]:
 
 
 def _filter(acl: Acl | None) -> dict[str, Any]:
-    """It selects this rule, or all."""
+    """Return the request filter that matches exactly this ACL, or all ACLs for None."""
     return {
         "resource_type_filter": acl.resource_type if acl else ResourceType.ANY,
         "resource_name_filter": acl.resource_name if acl else None,
@@ -158,11 +163,11 @@ def _rules_in(answer: Struct) -> set[Acl]:
             ResourceType(resource.resource_type),
             PatternType(resource.pattern_type),
             resource.resource_name,
-            one.principal,
-            one.host,
-            Operation(one.operation),
-            Permission(one.permission_type),
+            entry.principal,
+            entry.host,
+            Operation(entry.operation),
+            Permission(entry.permission_type),
         )
         for resource in answer.resources
-        for one in resource.acls
+        for entry in resource.acls
     }

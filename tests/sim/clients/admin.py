@@ -1,4 +1,4 @@
-"""An administrator: creates and deletes topics, deletes records, and asks again until the answer is clear."""
+"""The simulator's admin client, which manages topics and deletes records, with retries."""
 
 import asyncio
 import contextlib
@@ -32,14 +32,20 @@ ANY_TIME = {"message.timestamp.after.max.ms": str((1 << 63) - 1)}  # wall clocks
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`is_done`: the cluster has said so. If not, it may happen yet; `last` is the last that was heard."""
+    """The outcome of an admin operation: whether the cluster confirmed it, and otherwise the last error.
+
+    An unconfirmed operation may still take effect.
+    """
 
     is_done: bool
     last: str
 
 
 class Admin:
-    """Owned by a workload."""
+    """A simulated admin client that retries each request until it succeeds or times out.
+
+    A workload owns it.
+    """
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -56,7 +62,7 @@ class Admin:
         return await self._until_clear(CREATE_TOPICS, body, lambda answer: answer.topics[0], ErrorCode.topic_already_exists)
 
     async def delete_topic(self, name: str) -> Answer:
-        """Done also if there is none: it may have been deleted by an attempt whose answer was lost."""
+        """Delete a topic, treating a missing topic as success because an earlier attempt may have deleted it."""
         body = {"topics": [{"name": name}], "timeout_ms": SERVER_TIMEOUT_MS}
         return await self._until_clear(
             DELETE_TOPICS, body, lambda answer: answer.responses[0], ErrorCode.unknown_topic_or_partition
@@ -67,7 +73,7 @@ class Admin:
         return await self._until_clear(CREATE_PARTITIONS, body, lambda answer: answer.results[0], ErrorCode.invalid_partitions)
 
     async def grow_in_order(self, name: str, before: int, after: int, wait_s: float) -> None:
-        """As `quorumlog topics grow --keep-order`, run again until it ends."""
+        """Add partitions as `quorumlog topics grow --keep-order` does, retrying each step until it succeeds."""
         while not (await self.alter_topic(name, {GROWTH: steps_text([*self._steps, Step(before, after)])})).is_done:
             pass
         while not (await self.create_partitions(name, after)).is_done:
@@ -84,13 +90,13 @@ class Admin:
                 if (leader := self.client.leader(topic, partition)) is not None:
                     connection = await self.client.reach(leader.node_id)
                     answer = await connection.ask(LIST_OFFSETS, {"replica_id": -1, "isolation_level": 0, "topics": [wanted]})
-                    if not (found := answer.topics[0].partitions[0]).error_code:
-                        return int(found.offset)
+                    if not (result := answer.topics[0].partitions[0]).error_code:
+                        return int(result.offset)
             self.client.refresh()
             await asyncio.sleep(self.client.backoff_s())
 
     async def compact_topic(self, name: str, number: int) -> Answer:
-        """Done also if there is no such topic (yet): the next request may find it."""
+        """Request a compaction of the topic, treating a topic that does not exist yet as success."""
         return await self.alter_topic(name, {COMPACTION_REQUEST: str(number)})
 
     async def alter_topic(self, name: str, configs: dict[str, str]) -> Answer:
@@ -105,7 +111,7 @@ class Admin:
         )
 
     async def delete_records(self, topic: str, partition: int, offset: int) -> int | None:
-        """The low watermark that was answered; None if the records may still be there. Asked again a few times."""
+        """Delete the records before `offset` and return the low watermark, or None if no attempt was confirmed."""
         wanted = {"name": topic, "partitions": [{"partition_index": partition, "offset": offset}]}
         for _ in range(DELETION_TRIES):
             leader = self.client.leader(topic, partition)
@@ -128,7 +134,10 @@ class Admin:
         await self.client.close()
 
     async def _until_clear(self, api_key: int, body: dict[str, Any], result_of: Any, done_before: ErrorCode) -> Answer:
-        """`done_before`: the error that says that an earlier attempt has done it."""
+        """Retry a request until it succeeds or the deadline passes, and return the outcome.
+
+        The error `done_before` also counts as success, because it shows that an earlier attempt took effect.
+        """
         last = "nothing was heard"
         deadline = self.client.now() + GIVE_UP_AFTER_S
         while self.client.now() < deadline:
@@ -144,7 +153,7 @@ class Admin:
         return Answer(False, last)
 
     async def _ask(self, api_key: int, body: dict[str, Any]) -> Struct:
-        """Of the controller, as far as it is known: it saves a step. Raises ConnectionError."""
+        """Send a request to the known controller or to a random node, and return the response or raise ConnectionError."""
         client = self.client
         knows = client.controller_id != NO_LEADER and client.rng.random() < 0.5
         connection = await (client.reach(client.controller_id) if knows else client.reach_any())

@@ -1,4 +1,4 @@
-"""A reader of the partitions that its owner names: a group's member."""
+"""A simulated consumer that reads only the partitions that a group member assigns to it."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -13,7 +13,10 @@ Key = tuple[str, int]
 
 
 class AssignedReader(Reader):
-    """Each change of what it reads is a new process of the history: it begins anywhere. `on_read(key, offsets)`: was read now."""
+    """A reader of explicitly assigned partitions, which reports the offsets that it reads to `on_read`.
+
+    Each assignment change starts a new process in the history, because reading may then resume at any offset.
+    """
 
     def __init__(
         self,
@@ -29,7 +32,10 @@ class AssignedReader(Reader):
         self._places: dict[str, Key] = {}
 
     def take(self, offsets: dict[Key, tuple[int | None, int]]) -> None:
-        """Read these too, each from an offset and the epoch of the record before it; None: from the beginning."""
+        """Start reading more partitions, each from the given offset, or from the beginning if the offset is None.
+
+        Each offset comes with the leader epoch of the record before it.
+        """
         for (topic, partition), (offset, epoch) in offsets.items():
             key = f"{topic}-{partition}"
             self._places[key] = (topic, partition)
@@ -51,16 +57,16 @@ class AssignedReader(Reader):
         return [self._places[key] for key in self._positions]
 
     def position(self, key: Key) -> tuple[int, int] | None:
-        """The next offset, and the epoch of the record before it; None while it is being looked for."""
+        """Return the partition's next offset and the previous record's leader epoch, or None if not yet known."""
         position = self._positions.get(f"{key[0]}-{key[1]}")
         return None if position is None or position.offset is None else (position.offset, position.epoch)
 
     def start_over(self) -> None:
-        """Nothing is read that nobody named."""
+        """Start a new process in the history, keeping the assigned partitions and their positions."""
         self._begin()
 
     def _take_partitions(self) -> None:
-        """They are named by its owner."""
+        """Do nothing, because the group member assigns this reader's partitions."""
 
     def _hear(self, operation: Operation) -> None:
         for step in operation.steps:

@@ -1,7 +1,7 @@
-"""A cluster for the clients' own tests: production listeners on the simulator's wire, and behind them one log a partition.
+"""A fake cluster for testing the simulator's clients, with production listeners and one shared log per partition.
 
-Its nodes share everything and never disagree, so that a test decides alone what clients meet: leaders that move, answers that say
-no before or after storing, records that are gone.
+The nodes share all state, so a test controls exactly what clients encounter: leader changes, errors before or after an append,
+and lost records.
 """
 
 import asyncio
@@ -59,7 +59,7 @@ class FakePartition:
         return self.batches[-1][0].next_offset if self.batches else self.start
 
     def append(self, records: bytes) -> int:
-        """The offset that the first record got, now or before."""
+        """Append a batch and return its base offset, or return the original offset if the batch is a duplicate."""
         header = read_header(records)
         if header.is_idempotent and (known := self.producers.check(header, 0)) is not None:
             return known.first_offset
@@ -73,7 +73,7 @@ class FakePartition:
         return header.base_offset
 
     def lose_all(self) -> None:
-        """What no cluster may do."""
+        """Discard all batches and producer state, to simulate a data loss that clients must detect."""
         self.batches.clear()
         self.producers.clear()
 
@@ -85,7 +85,7 @@ class FakeTopic:
 
 
 class FakeCluster:
-    """Topics, and listeners of nodes that serve them."""
+    """A set of fake Kafka nodes that serve shared in-memory topics, and return the errors that a test injects."""
 
     def __init__(self, wire: SimWire, node_ids: Sequence[int]) -> None:
         self.wire = wire
@@ -103,14 +103,14 @@ class FakeCluster:
             self.nodes[node_id] = FakeNode(self, node_id)
 
     async def start(self, node_id: int) -> None:
-        """A node's process, on a lane of its own."""
+        """Start a fake node in a simulated process of its own."""
         node = self.nodes[node_id]
         node.process = Process(f"node {node_id}", node_id=node_id)
         loop = asyncio.get_running_loop()
         await loop.create_task(node.start(), context=node.process.main.context.copy())
 
     def kill(self, node_id: int, *, successor: int | None = None) -> None:
-        """End a node; what it led is led by the successor."""
+        """Kill a node, and move the leadership of its partitions to `successor` if one is given."""
         self.nodes[node_id].process.kill()
         self.wire.kill(node_id)
         for topic in self.topics.values():
@@ -130,7 +130,7 @@ class FakeCluster:
 
 
 class FakeNode:
-    """Stands for the services of one node."""
+    """A stand-in for one node's services, which serves Kafka requests from the fake cluster's topics."""
 
     def __init__(self, cluster: FakeCluster, node_id: int) -> None:
         self.cluster = cluster
@@ -154,11 +154,11 @@ class FakeNode:
         )
 
     def partition(self, topic: str, number: int, epoch: int = -1) -> FakePartition:
-        """Raises ClusterError unless this node leads it, in that epoch (-1: any)."""
-        found = self.cluster.topics.get(topic)
-        if found is None or number >= len(found.partitions):
+        """Return the partition if this node leads it in `epoch` (-1 for any), and raise ClusterError otherwise."""
+        fake_topic = self.cluster.topics.get(topic)
+        if fake_topic is None or number >= len(fake_topic.partitions):
             raise ClusterError(ErrorCode.unknown_topic_or_partition, topic)
-        partition = found.partitions[number]
+        partition = fake_topic.partitions[number]
         if partition.leader != self.node_id:
             raise ClusterError(ErrorCode.not_leader_or_follower, topic)
         if epoch not in (-1, partition.epoch):
@@ -181,13 +181,13 @@ def _counted(key: int, handler: Callable[[Any, Call], Any]) -> Callable[[Service
     return handle
 
 
-# --- what it answers
+# --- request handlers
 
 
 def _produce(node: FakeNode, call: Call) -> Awaitable[ProduceResponse]:
-    """Appended before the answer is waited for, as by a node."""
+    """Append the request's batches immediately, as a real node does, and return an awaitable for the response."""
     answers = [
-        ProducedTopic(topic.name, topic.topic_id, tuple(_append(node, topic.name, one) for one in topic.partitions))
+        ProducedTopic(topic.name, topic.topic_id, tuple(_append(node, topic.name, partition) for partition in topic.partitions))
         for topic in call.message.topics
     ]
     return _stored(node, ProduceResponse(tuple(answers)))
@@ -224,11 +224,15 @@ async def _fetch(node: FakeNode, call: Call) -> FetchResponse:
     deadline = asyncio.get_running_loop().time() + call.message.max_wait_ms / 1000
     while True:
         topics = [
-            FetchedTopic(None, topic.topic_id, tuple(_read(node, node.name_of(topic.topic_id), one) for one in topic.partitions))
+            FetchedTopic(
+                None,
+                topic.topic_id,
+                tuple(_read(node, node.name_of(topic.topic_id), partition) for partition in topic.partitions),
+            )
             for topic in call.message.topics
         ]
-        read = [one for topic in topics for one in topic.partitions]
-        if any(one.error_code or one.records for one in read) or asyncio.get_running_loop().time() >= deadline:
+        read = [partition for topic in topics for partition in topic.partitions]
+        if any(partition.error_code or partition.records for partition in read) or asyncio.get_running_loop().time() >= deadline:
             return FetchResponse(tuple(topics))
         await asyncio.sleep(0.01)
 
@@ -240,11 +244,11 @@ def _read(node: FakeNode, topic: str, wanted: FetchPartition) -> FetchedPartitio
             raise ClusterError(ErrorCode.offset_out_of_range, topic)
     except ClusterError as error:
         return FetchedPartition(wanted.partition, error.code)
-    found: list[bytes] = []
+    batches: list[bytes] = []
     for header, data in partition.batches:
-        if header.last_offset >= wanted.fetch_offset and (not found or sum(map(len, found)) < wanted.partition_max_bytes):
-            found.append(data)
-    return FetchedPartition(wanted.partition, high_watermark=partition.end, log_start_offset=partition.start, records=found)
+        if header.last_offset >= wanted.fetch_offset and (not batches or sum(map(len, batches)) < wanted.partition_max_bytes):
+            batches.append(data)
+    return FetchedPartition(wanted.partition, high_watermark=partition.end, log_start_offset=partition.start, records=batches)
 
 
 def _list_offsets(node: FakeNode, call: Call) -> Any:
@@ -358,11 +362,11 @@ HANDLERS: dict[int, Callable[[Any, Call], Any]] = {
 }
 
 
-# --- the tests' frame
+# --- the test harness
 
 
 class ClientsHarness:
-    """A cluster of three nodes, what clients wrote down, and what went wrong behind their backs."""
+    """A fake three-node cluster for client tests, with the recorded operations and any background errors."""
 
     def __init__(self, seed: int) -> None:
         self.wire = SimWire(random.Random(f"{seed} wire"))
@@ -380,26 +384,26 @@ class ClientsHarness:
 
 
 def run(main: Callable[[ClientsHarness], Awaitable[None]], *, seed: int = 1) -> ClientsHarness:
-    """The test's clients run in a process of their own."""
+    """Run `main` in a simulated client process against a fake cluster, and return the harness."""
 
     async def whole() -> ClientsHarness:
-        scene = ClientsHarness(seed)
-        for node_id in scene.cluster.nodes:
-            await scene.cluster.start(node_id)
+        harness = ClientsHarness(seed)
+        for node_id in harness.cluster.nodes:
+            await harness.cluster.start(node_id)
         clients = Process("clients")
-        await scene.loop.create_task(main(scene), context=clients.main.context.copy())  # type: ignore[arg-type]
-        scene.wire.close()
-        return scene
+        await harness.loop.create_task(main(harness), context=clients.main.context.copy())  # type: ignore[arg-type]
+        harness.wire.close()
+        return harness
 
     loop = SimLoop(random.Random(seed))
     try:
         return loop.run_until_complete(whole())
     finally:
-        _bury(loop)
+        _discard_tasks_and_close(loop)
 
 
-def _bury(loop: SimLoop) -> None:
-    """Tasks of dead nodes never end by themselves."""
+def _discard_tasks_and_close(loop: SimLoop) -> None:
+    """Discard the remaining tasks, such as those of killed nodes, and close the loop."""
     for task in asyncio.all_tasks(loop):
         task._log_destroy_pending = False  # type: ignore[attr-defined]
         with suppress(BaseException):

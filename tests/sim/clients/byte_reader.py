@@ -1,4 +1,4 @@
-"""Reads a partition from its earliest offset through Kafka's protocol, and returns the batches as they came."""
+"""Helpers that read the raw batches of a partition through Kafka's protocol in the simulator."""
 
 import asyncio
 from contextlib import suppress
@@ -14,7 +14,10 @@ from .reader import CONSUMER, EARLIEST
 
 
 async def read_retained(client: Client, topic: str, partition: int, end: int) -> tuple[int, list[BatchHeader]]:
-    """The earliest offset, and the batches up to `end`. It begins again if retention overtakes it. The caller limits the time."""
+    """Return the partition's earliest offset and the headers of its batches up to `end`.
+
+    The read restarts if retention overtakes it. The caller must apply a timeout.
+    """
     start, offset, headers = -1, -1, []
     while offset < end:
         if offset < 0:
@@ -33,7 +36,7 @@ async def read_retained(client: Client, topic: str, partition: int, end: int) ->
 
 
 async def read_committed(client: Client, topic: str, partition: int, end: int) -> tuple[int, list[int]]:
-    """The earliest offset, and the offsets of the records that a `read_committed` consumer gets from there up to `end`."""
+    """Return the earliest offset, and the offsets that a `read_committed` consumer gets from there up to `end`."""
     start = offset = (await _ask(client, topic, partition, LIST_OFFSETS, {"timestamp": EARLIEST})).offset
     offsets: list[int] = []
     while offset < end:
@@ -45,7 +48,7 @@ async def read_committed(client: Client, topic: str, partition: int, end: int) -
             offset=offset,
             epoch=-1,
             high_watermark=answer.last_stable_offset,
-            aborted=[(one.producer_id, one.first_offset) for one in answer.aborted_transactions or ()],
+            aborted=[(transaction.producer_id, transaction.first_offset) for transaction in answer.aborted_transactions or ()],
         )
         offsets += [at for at, _ in fetched.records]
         offset = fetched.next_offset
@@ -53,7 +56,7 @@ async def read_committed(client: Client, topic: str, partition: int, end: int) -
 
 
 async def seek(client: Client, topic: str, partition: int, offset: int) -> list[bytes]:
-    """Return the batches of one fetch at `offset`; none if it fails."""
+    """Fetch once at `offset` and return the batches, or an empty list if the fetch fails."""
     wanted = {"fetch_offset": offset, "last_fetched_epoch": -1, "log_start_offset": -1, "partition_max_bytes": 5000}
     answer = await _ask_once(client, topic, partition, FETCH, wanted, min_bytes=0, max_wait_ms=0)
     records = b"" if answer is None else bytes(answer.records or b"")

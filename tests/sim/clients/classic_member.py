@@ -1,4 +1,4 @@
-"""A member that speaks the classic protocol, as the consumers of before KIP-848: eager, or cooperative (KIP-429).
+"""A simulated consumer group member that uses the classic protocol, with eager or cooperative rebalancing (KIP-429).
 
     JoinGroup (again with the id that it was given) -> the leader shares out -> SyncGroup -> Heartbeat ... -> LeaveGroup
 
@@ -13,15 +13,15 @@ from tests.sim.invariants.groups import Key
 from .connection import HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP
 from .coordinator import Answer
 from .group_plan import COOPERATIVE, MIXED
-from .member import OUT, Member, Out
+from .member import OUT, Member, MemberFenced
 from .subscriptions import (
     Subscription,
+    assign_cooperatively,
+    assign_round_robin,
     decode_assignment,
     decode_subscription,
     encode_assignment,
     encode_subscription,
-    share_in_turn,
-    share_keeping,
 )
 
 METADATA_AGE_S = 1.0
@@ -31,7 +31,10 @@ NO_GENERATION = -1
 
 
 class ClassicMember(Member):
-    """Owned by a workload."""
+    """A simulated group member that uses JoinGroup, SyncGroup and Heartbeat.
+
+    A workload owns it.
+    """
 
     _generation = NO_GENERATION
     _assigned_in = NO_GENERATION  # the generation of what it owns
@@ -53,11 +56,11 @@ class ClassicMember(Member):
 
     @property
     def _identity(self) -> str:
-        """Under which it has an assignment, over several processes if it is static."""
+        """The name under which the member's assignment is recorded: its instance id if static, else its client name."""
         return self.instance_id or self.name
 
     async def _turn(self) -> None:
-        self._look_for_partitions()
+        self._rejoin_if_topics_grew()
         if self._has_to_join:
             await self._join()
         elif self.client.now() >= self._heartbeat_at:
@@ -65,8 +68,8 @@ class ClassicMember(Member):
         else:
             await self._read_and_commit()
 
-    def _look_for_partitions(self) -> None:
-        """A leader looks whether its topics have grown: then there is more to share out."""
+    def _rejoin_if_topics_grew(self) -> None:
+        """If this member leads the group, rejoin when the partition count of a subscribed topic has changed."""
         if self._shared_out is None or self.client.now() < self._refresh_at:
             return
         self._refresh_at = self.client.now() + METADATA_AGE_S
@@ -141,13 +144,13 @@ class ClassicMember(Member):
         self._shared_out = self._partition_counts()
         partitions = [(topic, number) for topic in self.plan.topics for number in self.client.topics[topic].leaders]
         claims = {member.member_id: decode_subscription(member.metadata) for member in joined.members}
-        return share_keeping(claims, partitions) if self._is_cooperative else share_in_turn(claims, partitions)
+        return assign_cooperatively(claims, partitions) if self._is_cooperative else assign_round_robin(claims, partitions)
 
     async def _take_over(self, answer: Answer, assigned: tuple[Key, ...]) -> None:
-        now, who, generation = self.client.now(), answer.node_id, self._generation
+        now, coordinator_id, generation = self.client.now(), answer.node_id, self._generation
         if self.plan.protocol != MIXED:  # there a generation is an epoch, and members are in different ones
-            self.book.on_assigned(self._identity, generation, assigned, node_id=who, asked_at=answer.asked_at, now=now)
-        self.book.on_told(self.name, assigned, node_id=who, asked_at=answer.asked_at, now=now)
+            self.book.on_assigned(self._identity, generation, assigned, node_id=coordinator_id, asked_at=answer.asked_at, now=now)
+        self.book.on_partitions_granted(self.name, assigned, node_id=coordinator_id, asked_at=answer.asked_at, now=now)
         self._assigned_in = generation
         self._has_to_join = False
         self._heartbeat_at = now + self.plan.heartbeat_s
@@ -174,7 +177,7 @@ class ClassicMember(Member):
             self._has_to_join = True
             return
         self._check(answer, "Heartbeat")
-        self.book.on_shown(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
+        self.book.on_ownership_confirmed(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
 
     def _forget_membership(self) -> None:
         self.member_id, self._generation, self._assigned_in, self._has_to_join = "", NO_GENERATION, NO_GENERATION, True
@@ -189,5 +192,5 @@ class ClassicMember(Member):
         answer = await self.coordinator.ask(LEAVE_GROUP, body)
         codes = [answer.code, *(member.error_code for member in answer.body.members)]
         if any(code in OUT for code in codes):
-            raise Out(f"LeaveGroup is answered with {codes}")
+            raise MemberFenced(f"LeaveGroup is answered with {codes}")
         self._check(answer, "LeaveGroup")

@@ -1,4 +1,4 @@
-"""What every kind of client has: connections to nodes, and what metadata says of the topics that it cares for."""
+"""The common base of the simulator's clients: connections to nodes and a cache of topic metadata."""
 
 import asyncio
 import random
@@ -23,7 +23,7 @@ class Leader(NamedTuple):
 
 
 class TopicView:
-    """A topic as this client knows it."""
+    """A client's cached metadata of one topic: its id and the leader of each partition."""
 
     __slots__ = ("leaders", "topic_id")
 
@@ -33,7 +33,10 @@ class TopicView:
 
 
 class Client:
-    """Owned by a producer, a reader or an admin; `close` it. `on_change` is called when there is a new connection or metadata."""
+    """The node connections and the metadata cache of one simulated Kafka client.
+
+    The producer, reader or admin that owns it must close it. `on_change` is called when a connection or the metadata changes.
+    """
 
     def __init__(self, name: str, wire: SimWire, node_ids: Sequence[int], rng: random.Random) -> None:
         self.name = name
@@ -63,7 +66,7 @@ class Client:
         return self.rng.uniform(*BACKOFF_S)
 
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-        """A task that ends with the client at the latest. What it raises goes to the loop's exception handler."""
+        """Start a task that is cancelled when the client closes, and whose errors go to the loop's exception handler."""
         task = self._loop.create_task(work, name=f"{self.name} {name}")
         self._tasks[task] = None
         task.add_done_callback(self._on_task_done)
@@ -75,7 +78,7 @@ class Client:
             self._loop.call_exception_handler({"message": f"{task.get_name()} failed", "exception": error})
 
     async def close(self) -> None:
-        """End everything; nobody is called any more but those who wait for an answer, which is None."""
+        """Close all connections and cancel all tasks; the callbacks of pending requests receive None."""
         self._is_closed = True
         self.on_change = lambda: None
         for connection in list(self._connections.values()):
@@ -89,7 +92,10 @@ class Client:
     # --- connections
 
     def connection(self, node_id: int) -> Connection | None:
-        """One that is open; if there is none, one is being made, and `on_change` will tell."""
+        """Return the open connection to a node, or start connecting and return None.
+
+        `on_change` is called when the attempt ends.
+        """
         connection = self._connections.get(node_id)
         if connection is None and node_id not in self._connecting and self._may_connect(node_id):
             self._connecting[node_id] = self.spawn(self._connect(node_id), f"connects to node {node_id}")
@@ -99,7 +105,10 @@ class Client:
         return not self._is_closed and self.now() >= self._not_before.get(node_id, 0.0)
 
     async def reach(self, node_id: int) -> Connection:
-        """Raises ConnectionError, at once if that has failed a moment ago."""
+        """Return a connection to the node, connecting if necessary, or raise ConnectionError.
+
+        During the backoff after a failed attempt, the error is raised immediately.
+        """
         connection = self.connection(node_id)
         if connection is None and node_id in self._connecting:
             await asyncio.wait({self._connecting[node_id]})
@@ -109,7 +118,7 @@ class Client:
         return connection
 
     async def reach_any(self) -> Connection:
-        """To one of the nodes that there is a connection to, else to any. Raises ConnectionError."""
+        """Return a connection to a random node, preferring connected nodes, or raise ConnectionError."""
         return await self.reach(self.rng.choice(list(self._connections) or self._node_ids))
 
     async def _connect(self, node_id: int) -> None:
@@ -131,7 +140,7 @@ class Client:
     # --- metadata
 
     def leader(self, topic: str, partition: int) -> Leader | None:
-        """None if it is not known; metadata is being asked for then."""
+        """Return the partition's cached leader, or start a metadata refresh and return None if it is unknown."""
         self._wanted[topic] = None
         view = self.topics.get(topic)
         leader = None if view is None else view.leaders.get(partition)
@@ -141,17 +150,17 @@ class Client:
         return leader
 
     def want(self, topics: Sequence[str]) -> None:
-        """Ask for these topics too from now on."""
+        """Include the given topics in all future metadata requests."""
         self._wanted.update(dict.fromkeys(topics))
 
     def refresh(self) -> None:
-        """Ask for metadata, if nobody does so already."""
+        """Start a metadata refresh in the background, unless one is already running."""
         if not self._is_refreshing and not self._is_closed and self._wanted:
             self._is_refreshing = True
             self.spawn(self._refresh(), "asks for metadata")
 
     def learn_leader(self, topic: str, partition: int, hint: Struct) -> None:
-        """An answer named the leader (KIP-951), or named nobody."""
+        """Apply the leader hint of a response (KIP-951), or refresh the metadata if the hint is not newer."""
         view = self.topics.get(topic)
         if view is not None and partition in view.leaders and hint.leader_epoch > view.leaders[partition].epoch:
             view.leaders[partition] = Leader(hint.leader_id, hint.leader_epoch)
@@ -159,7 +168,7 @@ class Client:
             self.refresh()
 
     async def refreshed_metadata(self) -> None:
-        """Wait for metadata that is newer than this call."""
+        """Wait for the response to a metadata request that was sent after this call."""
         before = self.refreshed
         while self.refreshed < before + 2:  # the first may have been on its way
             self.refresh()
@@ -195,7 +204,7 @@ class Client:
         return True
 
     def _learn_topic(self, topic: Struct) -> None:
-        """An epoch never goes back: a node that lags behind may still tell of an older leader (KIP-320)."""
+        """Update a topic's cached leaders, ignoring older leader epochs from a lagging node (KIP-320)."""
         view = self.topics.get(topic.name)
         if view is None or view.topic_id != topic.topic_id:
             view = self.topics[topic.name] = TopicView(topic.topic_id)

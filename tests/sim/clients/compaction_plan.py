@@ -1,4 +1,4 @@
-"""What clients do in a run about compaction, as plain data: few keys, many values, and somebody who asks for compactions."""
+"""The plan of the compaction workload, which writes many values to few keys and requests compactions."""
 
 import random
 
@@ -12,7 +12,7 @@ PRODUCERS, KEEPING_READER, COMPACTED_READER, ADMIN = (0, 1), 2, 3, 4
 
 
 def draw_compaction_settings(rng: random.Random) -> dict[str, int]:
-    """Of every node: segments that are closed soon, a look every moment, and a map that may be too small for a pass."""
+    """Choose random node settings with small segments, frequent cleaner runs, and often a tiny offset map."""
     return draw_group_settings(rng) | {
         "segment_bytes": rng.choice((1024, 1024, 2048, 8192)),
         "log_cleaner_backoff_ms": rng.choice((20, 100, 500)),
@@ -21,7 +21,7 @@ def draw_compaction_settings(rng: random.Random) -> dict[str, int]:
 
 
 def draw_compacted(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
-    """A topic that keeps all, for groups to read, and one or two that are compacted."""
+    """Generate a random workload with one or two compacted topics, and an uncompacted topic for groups to read."""
     kept = TopicPlan("t0", rng.choice((1, 2)), min(nodes, 3))
     compacted = tuple(_draw_topic(rng, f"c{number}", nodes) for number in range(rng.randint(1, 2)))
     names = tuple(topic.name for topic in compacted)

@@ -1,4 +1,4 @@
-"""One client's connection to one node: requests are pipelined, answers come in their order, silence ends it."""
+"""A simulated client's connection to one node, with pipelined requests and a request timeout."""
 
 import asyncio
 import itertools
@@ -36,7 +36,7 @@ DESCRIBE_ACLS, CREATE_ACLS, DELETE_ACLS = 29, 30, 31
 ADD_RAFT_VOTER, REMOVE_RAFT_VOTER = 80, 81
 ELECT_LEADERS, UPDATE_FEATURES = 43, 57
 ADD_PARTITIONS_TO_TXN, ADD_OFFSETS_TO_TXN, END_TXN, TXN_OFFSET_COMMIT = 24, 25, 26, 28
-VERSIONS_OF_FEW = {  # of the Java client 4.0; who asks for them finds out whether they are offered
+VERSIONS_OF_FEW = {  # of the Java client 4.0; support is checked only when a request uses them
     DELETE_RECORDS: 2,
     DESCRIBE_CONFIGS: 4,
     INCREMENTAL_ALTER_CONFIGS: 1,
@@ -79,7 +79,7 @@ OnAnswer = Callable[[Struct | None], None]
 
 
 class Pending(NamedTuple):
-    """A request that has no answer yet."""
+    """A request that has been sent and is waiting for its response."""
 
     correlation_id: int
     api_key: int
@@ -89,7 +89,10 @@ class Pending(NamedTuple):
 
 
 class Connection:
-    """Owned by its client, which closes it. `on_lost` is called once, also then, after everybody who waits was told."""
+    """A simulated Kafka client connection that pipelines requests and closes itself if one times out.
+
+    Its client owns it. On any close, the pending requests fail first, and then `on_lost` is called once.
+    """
 
     def __init__(self, stream: ClientStream, client_id: str, node_id: int, on_lost: Callable[["Connection"], None]) -> None:
         self.node_id = node_id
@@ -106,7 +109,7 @@ class Connection:
 
     @classmethod
     async def open(cls, wire: SimWire, client_id: str, node_id: int, on_lost: Callable[["Connection"], None]) -> "Connection":
-        """Connect, and ask what the node speaks, as every client does. Raises OSError."""
+        """Connect to a node and check its API versions, and return the connection or raise OSError."""
         connection = cls(await wire.connect(client_id, node_id, CONNECT_TIMEOUT_S), client_id, node_id, on_lost)
         try:
             answer = await connection.ask(API_VERSIONS, SOFTWARE)
@@ -132,7 +135,10 @@ class Connection:
         return self._is_lost
 
     def send(self, api_key: int, body: Body, on_answer: OnAnswer, *, extra_s: float = 0.0, version: int | None = None) -> None:
-        """Ask; the node has `extra_s` more than the usual time. Nothing is sent, and nobody told, of a lost connection."""
+        """Send a request, and call `on_answer` with the response, or with None if the connection closes first.
+
+        `extra_s` extends the request timeout. The connection must still be open.
+        """
         assert not self._is_lost, "the connection is lost"
         assert len(self._pending) < UNANSWERED_MAX, f"{len(self._pending)} requests are unanswered"
         if api_key in VERSIONS_OF_FEW:
@@ -148,7 +154,7 @@ class Connection:
             self._stream.write(b"".join((SIZE.pack(len(header) + len(request)), header, request)))
 
     async def ask(self, api_key: int, body: Body, *, extra_s: float = 0.0, version: int | None = None) -> Struct:
-        """Raises ConnectionError if there is no answer."""
+        """Send a request and return its response, or raise ConnectionError if none arrives."""
         if self._is_lost:
             raise ConnectionError("the connection is lost")
         answered: asyncio.Future[Struct | None] = self._loop.create_future()
@@ -164,7 +170,7 @@ class Connection:
         return answer
 
     def close(self) -> None:
-        """Give up what is unanswered."""
+        """Close the connection, fail all pending requests, and call `on_lost`."""
         if not self._is_lost:
             self._is_lost = True
             self._stream.close()
@@ -200,7 +206,7 @@ class Connection:
         pending.on_answer(decode_response(pending.api_key, pending.version, frame, position))
 
     def _look(self) -> None:
-        """Has the oldest request waited for too long? Then the connection is no good, as for librdkafka."""
+        """Close the connection if its oldest request has timed out, as librdkafka does, or else rearm the timer."""
         self._watch = None
         if self._pending:
             deadline = self._pending[0].deadline
@@ -211,7 +217,7 @@ class Connection:
 
 
 def is_retriable(code: int) -> bool:
-    """By Kafka's table of errors: of what clients of this kind meet."""
+    """Return whether the error code is one of the retriable Kafka errors that the simulated clients can receive."""
     return code in RETRIABLE
 
 

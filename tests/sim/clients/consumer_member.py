@@ -1,8 +1,8 @@
-"""A member that speaks the protocol of KIP-848: the coordinator assigns, the member follows, and says how far it has got.
+"""A simulated consumer group member that uses the protocol of KIP-848, in which the coordinator assigns partitions.
 
-    ConsumerGroupHeartbeat (epoch 0) -> told what to have -> what is taken away: read no more, commit, say so -> what is new: read
-
-What it was told it has, in the coordinator's eyes, until it says in a heartbeat that it has not.
+The member joins with a heartbeat in epoch 0, and receives an assignment. It stops reading revoked partitions, commits their
+offsets and reports the revocation. Then it reads the new partitions. The coordinator regards a partition as owned until a
+heartbeat reports otherwise.
 """
 
 from typing import Any
@@ -20,12 +20,15 @@ JOINS, LEAVES, LEAVES_FOR_A_WHILE = 0, -1, -2
 
 
 class ConsumerMember(Member):
-    """Owned by a workload."""
+    """A simulated group member that uses ConsumerGroupHeartbeat (KIP-848).
+
+    A workload owns it.
+    """
 
     api = CONSUMER_GROUP_HEARTBEAT
     _epoch = JOINS
-    _target: frozenset[Key] | None = None  # what it is to have; None while it has not been told
-    _named: tuple[Key, ...] | None = None  # what it told last that it has
+    _target: frozenset[Key] | None = None  # the assigned partitions; None before the first assignment
+    _named: tuple[Key, ...] | None = None  # the owned partitions in the last heartbeat
     _is_to_say_all = True  # after an answer that was lost, or an error
     _later: Struct | None = None  # an assignment that names topics it does not know yet
 
@@ -36,17 +39,17 @@ class ConsumerMember(Member):
     @property
     def is_settled(self) -> bool:
         has_all = self._target is not None and self._target == set(self.owned) == set(self.reader.keys())
-        return self._epoch > 0 and has_all and not self._has_news and self._later is None
+        return self._epoch > 0 and has_all and not self._has_unreported_change and self._later is None
 
     @property
-    def _has_news(self) -> bool:
+    def _has_unreported_change(self) -> bool:
         return self._named != tuple(sorted(self.owned))
 
     async def _turn(self) -> None:
         if not self.member_id:
             self.member_id = str(UUID(int=self.client.rng.getrandbits(128), version=4))
         await self._follow()
-        if self._has_news or self.client.now() >= self._heartbeat_at:
+        if self._has_unreported_change or self.client.now() >= self._heartbeat_at:
             await self._heartbeat()
         else:
             await self._read_and_commit()
@@ -58,7 +61,7 @@ class ConsumerMember(Member):
         has = tuple(sorted(self.owned))
         is_joining, says_all = self._epoch == JOINS, self._is_to_say_all or self._epoch == JOINS
         if says_all or self._named != has:
-            self._say_what_is_given_up()
+            self._record_released_partitions()
         self._is_to_say_all = True  # unless this is answered
         answer = await self.coordinator.ask(self.api, self._body(has, says_all=says_all))
         if answer.code == ErrorCode.unreleased_instance_id:
@@ -91,8 +94,8 @@ class ConsumerMember(Member):
             ]
         return body
 
-    def _say_what_is_given_up(self) -> None:
-        """What it was told and has not begun with stays its own."""
+    def _record_released_partitions(self) -> None:
+        """Record in the group's checker that the member has released all partitions that it neither owns nor is assigned."""
         has = {*self.owned, *(self._target or ())}
         self.book.on_given_up(self.name, [key for key in self.book.tenures if key not in has])
 
@@ -103,20 +106,22 @@ class ConsumerMember(Member):
         if (assignment := self._assignment_in(answer.body)) is not None:
             self._later = assignment
             self._understand()
-            self._say_what_is_given_up()
+            self._record_released_partitions()
         if is_joining:
             self.book.on_joined(self.name, epoch, node_id=answer.node_id, asked_at=answer.asked_at, now=now)
         else:
             self.book.on_epoch(self.name, epoch, node_id=answer.node_id, now=now)
-            self.book.on_shown(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
+            self.book.on_ownership_confirmed(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
         if assignment is not None and self._later is None:
-            self.book.on_told(self.name, self._target or (), node_id=answer.node_id, asked_at=answer.asked_at, now=now)
+            self.book.on_partitions_granted(
+                self.name, self._target or (), node_id=answer.node_id, asked_at=answer.asked_at, now=now
+            )
 
     def _assignment_in(self, response: Struct) -> Struct | None:
         return response.assignment
 
     def _understand(self) -> None:
-        """An assignment names topics by id: those that it does not know yet, metadata has to explain."""
+        """Resolve the topic ids of the pending assignment to names, or refresh the metadata if an id is unknown."""
         names = {view.topic_id: topic for topic, view in self.client.topics.items()}
         assert self._later is not None
         if all(topic.topic_id in names for topic in self._later.topic_partitions):
@@ -130,7 +135,7 @@ class ConsumerMember(Member):
     # --- following
 
     async def _follow(self) -> None:
-        """First give up, then say so; what is new is read when that is done."""
+        """Reconcile the owned partitions with the assignment: revoke first, and add new ones after that is reported."""
         if self._later is not None:
             self._understand()
         if self._target is None:
@@ -139,14 +144,14 @@ class ConsumerMember(Member):
         if lost:
             await self._give_up(lost)
             return  # the next heartbeat says so
-        if not self._has_news:
+        if not self._has_unreported_change:
             self.owned.update(dict.fromkeys(sorted(self._target)))
 
     async def _fetch_offsets(self, topics: dict[str, list[int]]) -> Answer:
         return await self.coordinator.fetch_offsets(topics, member_id=self.member_id, member_epoch=self._epoch)
 
     def _forget_membership(self) -> None:
-        """The id stays: it is the member's own."""
+        """Reset the epoch and the assignment so that the member rejoins, keeping its self-generated member id."""
         self._epoch, self._target, self._named, self._later = JOINS, None, None, None
         self._is_to_say_all = True
 

@@ -1,4 +1,4 @@
-"""A client's way to the coordinator of its group, or of its transactions: looked for when needed, and again when it has moved."""
+"""Discovery of a simulated client's group or transaction coordinator, and requests to that coordinator."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -16,7 +16,7 @@ MOVED = (ErrorCode.not_coordinator, ErrorCode.coordinator_not_available)
 
 
 class Unanswered(ConnectionError):
-    """No answer that says anything; asking again may help. `may_be_done`: whether the request was carried out is not known."""
+    """Raised when a coordinator request fails retriably; `may_be_done` is true if it may have taken effect."""
 
     def __init__(self, message: str, *, may_be_done: bool) -> None:
         super().__init__(message)
@@ -31,7 +31,7 @@ class Answer(NamedTuple):
 
 
 class Coordinator:
-    """Owned by a member of the group, or by somebody who looks at it."""
+    """A client's handle on its group or transaction coordinator, which it discovers again after a move."""
 
     def __init__(self, client: Client, group: str, *, key_type: int = GROUP) -> None:
         self.client = client
@@ -48,7 +48,7 @@ class Coordinator:
         version: int | None = None,
         code_of: Callable[[Struct], int] = lambda answer: int(answer.error_code),
     ) -> Answer:
-        """Once. Raises Unanswered."""
+        """Send one request to the coordinator and return the response, or raise Unanswered on a retriable failure."""
         connection = await self._reach()
         asked_at = self.client.now()
         try:
@@ -78,17 +78,19 @@ class Coordinator:
     async def _find(self) -> int:
         body = {"key_type": self._key_type, "coordinator_keys": [self.group]}
         answer = await (await self.client.reach_any()).ask(FIND_COORDINATOR, body, extra_s=EXTRA_S)
-        (found,) = answer.coordinators
-        if found.error_code in (ErrorCode.coordinator_not_available, ErrorCode.coordinator_load_in_progress):
-            raise Unanswered(f"no coordinator: error {found.error_code}", may_be_done=False)
-        if found.error_code != ErrorCode.none:
-            raise Violation("client: find coordinator", f"group {self.group}: error {found.error_code}: {found.error_message}")
-        return int(found.node_id)
+        (coordinator,) = answer.coordinators
+        if coordinator.error_code in (ErrorCode.coordinator_not_available, ErrorCode.coordinator_load_in_progress):
+            raise Unanswered(f"no coordinator: error {coordinator.error_code}", may_be_done=False)
+        if coordinator.error_code != ErrorCode.none:
+            raise Violation(
+                "client: find coordinator", f"group {self.group}: error {coordinator.error_code}: {coordinator.error_message}"
+            )
+        return int(coordinator.node_id)
 
     async def fetch_offsets(
         self, topics: dict[str, list[int]], *, member_id: str | None = None, member_epoch: int = -1
     ) -> Answer:
-        """What is committed for these partitions. Raises Unanswered."""
+        """Fetch the group's committed offsets for the given partitions, or raise Unanswered."""
         group = {
             "group_id": self.group,
             "member_id": member_id,

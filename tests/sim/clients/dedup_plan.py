@@ -1,4 +1,4 @@
-"""What clients do in a run about events that come again, as plain data: several producers send the same ones."""
+"""The plan of the deduplication workload, in which several producers send the same events."""
 
 import random
 from dataclasses import replace
@@ -11,7 +11,7 @@ PRODUCERS, READER = 4, 4
 
 
 def draw_events(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
-    """Idempotent producers, and others that try once: what came of that nobody knows, and so it is sent again."""
+    """Generate a random workload in which idempotent and plain producers send overlapping event ids."""
     topics = tuple(_draw_topic(rng, f"d{number}", nodes) for number in range(rng.randint(1, 2)))
     kinds = ("idempotent", "idempotent", "plain", rng.choice(("idempotent", "plain", "leader")))
     clients = (
@@ -28,7 +28,10 @@ def draw_events(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
 
 
 def with_scopes(plan: WorkloadPlan) -> WorkloadPlan:
-    """Two of three events share an id, and differ in their scope: ID@SCOPE. Nothing is drawn."""
+    """Return the plan with two of every three events sharing an id but differing in scope, written ID@SCOPE.
+
+    The change uses no randomness.
+    """
 
     def renamed(event: str) -> str:
         shared, scope = divmod(int(event.removeprefix("e")), 3)
@@ -38,7 +41,10 @@ def with_scopes(plan: WorkloadPlan) -> WorkloadPlan:
 
 
 def with_contents(plan: WorkloadPlan) -> WorkloadPlan:
-    """The topics compare contents. Three events share an id, and differ in their value: ID#CONTENT. Nothing is drawn."""
+    """Return the plan with deduplication by content, where three events share an id but differ in value.
+
+    Such an event is written ID#CONTENT. The change uses no randomness.
+    """
 
     def renamed(event: str) -> str:
         shared, content = divmod(int(event.removeprefix("e")), 3)
@@ -55,7 +61,7 @@ def _draw_topic(rng: random.Random, name: str, nodes: int) -> TopicPlan:
 
 
 def _draw_send(rng: random.Random, topics: tuple[TopicPlan, ...], pool: int, lasts_s: float) -> Op:
-    """Events come soon after each other, as those do that are sent again."""
+    """Generate a random send of recent event ids, so that duplicates arrive close together as retries do."""
     at = _time(rng, lasts_s)
     topic, newest = rng.choice(topics), int(pool * at / lasts_s)
     numbers = [max(0, newest - int(rng.expovariate(0.2))) for _ in range(rng.choice((1, 1, 1, 3)))]

@@ -1,4 +1,4 @@
-"""A topic whose records somebody deletes while others go on writing it."""
+"""A plan extension that deletes records from a topic while producers keep writing to it."""
 
 import random
 from dataclasses import replace
@@ -11,7 +11,10 @@ SHARE = 0.4  # of the runs
 
 
 def with_deletions(rng: random.Random, plan: WorkloadPlan, *, nodes: int, lasts_s: float) -> WorkloadPlan:
-    """The plan, in some runs with such a topic and a client that deletes. Nobody reads it but the invariants."""
+    """Return the plan, in 40% of the runs extended by a topic whose records an admin client deletes.
+
+    No consumer reads that topic; only the invariant checks do.
+    """
     if rng.random() >= SHARE:
         return plan
     topic = TopicPlan(TOPIC, rng.randint(1, 2), min(nodes, rng.choice((3, 3, 5))))

@@ -1,4 +1,4 @@
-"""What a consumer makes of fetched bytes: whole batches, checked, as records."""
+"""Validation and decoding of the batches in a fetch response, for the simulator's consumers."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -11,7 +11,7 @@ DECOMPRESSED_BYTES_MAX = 64 << 20
 
 
 class Fetched(NamedTuple):
-    """(offset, value) of the records from the wanted offset on; where to go on; the epoch of the last batch."""
+    """The result of one fetch: (offset, value) pairs, the next offset to fetch, and the last batch's leader epoch."""
 
     records: list[tuple[int, str]]
     next_offset: int
@@ -27,14 +27,16 @@ def read_fetched(
     high_watermark: int,
     aborted: Sequence[tuple[int, int]] = (),
 ) -> Fetched:
-    """`offset` was asked for, `epoch` is that of the record before it (-1: none). Whoever reads what is committed gives the last
-    stable offset as the high watermark, and what was told to be `aborted`: (producer id, first offset), by first offset or not.
+    """Validate the fetched batches, and return their records from `offset` on, without aborted ones.
 
-    Raises Violation for bytes that are no sound batches, do not follow each other, are not committed yet, or have no record.
+    `epoch` is the leader epoch of the record before `offset`, or -1. For read-committed isolation, pass the last stable offset as
+    `high_watermark`, and the response's (producer id, first offset) pairs as `aborted`, in any order.
+
+    Raise Violation if the batches are corrupt, out of order, uncommitted, or all empty.
     """
     records: list[tuple[int, str]] = []
     wanted, position, size, record_count = offset, 0, len(data), 0
-    to_come = sorted(aborted, key=lambda one: one[1])
+    upcoming_aborts = sorted(aborted, key=lambda one: one[1])
     skipped: dict[int, None] = {}  # producers in the midst of a transaction that was aborted
     try:
         while position < size:
@@ -44,8 +46,8 @@ def read_fetched(
             batch = memoryview(data)[position : position + header.size]
             check_crc(batch, header)
             _check_place(key, header, offset=offset, epoch=epoch, high_watermark=high_watermark)
-            while to_come and to_come[0][1] <= header.last_offset:
-                skipped[to_come.pop(0)[0]] = None
+            while upcoming_aborts and upcoming_aborts[0][1] <= header.last_offset:
+                skipped[upcoming_aborts.pop(0)[0]] = None
             if header.attributes & CONTROL:
                 skipped.pop(header.producer_id, None)
             elif not (header.is_transactional and header.producer_id in skipped):

@@ -1,4 +1,4 @@
-"""What consumer groups do in one run, as plain data: who joins, leaves and falls silent when."""
+"""The plan of the consumer group workload: when members join, leave, stall and crash."""
 
 import random
 from dataclasses import dataclass, replace
@@ -13,10 +13,12 @@ POLLS_PER_S = 2
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """`protocol`: eager and cooperative are the classic one's two ways, consumer is KIP-848's; a mixed group has members that
-    speak either, each life as `speaks` says, so that the group changes its protocol; simple has no members at all;
-    streams is KIP-1071's.
-    `statics`: so many of its members, the first, keep their instance id over all their lives.
+    """The protocol, topics, member count and timeouts of one simulated consumer group.
+
+    `protocol` is eager or cooperative (classic), consumer (KIP-848), streams (KIP-1071), simple (no members) or mixed. The
+    members of a mixed group alternate between classic and KIP-848, so the group changes its protocol.
+
+    The first `statics` members keep their instance id across restarts.
     """
 
     name: str
@@ -31,7 +33,7 @@ class GroupPlan:
     assignor: str = "uniform"
 
     def speaks(self, member: int, life: int) -> str:
-        """What a member speaks in one of its lives."""
+        """Return the group protocol that a member uses in its incarnation number `life`."""
         if self.protocol != MIXED:
             return self.protocol
         return (COOPERATIVE, CONSUMER)[(member + life) % 2]
@@ -39,8 +41,9 @@ class GroupPlan:
 
 @dataclass(frozen=True, slots=True)
 class GroupOp:
-    """`action` at `at` seconds: of a member join, leave, crash, or stall (for so long it does nothing, and then goes on as if
-    nothing had been); of somebody outside fetch (what is committed) or commit.
+    """One action of the group workload, scheduled `at` seconds after the start.
+
+    A member can join, leave, crash, or stall for `lasts_s` seconds. A non-member can fetch or commit offsets.
     """
 
     at: float
@@ -56,12 +59,12 @@ class GroupsPlan:
     ops: tuple[GroupOp, ...]  # by time
 
     def without(self, numbers: set[int]) -> "GroupsPlan":
-        """Without the operations of these numbers."""
+        """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 
 def draw_groups(rng: random.Random, topics: tuple[str, ...], lasts_s: float, *, may_be_simple: bool = True) -> GroupsPlan:
-    """One to three groups; now and then also one without members, and one of Kafka Streams."""
+    """Generate a random plan for one to three consumer groups, sometimes with a memberless and a Streams group."""
     groups = [_draw_group(rng, f"g{number}", topics) for number in range(rng.randint(1, 3))]
     if may_be_simple and rng.random() < 0.4:
         groups.append(replace(_draw_group(rng, "simple", topics), protocol=SIMPLE, members=0, statics=0))
@@ -98,7 +101,7 @@ def _draw_ops(rng: random.Random, number: int, group: GroupPlan, lasts_s: float)
 
 
 def _draw_lives(rng: random.Random, group: int, member: int, lasts_s: float) -> list[GroupOp]:
-    """It comes, most often with the others; it may go and come back several times, and is there at the end, or not."""
+    """Generate a random sequence of joins, stalls, leaves and crashes for one group member."""
     ops, at = [], rng.uniform(BEGIN_S, rng.choice((BEGIN_S + 0.3, lasts_s / 2)))
     while at < lasts_s:
         ops.append(GroupOp(round(at, 4), group, member, "join"))
@@ -119,7 +122,7 @@ def _time(rng: random.Random, lasts_s: float) -> float:
 
 
 def draw_group_settings(rng: random.Random) -> dict[str, int]:
-    """Of every node: times shorter than any of a deployed cluster, and few partitions, so that groups share their fate."""
+    """Choose random node settings with very short group timeouts, and few offsets partitions for groups to share."""
     settings = {
         "group_min_session_timeout_ms": 100,
         "group_consumer_min_session_timeout_ms": 100,
@@ -136,7 +139,7 @@ def draw_group_settings(rng: random.Random) -> dict[str, int]:
 
 
 def draw_produced(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
-    """What there is to read: of topics that keep all."""
+    """Generate a random producer workload for groups to consume, on topics that retain all records."""
     names = [f"t{number}" for number in range(rng.randint(1, 2))]
     topics = tuple(TopicPlan(name, rng.choice((1, 2, 4, 6)), min(nodes, 3)) for name in names)
     clients = (
@@ -155,7 +158,10 @@ def draw_produced(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPla
 
 
 def draw_growing(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
-    """One topic, which grows in order once or twice. No group gives up waiting for a first commit."""
+    """Generate a random workload for one topic that gains partitions once or twice while preserving key order.
+
+    The growth wait is so long that no group stops waiting for a first commit.
+    """
     topic = TopicPlan("t0", rng.choice((1, 2, 3)), min(nodes, 3), {"quorumlog.growth.wait.ms": "3600000"})
     clients = (ClientPlan("idempotent", delivery_timeout_s=10.0), ClientPlan("plain", delivery_timeout_s=3.0))
     clients += (ClientPlan("reader", topics=(topic.name,)), ClientPlan("admin"))

@@ -1,4 +1,4 @@
-"""All members of all groups of a run, and somebody outside who asks what is committed: each does its part of the plan in time.
+"""The simulator's consumer group workload, which runs all members and a non-member that checks committed offsets.
 
     groups = GroupWorkload(plan, wire, node_ids, rng, record, note)
     await groups.run()                    faults go on meanwhile
@@ -36,10 +36,10 @@ PROCESSES_FROM = 1_000_000  # numbers of the history that the other workload wil
 AT_THE_END_MAX_S = 20.0  # for what somebody outside asks
 
 
-class Outsider:
-    """Somebody who is no member: asks for all of a group's offsets, and commits for groups that have no members.
+class NonMemberClient:
+    """A non-member client that fetches a group's offsets, and commits offsets for groups without members.
 
-    Every offset that it commits is another one, so that half of its commits can do without metadata, as those of most clients.
+    Each commit uses a unique offset, so half of the commits can omit metadata, as most real clients do.
     """
 
     def __init__(self, plan: GroupPlan, client: Client, book: GroupBook) -> None:
@@ -51,12 +51,12 @@ class Outsider:
         client.want(plan.topics)
 
     async def fetch(self, keys: Sequence[Key]) -> dict[Key, int]:
-        """Raises Unanswered."""
+        """Return the group's committed offset for each partition, with 0 if it has none, or raise Unanswered."""
         answer = await self._coordinator.fetch_offsets(_by_topic(keys))
         if answer.code != ErrorCode.none:
             raise Violation("client: group", f"{self.client.name}: OffsetFetch is answered with error {answer.code}")
-        found = offsets_of(self.book, answer, self.client.now(), token_of=self._token_of)
-        return {key: offset or 0 for key, (offset, _) in found.items()}
+        committed = offsets_of(self.book, answer, self.client.now(), token_of=self._token_of)
+        return {key: offset or 0 for key, (offset, _) in committed.items()}
 
     def _token_of(self, committed: Struct) -> str:
         is_ours = self.plan.protocol == SIMPLE and committed.committed_offset >= 0
@@ -66,15 +66,15 @@ class Outsider:
         return f"{self.client.name}.{number}"
 
     async def commit(self, keys: Sequence[Key]) -> None:
-        """Another offset for each. Raises Unanswered."""
+        """Commit a new, unique offset for the given partitions, or raise Unanswered."""
         self._commits += 1
         token, now = self._token(self._commits), self.client.now()
         for key in keys:
             self.book.on_commit(key, token, self._commits, is_of_member=False, now=now)
         metadata = token if self._commits % 2 else ""
         body = commit_body(self.plan.name, metadata, dict.fromkeys(keys, (self._commits, -1)))
-        nobody = {"generation_id_or_member_epoch": -1, "member_id": "", "group_instance_id": None}
-        answer = await self._coordinator.ask(OFFSET_COMMIT, body | nobody, code_of=_worst_code)
+        no_membership = {"generation_id_or_member_epoch": -1, "member_id": "", "group_instance_id": None}
+        answer = await self._coordinator.ask(OFFSET_COMMIT, body | no_membership, code_of=_worst_code)
         if answer.code == ErrorCode.unknown_topic_or_partition:  # it is too new for this node
             return
         if answer.code != ErrorCode.none:
@@ -83,13 +83,16 @@ class Outsider:
             self.book.on_committed(key, token, generation=-1, asked_at=now, now=self.client.now())
 
     def keys(self) -> list[Key]:
-        """Of its topics, as far as metadata knows them."""
+        """Return the (topic, partition) pairs of the group's topics that the client's metadata lists."""
         known = self.client.topics
         return [(topic, number) for topic in self.plan.topics if topic in known for number in known[topic].leaders]
 
 
 class GroupWorkload:
-    """Used once. Ends all that it has begun in `finish`, or in `close`."""
+    """A single-use workload that runs the members of all consumer groups according to a plan.
+
+    `finish` or `close` stops all its tasks and clients.
+    """
 
     book_type = GroupBook
 
@@ -117,7 +120,7 @@ class GroupWorkload:
         self._lives: dict[tuple[int, int], int] = {}
         self._tasks: dict[Member, asyncio.Task[None]] = {}
         self._outsiders = [
-            Outsider(group, self._client(f"{group.name}-outside"), book)
+            NonMemberClient(group, self._client(f"{group.name}-outside"), book)
             for group, book in zip(plan.groups, self.books, strict=True)
         ]
         self._doing: dict[str, None] = {}
@@ -125,13 +128,13 @@ class GroupWorkload:
     # --- running
 
     async def run(self) -> None:
-        """Every operation at its time; members go on living behind it."""
+        """Perform each planned group operation at its time, and leave the remaining members running."""
         self._begun_at = self._loop.time()
         places = dict.fromkeys((op.group, op.member, op.action in ("fetch", "commit")) for op in self.plan.ops)
         await _all_of([self._drive(*place) for place in places])
 
     async def _drive(self, group: int, member: int, is_outside: bool) -> None:
-        """One place in a group, or what somebody outside does: one thing after the other."""
+        """Perform, in order, the planned operations of one group member or of the group's non-member client."""
         for op in self.plan.ops:
             if (op.group, op.member, op.action in ("fetch", "commit")) == (group, member, is_outside):
                 await asyncio.sleep(max(0.0, self._begun_at + op.at - self._loop.time()))
@@ -196,7 +199,7 @@ class GroupWorkload:
             else:
                 await outsider.fetch(keys)
         except Unanswered:
-            pass  # so be it
+            pass  # a failed request is not retried
 
     def _client(self, name: str) -> Client:
         return Client(name, self._wire, self._node_ids, random.Random(self._rng.getrandbits(64)))
@@ -204,7 +207,10 @@ class GroupWorkload:
     # --- the end
 
     async def finish(self, ends: Mapping[Key, int], timeout_s: float, on_settled: Callable[[], None]) -> None:
-        """Raises Hang, and Violation for what does not fit together over the whole run."""
+        """Wait until all groups are stable and have committed `ends`, let the members leave, and check the histories.
+
+        Raise Hang on a timeout, and Violation if a group's history is inconsistent.
+        """
         try:
             await self._until_settled(ends, timeout_s)
             on_settled()
@@ -251,14 +257,14 @@ class GroupWorkload:
         wanted = sorted(key for key in ends if key[0] in plan.topics)
         return None if owned == wanted else f"members of group {plan.name} own {named(owned)} of {named(wanted)}"
 
-    async def _unread(self, outsider: Outsider, ends: Mapping[Key, int]) -> str | None:
+    async def _unread(self, outsider: NonMemberClient, ends: Mapping[Key, int]) -> str | None:
         committed = await self._committed(outsider, ends)
         for key, end in ends.items():
             if key[0] in outsider.plan.topics and committed.get(key, 0) < end:
                 return f"group {outsider.plan.name} has committed {committed.get(key, 0)} of {end} of {named([key])}"
         return None
 
-    async def _committed(self, outsider: Outsider, keys: Iterable[Key]) -> dict[Key, int]:
+    async def _committed(self, outsider: NonMemberClient, keys: Iterable[Key]) -> dict[Key, int]:
         wanted = [key for key in keys if key[0] in outsider.plan.topics]
         deadline = self._loop.time() + AT_THE_END_MAX_S
         while True:

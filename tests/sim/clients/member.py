@@ -1,5 +1,4 @@
-"""What members of both protocols have in common: they read what they own from where the group has been, commit what they have
-processed, and ask again what was not answered.
+"""The protocol-independent part of a simulated group member: reading its partitions, committing and retrying.
 
     live:  join -> heartbeat when it is due, adopt what is new, poll, commit when it is due -> ... -> leave
 
@@ -36,12 +35,15 @@ OUT = (  # the coordinator does not know this member, or not any more
 NOT_NOW = (ErrorCode.rebalance_in_progress, ErrorCode.stale_member_epoch)  # a refusal that a heartbeat will explain
 
 
-class Out(Exception):
-    """The member was thrown out: it owns nothing, and has to join anew."""
+class MemberFenced(Exception):
+    """Raised when the coordinator has fenced or forgotten a member, which then loses its partitions and rejoins."""
 
 
 class Member(ABC):
-    """One life of a member, with one client of its own. Owned by a workload, which runs `live` and calls `close` behind it."""
+    """One incarnation of a simulated consumer group member, with its own client.
+
+    The workload that owns it runs `live`, and then calls `close`.
+    """
 
     def __init__(
         self,
@@ -77,36 +79,36 @@ class Member(ABC):
     # --- for the workload
 
     async def live(self) -> None:
-        """Until it is told to leave. It is cancelled to let it fall silent."""
+        """Run the member until `leave` is called; cancelling this task simulates a crash."""
         while not self._is_leaving:
             try:
                 await self._turn()
             except Unanswered as error:
                 self.doing = f"asks again after {error}"
                 await asyncio.sleep(self.client.backoff_s())
-            except Out as error:
+            except MemberFenced as error:
                 self.doing = f"was thrown out: {error}"
                 self._lose_everything()
                 await asyncio.sleep(self.client.backoff_s())
         await self._leave()
 
     def leave(self) -> None:
-        """Soon, after what it is doing."""
+        """Make the member leave the group after its current step."""
         self._is_leaving = True
 
     def stall(self, seconds: float) -> None:
-        """Soon, between reading and committing."""
+        """Make the member pause for `seconds` between its next poll and commit."""
         self._stalls_s = seconds
 
     async def close(self) -> None:
-        """End it, as it is."""
+        """Close the member's reader and record its partitions as released, without notifying the coordinator."""
         self.book.on_given_up(self.name)
         await self.reader.close()
 
     @property
     @abstractmethod
     def is_settled(self) -> bool:
-        """It is in the group, as far as it knows, and reads all it owns."""
+        """Whether the member believes that it is in the group, and is reading all partitions that it owns."""
 
     def describe(self) -> str:
         keys = ", ".join(f"{topic}-{partition}" for topic, partition in self.owned)
@@ -116,25 +118,28 @@ class Member(ABC):
 
     @abstractmethod
     async def _turn(self) -> None:
-        """The next thing. Raises Unanswered and Out."""
+        """Perform the member's next step: join, send a heartbeat, or read and commit.
+
+        Raise Unanswered on a retriable failure, and MemberFenced if the member has lost its membership.
+        """
 
     @abstractmethod
     async def _say_goodbye(self) -> None:
-        """Once. Raises Unanswered."""
+        """Send one request to leave the group, and raise Unanswered if it fails retriably."""
 
     @abstractmethod
     def _forget_membership(self) -> None:
-        """It was thrown out."""
+        """Reset the protocol state after the coordinator has removed the member, so that the member rejoins."""
 
     @property
     @abstractmethod
     def generation(self) -> int:
-        """Of the classic protocol, or the epoch."""
+        """The member's generation in the classic protocol, or its member epoch in the newer protocols."""
 
     # --- common turns
 
     async def _read_and_commit(self) -> None:
-        """A turn of one that is in the group."""
+        """Start reading newly owned partitions, poll once, and commit the offsets if a commit is due."""
         await self._adopt()
         self.doing = "polls"
         await self.reader.poll()
@@ -146,7 +151,7 @@ class Member(ABC):
             await self._commit(list(self.owned))
 
     async def _adopt(self) -> None:
-        """Begin to read what is new, from where the group has been."""
+        """Start reading newly owned partitions from the group's committed offsets."""
         reads = set(self.reader.keys())
         new = [key for key in self.owned if key not in reads]
         if not new:
@@ -163,7 +168,7 @@ class Member(ABC):
         return await self.coordinator.fetch_offsets(topics)
 
     async def _commit(self, keys: Iterable[Key]) -> bool:
-        """What was read of these since they were committed last. False if the coordinator would not have it now."""
+        """Commit the changed positions of the given partitions, and return False if a rebalance prevents it."""
         places = {key: place for key in keys if (place := self.reader.position(key)) is not None}
         new = {key: place for key, place in places.items() if self._committed.get(key) != place[0]}
         if not new:
@@ -176,14 +181,14 @@ class Member(ABC):
         token, generation, asked_at = f"{self.name}.{self._commits}", self.generation, self.client.now()
         for key, (offset, _) in places.items():
             self.book.on_commit(key, token, offset, is_of_member=True, now=asked_at)
-        who = {
+        membership = {
             "generation_id_or_member_epoch": generation,
             "member_id": self.member_id,
             "group_instance_id": self.instance_id,
         }
         try:
             answer = await self.coordinator.ask(
-                OFFSET_COMMIT, commit_body(self.plan.name, token, places) | who, code_of=_worst_code
+                OFFSET_COMMIT, commit_body(self.plan.name, token, places) | membership, code_of=_worst_code
             )
         except Unanswered as error:
             if not error.may_be_done:
@@ -197,9 +202,9 @@ class Member(ABC):
             self._check(answer, "OffsetCommit")
         for key, (offset, _) in places.items():
             self._committed[key] = offset
-            told = generation if self.plan.protocol in (EAGER, COOPERATIVE) else -1
-            self.book.on_committed(key, token, generation=told, asked_at=answer.asked_at, now=self.client.now())
-        self.book.on_shown(self.name, node_id=EVERYBODY, asked_at=answer.asked_at)
+            classic_generation = generation if self.plan.protocol in (EAGER, COOPERATIVE) else -1
+            self.book.on_committed(key, token, generation=classic_generation, asked_at=answer.asked_at, now=self.client.now())
+        self.book.on_ownership_confirmed(self.name, node_id=EVERYBODY, asked_at=answer.asked_at)
         return True
 
     def _refused(self, places: Iterable[Key], token: str) -> None:
@@ -207,7 +212,7 @@ class Member(ABC):
             self.book.register(key).refuse(token)
 
     async def _give_up(self, keys: Iterable[Key]) -> None:
-        """Read no more of these, and commit how far they were read, if that can be done soon."""
+        """Try a few times to commit the positions of the given partitions, and then stop reading them."""
         keys = list(keys)
         for _ in range(FINAL_COMMITS_MAX):
             try:
@@ -239,15 +244,15 @@ class Member(ABC):
                     return await self._say_goodbye()
                 except Unanswered:
                     await asyncio.sleep(self.client.backoff_s())
-        except Out:
+        except MemberFenced:
             self._lose_everything()
 
     def _check(self, answer: Answer, what: str) -> None:
-        """Raises Out, or a Violation for what no coordinator may answer."""
+        """Raise MemberFenced if the response ends the membership, and Violation for any other error."""
         # The last member of KIP-848 that a group of both kinds knows may be another one: it is a classic group from then on.
         is_gone = self.plan.protocol == MIXED and answer.code == ErrorCode.group_id_not_found
         if answer.code in OUT or is_gone:
-            raise Out(f"{what} is answered with error {answer.code}")
+            raise MemberFenced(f"{what} is answered with error {answer.code}")
         if answer.code != ErrorCode.none:
             raise Violation("client: group", f"{self.name}: {what} is answered with error {answer.code}")
 
@@ -259,17 +264,17 @@ def _metadata_of(committed: Struct) -> str:
 def offsets_of(
     book: GroupBook, answer: Answer, now: float, *, token_of: Callable[[Struct], str] = _metadata_of
 ) -> dict[Key, tuple[int | None, int]]:
-    """What an OffsetFetch says, also to the book: where to go on in each partition, and the epoch of the record before it."""
-    found: dict[Key, tuple[int | None, int]] = {}
+    """Record an OffsetFetch response in `book`, and return each partition's committed offset and leader epoch."""
+    offsets: dict[Key, tuple[int | None, int]] = {}
     for topic in answer.body.groups[0].topics:
-        for one in topic.partitions:
-            key = (topic.name, one.partition_index)
-            if one.error_code != ErrorCode.none:
-                raise Violation("client: group", f"OffsetFetch of {key} is answered with error {one.error_code}")
-            book.on_fetched(key, token_of(one), one.committed_offset, asked_at=answer.asked_at, now=now)
-            is_there = one.committed_offset >= 0
-            found[key] = (one.committed_offset, one.committed_leader_epoch) if is_there else (None, -1)
-    return found
+        for partition in topic.partitions:
+            key = (topic.name, partition.partition_index)
+            if partition.error_code != ErrorCode.none:
+                raise Violation("client: group", f"OffsetFetch of {key} is answered with error {partition.error_code}")
+            book.on_fetched(key, token_of(partition), partition.committed_offset, asked_at=answer.asked_at, now=now)
+            has_commit = partition.committed_offset >= 0
+            offsets[key] = (partition.committed_offset, partition.committed_leader_epoch) if has_commit else (None, -1)
+    return offsets
 
 
 def commit_body(group: str, metadata: str, places: dict[Key, tuple[int, int]]) -> dict[str, object]:
@@ -292,9 +297,9 @@ def commit_body(group: str, metadata: str, places: dict[Key, tuple[int, int]]) -
 
 
 def _by_topic(keys: Iterable[Key]) -> dict[str, list[int]]:
-    return {topic: [key[1] for key in ones] for topic, ones in groupby(sorted(keys), key=lambda key: key[0])}
+    return {topic: [key[1] for key in topic_keys] for topic, topic_keys in groupby(sorted(keys), key=lambda key: key[0])}
 
 
 def _worst_code(answer: Struct) -> int:
-    """A commit is refused as a whole, but each partition says so."""
-    return max((int(one.error_code) for topic in answer.topics for one in topic.partitions), default=0)
+    """Return the highest error code among the partitions of an OffsetCommit response."""
+    return max((int(partition.error_code) for topic in answer.topics for partition in topic.partitions), default=0)

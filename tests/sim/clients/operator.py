@@ -1,4 +1,4 @@
-"""An operator drains and decommissions nodes, as `quorumlog nodes` does, and changes the quorum's voters and the level."""
+"""A simulated operator that drains and decommissions nodes, and changes the voters and the feature level."""
 
 import asyncio
 import random
@@ -32,14 +32,20 @@ VOTER_TRIES, VOTER_TIMEOUT_MS, VOTER_EXTRA_S = 4, 2_000, 16.0
 
 
 class Operator:
-    """Owned by the world. Does one thing after the other; `finish` waits for the last."""
+    """A simulated operator that performs one cluster administration task at a time.
+
+    The simulation owns it, and calls `finish` to wait for the last task.
+    """
 
     def __init__(self, wire: SimWire, node_ids: Sequence[int], rng: random.Random) -> None:
         self._admin = Admin(Client("operator", wire, node_ids, rng))
         self._busy = asyncio.Lock()
 
     async def take_out(self, key: str, node_id: int) -> None:
-        """Add a node to a list. It may be refused: others must be able to take the replicas."""
+        """Add a node to the list of drained or decommissioned nodes that the setting `key` holds.
+
+        The cluster may refuse this if no other nodes can take the replicas.
+        """
         await self._change({key: ConfigOperation.APPEND}, node_id)
 
     async def take_back(self, node_id: int) -> None:
@@ -60,9 +66,9 @@ class Operator:
                     await connection.ask(api_key, body)
 
     async def balance(self, moves_max: int, empty: int) -> None:
-        """Let replicas move by themselves, at the smallest difference that is allowed. They fill a node that was emptied before.
+        """Empty the node `empty`, and enable automatic balancing at the lowest threshold, so that replicas move back.
 
-        Traffic does not count: it ends with the run, which would be a reason to move replicas again.
+        Traffic has no weight, because its end would otherwise trigger further moves.
         """
         await self.take_out(DECOMMISSIONED_NODES, empty)
         await asyncio.sleep(EMPTIED_WITHIN_S)
@@ -80,7 +86,7 @@ class Operator:
         await self._change_voters(REMOVE_RAFT_VOTER, node_id, {})
 
     async def change_level(self, level: int, kind: int) -> None:
-        """Again and again, because it is refused while a node is old or down."""
+        """Request a change of the cluster's feature level, and retry because it is refused while a node is old or down."""
         update = {"feature": FEATURE, "max_version_level": level, "upgrade_type": kind}
         async with self._busy:
             for _ in range(LEVEL_TRIES):
@@ -92,7 +98,10 @@ class Operator:
                 await asyncio.sleep(LEVEL_PAUSE_S)
 
     async def _change_voters(self, api_key: int, node_id: int, more: dict[str, Any]) -> None:
-        """A few tries: it may be refused, as when too few others are up, and the answer may be lost."""
+        """Send a request to add or remove a voter, retrying a few times after timeouts and lost connections.
+
+        The cluster may refuse the change, for example if too few voters are up.
+        """
         body = {"cluster_id": None, "voter_id": node_id, "voter_directory_id": NO_TOPIC_ID} | more
         async with self._busy:
             for _ in range(VOTER_TRIES):
@@ -126,7 +135,7 @@ def _alteration(settings: Sequence[tuple[str, ConfigOperation, str | None]]) -> 
 
 
 def still_used(image: Image) -> str | None:
-    """What nodes that are out of service lead although others can, or hold although others could; None if nothing."""
+    """Describe a partition that a drained node needlessly leads or a decommissioned node holds, or return None."""
     drained, gone = drained_nodes(image), decommissioned_nodes(image)
     for topic in image.topics.values():
         for number, state in topic.partitions.items():
@@ -138,12 +147,12 @@ def still_used(image: Image) -> str | None:
 
 
 def is_balanced_continuously(image: Image) -> bool:
-    """Unless replicas wait for a node to which they can go."""
+    """Return whether automatic balancing is configured and no node is decommissioned."""
     return DATA_ENABLE in image.broker_configs.get(CLUSTER_DEFAULT, {}) and not decommissioned_nodes(image)
 
 
 def still_uneven(image: Image) -> str | None:
-    """What the balancer has not finished; None if nothing."""
+    """Describe a running balancer move or replicas that needlessly share a host or rack, or return None."""
     settings: Mapping[str, str] = image.broker_configs.get(CLUSTER_DEFAULT, {})
     if RUN in settings:
         return f"the balancer is moving {settings.get(MOVING, 'nothing')}"

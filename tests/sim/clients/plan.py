@@ -1,4 +1,4 @@
-"""What clients do in one run, as plain data: it can be drawn from a seed, written down, and shrunk by leaving operations out."""
+"""The plan of a simulated client workload, as plain data that can be generated from a seed, saved and shrunk."""
 
 import random
 from dataclasses import dataclass, field, replace
@@ -11,7 +11,10 @@ BEGIN_S = 0.5  # before that no operation, so that some topics are there
 
 @dataclass(frozen=True, slots=True)
 class TopicPlan:
-    """A topic. Those of a plan are created at its beginning; others by an operation that names one of `later`."""
+    """The name, partition count, replication factor and settings of a topic in a simulated workload.
+
+    A plan's `topics` are created at the start, and its `later` topics by an operation.
+    """
 
     name: str
     partitions: int
@@ -21,7 +24,11 @@ class TopicPlan:
 
 @dataclass(frozen=True, slots=True)
 class ClientPlan:
-    """`kind`: idempotent, plain (acks=all, no retries), leader (acks=1), reader or admin. What a kind does not use is ignored."""
+    """The kind and the settings of one simulated client.
+
+    `kind` is idempotent, plain (acks=all, no retries), leader (acks=1), reader or admin. Settings that a kind does not use are
+    ignored.
+    """
 
     kind: str
     topics: tuple[str, ...] = ()  # of a reader
@@ -34,7 +41,9 @@ class ClientPlan:
 
 @dataclass(frozen=True, slots=True)
 class Op:
-    """`action` of client number `client`, `at` seconds after the beginning:
+    """One scheduled operation of a simulated producer, reader or admin client.
+
+    `action` of client number `client`, `at` seconds after the beginning:
 
     send (topic, partition, `count` records with `payload_bytes` each), poll, restart-reader, and by an admin
     create-topic (topic), delete-topic (topic), create-partitions (topic, up to `count`), compact-topic (topic, request `count`),
@@ -64,30 +73,30 @@ class WorkloadPlan:
     reads_committed: bool = False  # readers skip what transactions have not committed
 
     def without(self, numbers: set[int]) -> "WorkloadPlan":
-        """Without the operations of these numbers."""
+        """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
     def topic(self, name: str) -> TopicPlan:
         return next(topic for topic in (*self.topics, *self.later) if topic.name == name)
 
     def keeps(self, topic: str) -> bool:
-        """Must a record of the topic stay, once it is acknowledged?"""
+        """Return whether every acknowledged record of the topic must remain until the end of the run."""
         deleted = any(op.action in ("delete-topic", "delete-records") and op.topic == topic for op in self.ops)
         forgets = self.is_compacted(topic) or any(name in self.topic(topic).configs for name in FORGETTING)
         return not deleted and not forgets
 
     @property
     def is_about_events(self) -> bool:
-        """Do producers send events again and again, so that a value says nothing about who sent it?"""
+        """Whether producers send duplicate events, so that a value does not identify a single send."""
         return any(op.is_event for op in self.ops)
 
     def is_compacted(self, topic: str) -> bool:
-        """Does only the last record of each key stay?"""
+        """Return whether the topic's cleanup policy includes compaction."""
         return "compact" in self.topic(topic).configs.get("cleanup.policy", "")
 
 
 def draw_workload(rng: random.Random, *, nodes: int, lasts_s: float, operations_per_s: float) -> WorkloadPlan:
-    """Producers of every kind, two readers and now and then an admin, over `lasts_s` seconds."""
+    """Generate a random workload of `lasts_s` seconds for several producers, two readers and an admin client."""
     topics = tuple(_draw_topic(rng, f"t{number}", nodes) for number in range(rng.randint(1, 3)))
     later = (_draw_topic(rng, "later", nodes),) if rng.random() < 0.4 else ()
     clients = _draw_clients(rng, tuple(topic.name for topic in (*topics, *later)))
@@ -104,7 +113,7 @@ def draw_workload(rng: random.Random, *, nodes: int, lasts_s: float, operations_
 
 
 def _draw_times(rng: random.Random, count: int, lasts_s: float) -> list[float]:
-    """Evenly, or several at once: then requests follow each other before the first is answered."""
+    """Return sorted random start times, which in some runs form bursts so that requests are pipelined."""
     step_s = rng.choice((0.0001, 0.0001, 0.1, 0.4))
     return sorted(max(BEGIN_S, round(rng.uniform(BEGIN_S, lasts_s) // step_s * step_s, 4)) for _ in range(count))
 
@@ -122,7 +131,7 @@ def _draw_topic(rng: random.Random, name: str, nodes: int) -> TopicPlan:
 
 
 def _draw_clients(rng: random.Random, topics: tuple[str, ...]) -> tuple[ClientPlan, ...]:
-    """An idempotent producer at least, and the admin at the end."""
+    """Generate one to four producers, the first of them idempotent, followed by two readers and an admin client."""
     kinds = ["idempotent", *(rng.choice(("idempotent", "idempotent", "plain", "leader")) for _ in range(rng.randint(0, 3)))]
     producers = [
         ClientPlan(kind, compression=rng.choice(COMPRESSIONS), delivery_timeout_s=rng.choice((3.0, 10.0, 20.0))) for kind in kinds
@@ -141,7 +150,7 @@ def _draw_clients(rng: random.Random, topics: tuple[str, ...]) -> tuple[ClientPl
 
 
 def _draw_op(rng: random.Random, number: int, at: float, clients: tuple[ClientPlan, ...], topics: tuple[TopicPlan, ...]) -> Op:
-    """A send in two cases of three."""
+    """Generate a random operation: a send in two of three cases, and otherwise a poll or a reader restart."""
     if rng.random() < 0.33:
         reader = rng.choice([place for place, client in enumerate(clients) if client.kind == "reader"])
         return Op(at, reader, "restart-reader" if rng.random() < 0.02 else "poll")
@@ -165,7 +174,7 @@ def _draw_send(rng: random.Random, value: str, at: float, producer: int, topic: 
 def _draw_admin_ops(
     rng: random.Random, admin: int, topics: tuple[TopicPlan, ...], later: tuple[TopicPlan, ...], lasts_s: float
 ) -> list[Op]:
-    """A topic that comes later, is sent to, and perhaps goes; a topic that grows."""
+    """Generate operations that create, write and sometimes delete the `later` topics, and sometimes grow a topic."""
     ops: list[Op] = []
     for topic in later:
         at = rng.uniform(BEGIN_S, lasts_s)
@@ -183,8 +192,9 @@ def _draw_admin_ops(
 
 
 def _draw_remaking(rng: random.Random, admin: int, clients: tuple[ClientPlan, ...], topic: TopicPlan, lasts_s: float) -> list[Op]:
-    """A topic that is made, deleted and made again under its name, while its producers live on. Nobody reads it but the auditor,
-    at the end.
+    """Generate operations that repeatedly create and delete one topic while its producers keep running.
+
+    Only the final audit reads that topic.
     """
     writers = [place for place, client in enumerate(clients) if client.kind in PRODUCERS]
     ops, at, is_there = [], rng.uniform(BEGIN_S, 1.5), False

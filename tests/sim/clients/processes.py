@@ -1,11 +1,11 @@
-"""Numbers for the processes of a history: each does one thing at a time."""
+"""Allocation of the process ids in an operation history, where each process performs one operation at a time."""
 
 import heapq
 import itertools
 
 
 class Processes:
-    """Hands out numbers that no one else has. Shared by all clients of a workload."""
+    """An allocator of unique history process ids, which all clients of a workload share."""
 
     def __init__(self, *, first: int = 0) -> None:
         self._numbers = itertools.count(first)
@@ -15,9 +15,9 @@ class Processes:
 
 
 class Slots:
-    """The processes of one client that has several operations under way: each operation is lent one that is free.
+    """A pool of history process ids for one client, which lends a free id to each concurrent operation.
 
-    A process whose operation may yet happen is never lent again, as with Jepsen: what it would do next need not come after it.
+    As in Jepsen, an id is not reused after an unknown outcome, because that operation may still take effect later.
     """
 
     def __init__(self, processes: Processes) -> None:

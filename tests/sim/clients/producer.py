@@ -1,4 +1,4 @@
-"""A producer as librdkafka's: batches of a partition go out in order, five at a time, and again until they are answered for good.
+"""A simulated producer modelled on librdkafka, which keeps up to five batches in flight and retries them in order.
 
     send -> Queue of its partition -> _transmit -> _on_answer -> settled: ok, fail (certainly not stored), unknown
 
@@ -42,7 +42,7 @@ ID_EXTRA_S = 5.0  # a node may have to wait for a controller first
 WALL_START_MS = 1_700_000_000_000
 ALL, LEADER = -1, 1
 
-NOT_STORED = {  # said before anything is appended: this attempt left nothing behind
+NOT_STORED = {  # errors that precede the append, so this attempt stored nothing
     ErrorCode.not_enough_replicas,
     ErrorCode.out_of_order_sequence_number,
     ErrorCode.message_too_large,
@@ -55,7 +55,7 @@ REFUSED = {ErrorCode.message_too_large, ErrorCode.record_list_too_large}  # and 
 
 @dataclass(slots=True, eq=False)
 class Batch:
-    """What one `send` hands over; one operation of the history."""
+    """The values and the delivery state of one `send` call, which becomes one operation in the history."""
 
     process: int
     values: tuple[str, ...]
@@ -71,7 +71,7 @@ class Batch:
 
 @dataclass(slots=True, eq=False)
 class Queue:
-    """The unsettled batches of a partition, in order."""
+    """A producer's ordered batches for one partition that have no final outcome yet, with their retry state."""
 
     topic: str
     partition: int
@@ -90,7 +90,10 @@ class Queue:
 
 
 class Producer:
-    """Owned by a workload. It settles every batch within the delivery timeout and one request's timeout."""
+    """A simulated Kafka producer that records the outcome of each batch in the history.
+
+    A workload owns it. Each batch gets its outcome within the delivery timeout plus one request timeout.
+    """
 
     def __init__(
         self,
@@ -105,8 +108,10 @@ class Producer:
         promises: Callable[[str], bool] = lambda topic: True,
         on_given_up: GivenUp = lambda topic, partition, producer_id, sequences: None,
     ) -> None:
-        """`promises`: whether an acknowledged record of a topic must stay, so that its sends are written down as ok.
-        `on_given_up`: told of sequences that are never sent again.
+        """Create a producer that sends through `client` and passes each finished operation to `record`.
+
+        `promises` returns whether a topic must keep acknowledged records; only then is a send recorded as ok. `on_given_up`
+        receives the sequences that will never be resent.
         """
         assert acks == ALL or not is_idempotent
         self.client = client
@@ -141,7 +146,7 @@ class Producer:
         keys: int = 0,
         are_events: bool = False,
     ) -> None:
-        """One batch. It becomes an operation of the history when it is settled."""
+        """Queue the values as one batch, which is recorded in the history once its outcome is final."""
         assert self._unsettled < UNSETTLED_MAX, f"{self._unsettled} batches are unsettled"
         queue = self._queues.get((topic, partition))
         if queue is None:
@@ -153,7 +158,7 @@ class Producer:
         self._serve(queue)
 
     def pending(self) -> str | None:
-        """What is unsettled, in words; None if nothing is."""
+        """Describe a batch that is still waiting for its outcome, or return None if there is none."""
         for queue in self._queues.values():
             if queue.batches:
                 first = queue.batches[0]
@@ -161,7 +166,7 @@ class Producer:
         return None
 
     async def flush(self) -> None:
-        """Wait until everything is settled."""
+        """Wait until every queued batch has a final outcome."""
         while self._unsettled:
             self._settled.clear()
             await self._settled.wait()
@@ -180,9 +185,9 @@ class Producer:
                 self._serve(queue)
 
     def _serve(self, queue: Queue) -> None:
-        """Send what can be sent. What cannot yet is looked at again when something changes, or a little later."""
+        """Expire the queue's overdue batches, send those that can be sent now, and set a retry timer for the rest."""
         self._give_up_overdue(queue)
-        connection = self._way_for(queue)
+        connection = self._connection_for(queue)
         if connection is not None:
             self._transmit_next(queue, connection)
         if len(queue.batches) > queue.in_flight and queue.timer is None:
@@ -194,8 +199,8 @@ class Producer:
         if queue.batches:
             self._serve(queue)
 
-    def _way_for(self, queue: Queue) -> Connection | None:
-        """The connection that the queue's next batch may take now."""
+    def _connection_for(self, queue: Queue) -> Connection | None:
+        """Return the connection on which the queue's next batch can be sent now, or None if the batch must wait."""
         if len(queue.batches) == queue.in_flight or self.client.now() < queue.not_before or not self._has_id():
             return None
         if queue.is_draining:
@@ -242,7 +247,7 @@ class Producer:
                 for index, value in enumerate(batch.values)
             ]
         if batch.sequence is None:
-            return _careless(build_batch(records, compression=self._compression), batch)
+            return _maybe_without_max_timestamp(build_batch(records, compression=self._compression), batch)
         assert self._producer_id is not None
         built = build_batch(
             records,
@@ -251,7 +256,7 @@ class Producer:
             producer_epoch=self._epoch,
             base_sequence=batch.sequence,
         )
-        return _careless(built, batch)
+        return _maybe_without_max_timestamp(built, batch)
 
     # --- answers
 
@@ -293,7 +298,7 @@ class Producer:
             raise Violation("client: produce", f"{queue.key} answered {batch.values[0]!r} with error {code}")
 
     def _on_bad_sequence(self, queue: Queue, batch: Batch, produced: Any) -> None:
-        if next(one for one in queue.batches if one.sequence is not None) is not batch:
+        if next(queued for queued in queue.batches if queued.sequence is not None) is not batch:
             self._must_bump |= not queue.has_gap and self._promises(queue.topic)
             return
         # A topic that was made anew may have got a late request for the one before: until Produce v13, requests have names only.
@@ -312,14 +317,14 @@ class Producer:
     # --- ends
 
     def _settle_earlier(self, queue: Queue, acknowledged: Batch) -> None:
-        """A leader appends in the order of the sequences, so the batches before an acknowledged one are stored, too."""
+        """Mark the batches before an acknowledged one as stored, because a leader appends in sequence order."""
         for batch in queue.batches[: queue.batches.index(acknowledged)]:
             if batch.sequence is not None and not batch.is_in_flight:
                 self._settle(queue, batch, Outcome.OK, None)
 
     def _give_up_overdue(self, queue: Queue) -> None:
         now = self.client.now()
-        for batch in [one for one in queue.batches if one.deadline <= now and not one.is_in_flight]:
+        for batch in [queued for queued in queue.batches if queued.deadline <= now and not queued.is_in_flight]:
             self._give_up(queue, batch)
 
     def _give_up(self, queue: Queue, batch: Batch) -> None:
@@ -354,7 +359,7 @@ class Producer:
     # --- producer ids
 
     def _has_id(self) -> bool:
-        """Whether batches can be sent as far as the id goes; sees to it otherwise."""
+        """Return whether the producer id and epoch allow sending, and bump the epoch or request an id if necessary."""
         if not self._is_idempotent:
             return True
         if self._must_bump:
@@ -405,15 +410,15 @@ def _event_headers(event: str) -> tuple[tuple[str, bytes], ...]:
 
 
 def _keyed(index: int, timestamp: int, value: str, batch: Batch) -> Record:
-    """Chance by the value, so that a batch that is sent again is the same."""
+    """Build a keyed record or tombstone from a hash of the value, so that a resent batch is identical."""
     chance = crc32(value.encode())
     key = b"" if chance % batch.keys == 0 else b"key %d" % (chance % batch.keys)
     content = value.encode() + b"." * batch.payload_bytes
     return Record(index, timestamp, key, None if chance // batch.keys % 5 == 0 else content)
 
 
-def _careless(built: bytes, batch: Batch) -> bytes:
-    """One batch in five has a header without the greatest timestamp, as older versions of sarama send them."""
+def _maybe_without_max_timestamp(built: bytes, batch: Batch) -> bytes:
+    """Return the encoded batch, in one of five cases without its maximum timestamp, as older sarama versions send it."""
     if crc32(batch.values[0].encode()) % 5:
         return built
     return with_header(built, read_header(built)._replace(max_timestamp=NO_TIMESTAMP))

@@ -1,4 +1,4 @@
-"""A consumer with partitions assigned by hand: reads from leaders, checks what it gets, starts over when told.
+"""A simulated consumer without a group, which fetches from the partition leaders and validates what it receives.
 
 One request a node is under way, for all partitions that the node leads: where to begin (ListOffsets), whether what was read last
 is still there after the leader changed (OffsetForLeaderEpoch), or records (Fetch, with a long poll). What was fetched is kept
@@ -36,7 +36,7 @@ MOVED = (ErrorCode.not_leader_or_follower, ErrorCode.fenced_leader_epoch)
 
 @dataclass(slots=True, eq=False)
 class Position:
-    """Where this reader is in a partition. Made anew when it starts over."""
+    """A reader's position in one partition, which is replaced when the reader starts over."""
 
     topic: str
     partition: int
@@ -49,8 +49,8 @@ class Position:
     not_before: float = 0.0  # after an error
 
 
-class Arrived(NamedTuple):
-    """One partition's part of an answer to a fetch, not looked at yet."""
+class BufferedFetch(NamedTuple):
+    """One partition's part of a fetch response, buffered until the next poll."""
 
     position: Position
     offset: int
@@ -62,7 +62,10 @@ Asked = list[tuple[Position, Leader]]
 
 
 class Reader:
-    """Owned by a workload."""
+    """A simulated consumer that reads all partitions of its topics, and records each poll in the history.
+
+    A workload owns it.
+    """
 
     def __init__(
         self,
@@ -76,8 +79,10 @@ class Reader:
         partition_bytes_max: int = FETCH_BYTES_MAX,
         reads_committed: bool = False,
     ) -> None:
-        """`reset`: where to go on if the offset is out of range. `max_wait_s`: how long a poll waits at most. `reads_committed`:
-        no records of transactions that are open or were aborted.
+        """Create a reader of `topics` that passes its operations to `record`.
+
+        `reset` selects where to resume if an offset is out of range. `max_wait_s` limits how long a poll waits. With
+        `reads_committed`, the reader skips the records of open and aborted transactions.
         """
         self.client = client
         self.topics = list(topics)
@@ -93,7 +98,7 @@ class Reader:
         self._doing = "polls"
         self._positions: dict[str, Position] = {}
         self._busy: dict[int, None] = {}  # nodes with a request under way
-        self._arrived: deque[Arrived] = deque()
+        self._arrived: deque[BufferedFetch] = deque()
         self._changed = asyncio.Event()
         client.on_change = self._changed.set
         client.want(topics)
@@ -101,14 +106,14 @@ class Reader:
     # --- for the workload
 
     def start_over(self) -> None:
-        """From the beginning of everything, as a new process."""
+        """Restart reading all partitions from the beginning, as a new process in the history."""
         self._positions = {}
         self._arrived.clear()
         self._become_new_process()
         self._take_partitions()
 
     async def poll(self) -> int:
-        """Records that have come, waiting a while for the first. How many; an operation of the history if there are any."""
+        """Wait up to `max_wait_s` for records, add any that arrive to the history, and return their number."""
         if self._process < 0:
             self.start_over()
         self._take_partitions()
@@ -126,7 +131,10 @@ class Reader:
         return sum(len(poll.records) for poll in polls)
 
     async def read_to_end(self, partition_counts: dict[str, int]) -> None:
-        """Start over and read all that is committed now, of topics with at least so many partitions."""
+        """Read the topics from the beginning to their current committed ends.
+
+        First wait until the metadata shows at least the given number of partitions for each topic.
+        """
         self._doing = f"waits for metadata of {partition_counts}"
         while self._lacks(partition_counts):
             await self.client.refreshed_metadata()
@@ -140,7 +148,7 @@ class Reader:
         self._record(Operation(self._process, "poll", now, now, Outcome.OK, tuple(Poll(key) for key in ends)))
 
     def describe(self) -> str:
-        """What it does and where it is, in words."""
+        """Return a description of the reader's current activity and positions."""
         places = ", ".join(f"{position.key} at {position.offset}" for position in self._positions.values())
         return f"{self.client.name}, process {self._process}, {self._doing}: {places or 'no partition is known'}"
 
@@ -150,8 +158,8 @@ class Reader:
     # --- what it reads
 
     def _take_partitions(self) -> None:
-        """Take over partitions that metadata knows by now."""
-        found = []
+        """Start reading any partitions of the reader's topics that have newly appeared in the metadata."""
+        new_keys = []
         for topic in self.topics:
             view = self.client.topics.get(topic)
             if view is None:
@@ -161,8 +169,8 @@ class Reader:
                 key = f"{topic}-{partition}"
                 if key not in self._positions:
                     self._positions[key] = Position(topic, partition, key)
-                    found.append(key)
-        if found:
+                    new_keys.append(key)
+        if new_keys:
             self._record_assignment()
 
     def _become_new_process(self) -> None:
@@ -173,7 +181,7 @@ class Reader:
         self._record(Operation(self._process, "assign", now, now, Outcome.OK, keys=tuple(self._positions)))
 
     def _lacks(self, partition_counts: dict[str, int]) -> bool:
-        """Does metadata not show yet what there must be?"""
+        """Return whether the client's metadata lacks one of the topics, or shows too few partitions for it."""
         known = self.client.topics
         return any(topic not in known or len(known[topic].leaders) < count for topic, count in partition_counts.items())
 
@@ -182,7 +190,7 @@ class Reader:
         return position is None or position.offset is None or position.offset < end
 
     async def _find_ends(self, topics: Iterable[str]) -> dict[str, int]:
-        """How far each partition is committed."""
+        """Return the committed end offset of each partition of the topics, retrying until all leaders respond."""
         wanted = [(topic, partition) for topic in topics for partition in self.client.topics[topic].leaders]
         ends: dict[str, int] = {}
         while len(ends) < len(wanted):
@@ -207,8 +215,8 @@ class Reader:
             answer = await connection.ask(LIST_OFFSETS, _offsets_body([(position, leader)], self._isolation))
         except ConnectionError:
             return None
-        found = answer.topics[0].partitions[0]
-        return int(found.offset) if found.error_code == ErrorCode.none else None
+        result = answer.topics[0].partitions[0]
+        return int(result.offset) if result.error_code == ErrorCode.none else None
 
     # --- asking
 
@@ -219,18 +227,18 @@ class Reader:
         timer.cancel()
 
     def _ask_nodes(self) -> None:
-        """Ask each node that has nothing of ours to do for what it leads."""
+        """Send the next request to each partition leader that has no request from this reader in flight."""
         now = self.client.now()
         led: dict[int, Asked] = {}
-        waiting = {one.position.key for one in self._arrived}
+        waiting = {arrived.position.key for arrived in self._arrived}
         for position in self._positions.values():
             if position.not_before <= now and position.key not in waiting:
                 leader = self.client.leader(position.topic, position.partition)
                 if leader is not None and leader.node_id not in self._busy:
                     led.setdefault(leader.node_id, []).append((position, leader))
-        for node_id, asked in led.items():
+        for node_id, positions in led.items():
             if (connection := self.client.connection(node_id)) is not None and not connection.is_lost:
-                self._ask(connection, asked)
+                self._ask(connection, positions)
 
     def _ask(self, connection: Connection, asked: Asked) -> None:
         lost = [(position, leader) for position, leader in asked if position.offset is None]
@@ -262,13 +270,13 @@ class Reader:
     # --- answers
 
     def _on_offsets(self, asked: Asked, answer: Struct) -> None:
-        found = {(topic.name, one.partition_index): one for topic in answer.topics for one in topic.partitions}
+        results = {(topic.name, result.partition_index): result for topic in answer.topics for result in topic.partitions}
         for position, _ in asked:
-            one = found[position.topic, position.partition]
-            if one.error_code == ErrorCode.none:
-                self._begin_at(position, one.offset)
+            result = results[position.topic, position.partition]
+            if result.error_code == ErrorCode.none:
+                self._begin_at(position, result.offset)
             else:
-                self._on_error(position, one.error_code, None)
+                self._on_error(position, result.error_code, None)
 
     def _begin_at(self, position: Position, offset: int) -> None:
         if self._positions.get(position.key) is not position or position.offset is not None:
@@ -281,19 +289,19 @@ class Reader:
         position.was, position.epoch = -1, -1
 
     def _on_epochs(self, asked: list[tuple[Position, Leader, int]], answer: Struct) -> None:
-        found = {(topic.topic, one.partition): one for topic in answer.topics for one in topic.partitions}
+        results = {(topic.topic, result.partition): result for topic in answer.topics for result in topic.partitions}
         for position, leader, epoch in asked:
-            one = found[position.topic, position.partition]
+            result = results[position.topic, position.partition]
             if position.epoch != epoch:  # read on meanwhile, at the leader before
                 continue
-            if one.error_code != ErrorCode.none:
-                self._on_error(position, one.error_code, None)
+            if result.error_code != ErrorCode.none:
+                self._on_error(position, result.error_code, None)
                 continue
-            if position.offset is not None and 0 <= one.end_offset < position.offset:
+            if position.offset is not None and 0 <= result.end_offset < position.offset:
                 raise Violation(
                     "client: truncation",
                     f"{position.key}: a record of epoch {position.epoch} was read before offset {position.offset}, but the "
-                    f"leader of epoch {leader.epoch} has records up to {one.end_offset} of epoch {one.leader_epoch}",
+                    f"leader of epoch {leader.epoch} has records up to {result.end_offset} of epoch {result.leader_epoch}",
                 )
             position.checked_epoch = leader.epoch
 
@@ -301,17 +309,19 @@ class Reader:
         if answer.error_code != ErrorCode.none:
             raise Violation("client: fetch", f"error {answer.error_code} for the whole request")
         ids = {view.topic_id: topic for topic, view in self.client.topics.items()}
-        found = {(ids.get(topic.topic_id), one.partition_index): one for topic in answer.responses for one in topic.partitions}
+        results = {
+            (ids.get(topic.topic_id), result.partition_index): result for topic in answer.responses for result in topic.partitions
+        }
         for position, offset, leader_epoch in asked:
-            one = found.get((position.topic, position.partition))
-            if one is None:  # its topic has been made anew meanwhile
+            result = results.get((position.topic, position.partition))
+            if result is None:  # its topic has been made anew meanwhile
                 continue
-            if one.error_code == ErrorCode.offset_out_of_range:
+            if result.error_code == ErrorCode.offset_out_of_range:
                 self._on_out_of_range(position, offset)
-            elif one.error_code != ErrorCode.none:
-                self._on_error(position, one.error_code, one.current_leader)
-            elif one.records:
-                self._arrived.append(Arrived(position, offset, leader_epoch, one))
+            elif result.error_code != ErrorCode.none:
+                self._on_error(position, result.error_code, result.current_leader)
+            elif result.records:
+                self._arrived.append(BufferedFetch(position, offset, leader_epoch, result))
 
     def _on_out_of_range(self, position: Position, offset: int) -> None:
         if position.offset == offset:
@@ -327,16 +337,16 @@ class Reader:
             self.client.refresh()
 
     def _take_arrived(self) -> list[Poll]:
-        """What is still wanted of what has come: read now."""
+        """Decode the buffered fetch responses that are still current, advance the positions, and return the records."""
         polls = []
         while self._arrived:
-            position, offset, leader_epoch, one = self._arrived.popleft()
+            position, offset, leader_epoch, response = self._arrived.popleft()
             if self._positions.get(position.key) is not position or position.offset != offset:
                 continue
-            aborted = [(entry.producer_id, entry.first_offset) for entry in one.aborted_transactions or ()]
-            end = one.last_stable_offset if self._isolation else one.high_watermark
+            aborted = [(entry.producer_id, entry.first_offset) for entry in response.aborted_transactions or ()]
+            end = response.last_stable_offset if self._isolation else response.high_watermark
             fetched = read_fetched(
-                position.key, one.records, offset=offset, epoch=position.epoch, high_watermark=end, aborted=aborted
+                position.key, response.records, offset=offset, epoch=position.epoch, high_watermark=end, aborted=aborted
             )
             position.offset, position.epoch = fetched.next_offset, fetched.epoch
             position.checked_epoch = max(position.checked_epoch, leader_epoch)
@@ -349,10 +359,10 @@ class Reader:
 
 
 def _by_topic(asked: Asked) -> dict[str, Asked]:
-    found: dict[str, Asked] = {}
+    by_topic: dict[str, Asked] = {}
     for position, leader in asked:
-        found.setdefault(position.topic, []).append((position, leader))
-    return found
+        by_topic.setdefault(position.topic, []).append((position, leader))
+    return by_topic
 
 
 def _offsets_body(asked: Asked, isolation: int) -> dict[str, Any]:
@@ -361,10 +371,10 @@ def _offsets_body(asked: Asked, isolation: int) -> dict[str, Any]:
             "name": topic,
             "partitions": [
                 {"partition_index": position.partition, "current_leader_epoch": leader.epoch, "timestamp": position.find}
-                for position, leader in ones
+                for position, leader in positions
             ],
         }
-        for topic, ones in _by_topic(asked).items()
+        for topic, positions in _by_topic(asked).items()
     ]
     return {"replica_id": CONSUMER, "isolation_level": isolation, "topics": topics}
 
@@ -375,10 +385,10 @@ def _epochs_body(asked: Asked) -> dict[str, Any]:
             "topic": topic,
             "partitions": [
                 {"partition": position.partition, "current_leader_epoch": leader.epoch, "leader_epoch": position.epoch}
-                for position, leader in ones
+                for position, leader in positions
             ],
         }
-        for topic, ones in _by_topic(asked).items()
+        for topic, positions in _by_topic(asked).items()
     ]
     return {"replica_id": CONSUMER, "topics": topics}
 
@@ -398,10 +408,10 @@ def _fetch_body(
                     "log_start_offset": -1,
                     "partition_max_bytes": partition_bytes_max,
                 }
-                for position, leader in ones
+                for position, leader in positions
             ],
         }
-        for topic, ones in _by_topic(asked).items()
+        for topic, positions in _by_topic(asked).items()
     ]
     return {
         "max_wait_ms": wait_ms,

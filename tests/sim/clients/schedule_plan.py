@@ -1,4 +1,4 @@
-"""What clients do in a run about delayed records, as plain data."""
+"""The plan of the delayed-records workload, as plain data."""
 
 import random
 from dataclasses import dataclass, replace
@@ -23,7 +23,11 @@ KINDS_OF_TOPICS: tuple[dict[str, str], ...] = (
 
 @dataclass(frozen=True, slots=True)
 class ScheduleOp:
-    """`action`: send (for a transactor: commit, abort or vanish), or by the admin compact, delete and grow."""
+    """One scheduled operation of the delayed-records workload.
+
+    `action` is send for a producer; commit, abort or vanish for a transactional producer; and compact, delete or grow for the
+    admin.
+    """
 
     at: float
     client: int
@@ -68,7 +72,10 @@ def draw_schedules(rng: random.Random, nodes: int, lasts_s: float) -> SchedulesP
 
 
 def _with_growth(rng: random.Random, ops: list[ScheduleOp], topic: str, at: float) -> list[ScheduleOp]:
-    """The topic gets a second partition. Each key can then go to both, as with producers that learn of it at different times."""
+    """Return the operations with the topic growing to two partitions at time `at`, and later ones spread over both.
+
+    A key can then go to either partition, as when producers see the growth at different times.
+    """
     spread = [replace(op, partition=rng.randrange(2)) if op.topic == topic and op.at > at else op for op in ops]
     return [*spread, ScheduleOp(at, ADMIN, "grow", topic, 0)]
 

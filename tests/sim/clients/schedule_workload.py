@@ -1,6 +1,6 @@
-"""Producers of every kind that delay and cancel records, an administrator who deletes and compacts, and a consumer.
+"""The simulator's delayed-records workload: producers that delay and cancel records, an admin, and a consumer.
 
-They tell the invariant `delayed-once` what each record's producer has learned.
+The clients report the known outcome of each record to the invariant `delayed-once`.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.catalogue import FETCH, PRODUCE
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import Compression, Record, build_batch, iterate_records
-from tests.sim.invariants.schedules import Delayed, DelayedOnce, Fate
+from tests.sim.invariants.schedules import Delayed, DelayedOnce, ExpectedDelivery
 from tests.sim.invariants.sight import Violation
 from tests.sim.wire import SimWire
 
@@ -22,7 +22,7 @@ from .admin import Admin
 from .client import Client
 from .connection import INIT_PRODUCER_ID, is_retriable
 from .schedule_plan import ADMIN, AT_ONCE, CANCEL, NEVER_DUE_S, PLAIN, TRANSACTORS, ScheduleOp, SchedulesPlan
-from .transactor import WALL_START_MS, Over, Seats, Transactor
+from .transactor import WALL_START_MS, TransactionalIdUsers, TransactionFailed, Transactor
 from .workload import Hang, _all_of
 
 TRANSACTION_TIMEOUT_MS = 2_000
@@ -30,7 +30,7 @@ OVERDUE_S = 3.0  # an operation that is so late is left out
 
 
 class DelayingTransactor(Transactor):
-    """Its values name records that the workload has prepared."""
+    """A transactional producer that sends prebuilt records, which it looks up in `prepared` by value."""
 
     prepared: dict[str, Record]
 
@@ -42,7 +42,10 @@ class DelayingTransactor(Transactor):
 
 
 class ScheduleWorkload:
-    """Used once. `now` is the true time of the simulation."""
+    """A single-use workload that sends, cancels and consumes delayed records according to a plan.
+
+    `now` returns the simulation's true time.
+    """
 
     def __init__(
         self,
@@ -60,7 +63,9 @@ class ScheduleWorkload:
         self._sequences: dict[tuple[int, str, int], int] = {}
         self._grown: set[str] = set()
         self._transactors = {
-            number: DelayingTransactor(self._clients[number], f"delayer-{number}", version, TRANSACTION_TIMEOUT_MS, Seats())
+            number: DelayingTransactor(
+                self._clients[number], f"delayer-{number}", version, TRANSACTION_TIMEOUT_MS, TransactionalIdUsers()
+            )
             for version, number in enumerate(TRANSACTORS, 1)
         }
 
@@ -97,7 +102,7 @@ class ScheduleWorkload:
     # --- producing
 
     def _records(self, op: ScheduleOp) -> tuple[list[Record], list[Delayed], list[Delayed]]:
-        """The records, those of them that are delayed, and the earlier ones that they cancel."""
+        """Build an operation's records, and return them with the delayed ones and the earlier records that they cancel."""
         records, delayed, cancelled = list[Record](), list[Delayed](), list[Delayed]()
         for delay_s in op.delays_s:
             self._count += 1
@@ -119,22 +124,28 @@ class ScheduleWorkload:
         return _numbered(records), delayed, cancelled
 
     def _victim(self, op: ScheduleOp) -> Delayed | None:
-        """Each record is cancelled at most once. A transaction's cancellation takes effect some time after its commit."""
-        known = [one for one in self._judge.records.values() if one.topic == op.topic and one.fate is Fate.ONCE]
-        possible = [one for one in known if one.due_at > self._now() and (one.is_far or op.client not in TRANSACTORS)]
+        """Pick a random acknowledged record that is not yet due as the target of a cancellation, or return None.
+
+        Each record is cancelled at most once. A transaction picks only far-future records, because its cancellation takes effect
+        some time after its commit.
+        """
+        known = [
+            record for record in self._judge.records.values() if record.topic == op.topic and record.fate is ExpectedDelivery.ONCE
+        ]
+        possible = [record for record in known if record.due_at > self._now() and (record.is_far or op.client not in TRANSACTORS)]
         victim = self._rng.choice(possible) if possible else None
         if victim is not None:
-            victim.fate = Fate.UNKNOWN
+            victim.fate = ExpectedDelivery.UNKNOWN
         return victim
 
     def _acknowledged(self, delayed: list[Delayed], cancelled: list[Delayed]) -> None:
-        for one in delayed:
-            one.fate = Fate.ONCE
-        for one in cancelled:
-            one.fate = Fate.NEVER if one.is_early(self._now()) else Fate.UNKNOWN
+        for record in delayed:
+            record.fate = ExpectedDelivery.ONCE
+        for record in cancelled:
+            record.fate = ExpectedDelivery.NEVER if record.is_early(self._now()) else ExpectedDelivery.UNKNOWN
 
     async def _send(self, op: ScheduleOp) -> None:
-        """An idempotent producer repeats its batch until it is acknowledged. The plain one tries once."""
+        """Produce an operation's batch, retrying until it is acknowledged unless the producer is not idempotent."""
         client, identity = self._clients[op.client], dict[str, Any]()
         if op.client != PLAIN:
             sequence = self._sequences.get((op.client, op.topic, op.partition), 0)
@@ -179,23 +190,23 @@ class ScheduleWorkload:
             await transactor.write(op.topic, op.partition, tuple(transactor.prepared))
             await asyncio.sleep(self._rng.choice((0.0, 0.0, 0.3)))
             if op.action == "vanish":
-                raise Over("it vanishes")
+                raise TransactionFailed("it vanishes")
             ended = await transactor.end(commit=op.action == "commit")
             outcome = ended if op.action == "commit" else Outcome.FAIL
-        except Over:
+        except TransactionFailed:
             transactor.forget()
         if outcome is Outcome.OK:
             self._acknowledged(delayed, cancelled)
         elif outcome is Outcome.FAIL:
-            for one in delayed:
-                one.fate = Fate.NEVER
-            for one in cancelled:
-                one.fate = Fate.ONCE
+            for tracked in delayed:
+                tracked.fate = ExpectedDelivery.NEVER
+            for tracked in cancelled:
+                tracked.fate = ExpectedDelivery.ONCE
 
     # --- consuming
 
     async def _consume(self, client: Client, topic: str) -> None:
-        """Reads uncommitted records too, and must never get a parked one."""
+        """Keep reading partition 0 with read-uncommitted isolation, and check that no parked record is visible."""
         offset = 0
         while True:
             await asyncio.sleep(0.25)
@@ -203,7 +214,7 @@ class ScheduleWorkload:
             view = client.topics.get(topic)
             topics = [] if view is None else [{"topic": topic, "topic_id": view.topic_id, "partitions": [wanted]}]
             answer = await _ask_leader(client, topic, 0, FETCH, {"max_wait_ms": 0, "min_bytes": 0, "topics": topics})
-            for read in (one for of_topic in (answer.responses if answer else ()) for one in of_topic.partitions):
+            for read in (partition for of_topic in (answer.responses if answer else ()) for partition in of_topic.partitions):
                 if read.error_code:
                     client.refresh()
                     offset += read.error_code == ErrorCode.offset_out_of_range and 10
@@ -215,7 +226,7 @@ class ScheduleWorkload:
 
 
 async def _ask_leader(client: Client, topic: str, partition: int, api_key: int, body: dict[str, Any]) -> Any:
-    """None without an answer."""
+    """Send a request to the partition's leader, and return the response, or None if the leader is unknown or silent."""
     leader = client.leader(topic, partition)
     try:
         return None if leader is None else await (await client.reach(leader.node_id)).ask(api_key, body, extra_s=3.0)
@@ -224,4 +235,4 @@ async def _ask_leader(client: Client, topic: str, partition: int, api_key: int, 
 
 
 def _numbered(records: list[Record]) -> list[Record]:
-    return [Record(number, one.timestamp, one.key, one.value, one.headers) for number, one in enumerate(records)]
+    return [Record(number, record.timestamp, record.key, record.value, record.headers) for number, record in enumerate(records)]

@@ -1,8 +1,9 @@
-"""A producer of records with schemas, to a topic that refuses others. It registers a schema, and uses it at once.
+"""A simulated producer that registers schemas and uses them immediately on a topic with schema validation.
 
-Some of its batches contain a record that must be refused. Its key says so, so that the log shows whether one was stored. A few
-name the next id, which is not given yet, or has just been: nodes may accept or refuse them. But they may not remember that there
-is no such schema.
+Some batches contain a record that must be refused. Their keys mark them, so the log shows whether one was stored.
+
+A few records use the next schema id, which may not be assigned yet. A node may accept or refuse such a record, but must not cache
+that the schema is missing.
 """
 
 import asyncio
@@ -34,7 +35,10 @@ Ask = Callable[[RegistryRequest], Awaitable[RegistryResponse | None]]
 
 
 class SchemaProducer:
-    """Owned by a world. `ids` are the schemas that all producers know, by subject, each with the size of its data."""
+    """A simulated producer that sends valid and invalid records, and checks which ones schema validation refuses.
+
+    All producers share `ids`, which maps each subject to its schema ids and their data sizes. The simulation owns the producer.
+    """
 
     def __init__(
         self, client: Client, rng: random.Random, ask: Ask, ids: dict[str, dict[int, int]], counts: Counter[str]
@@ -42,7 +46,10 @@ class SchemaProducer:
         self._client, self._rng, self._ask, self._ids, self._counts = client, rng, ask, ids, counts
 
     async def run(self, until: float, replicas: int) -> None:
-        """Until then, it begins to send. All of its valid batches are stored in the end: there is no limit of time."""
+        """Create the topic, and then register schemas and send batches until the time `until`.
+
+        Each batch is retried without a timeout, so all valid batches are eventually stored.
+        """
         await self._create(replicas)
         while self._client.now() < until:
             await asyncio.sleep(self._rng.uniform(*PAUSE_S))
@@ -64,7 +71,10 @@ class SchemaProducer:
             await asyncio.sleep(self._client.backoff_s())
 
     async def _register(self, subject: str, name: str = "") -> int | None:
-        """The id. Data of a `fixed` have its size, and any content."""
+        """Register an Avro `fixed` schema under the subject, and return its id, or None if the request fails.
+
+        Any data of the right size is valid for such a schema.
+        """
         size = len(name) or self._rng.randrange(1, 100)
         text = json.dumps({"type": "fixed", "name": name or f"{subject[0]}{size}", "size": size})
         path = f"/subjects/{subject}/versions"
@@ -77,7 +87,7 @@ class SchemaProducer:
         return schema_id
 
     async def _share(self) -> None:
-        """Register a schema for another topic, use it for this one too early, and only then register it for this one."""
+        """Register a schema for another topic, send a record with it prematurely, and then register it for this topic."""
         name = "s" * self._rng.randrange(1, 100)
         schema_id = await self._register(FOREIGN, name)
         if schema_id is not None:
@@ -97,9 +107,9 @@ class SchemaProducer:
         await self._deliver(records, invalid)
 
     async def _deliver(self, records: list[Record], invalid: set[int] | None) -> None:
-        """Send one batch until there is an answer that counts.
+        """Send one batch, and retry until it is accepted or definitively refused.
 
-        `invalid` are the records that must be refused; None if any answer is right.
+        `invalid` holds the indexes of the records that must be refused, or is None if either outcome is allowed.
         """
         batch = build_batch(records, compression=self._rng.choice((Compression.NONE, Compression.ZSTD)))
         partition = self._rng.randrange(PARTITIONS)
@@ -134,7 +144,7 @@ class SchemaProducer:
             return False
         if invalid is None:
             return True
-        refused = {one.batch_index for one in produced.record_errors} if produced.error_code else set[int]()
+        refused = {record_error.batch_index for record_error in produced.record_errors} if produced.error_code else set[int]()
         if produced.error_code not in (ErrorCode.none, ErrorCode.invalid_record) or refused != invalid:
             reason = f"error {produced.error_code} for {refused}, expected for {invalid}: {produced.error_message}"
             raise Violation("refused-by-schema", reason)
@@ -142,7 +152,7 @@ class SchemaProducer:
         return True
 
     async def _request(self, api_key: int, body: dict[str, Any], node_id: int | None = None) -> Any:
-        """None without an answer."""
+        """Send a request to the given node or to any node, and return the response, or None if the connection fails."""
         try:
             connection = await (self._client.reach_any() if node_id is None else self._client.reach(node_id))
             return await connection.ask(api_key, body)

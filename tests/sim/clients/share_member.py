@@ -1,4 +1,4 @@
-"""A member of a share group: it sends heartbeats, keeps one share session with each leader, and tells the book what it sees."""
+"""A simulated share group member, which sends heartbeats and keeps one share session with each leader."""
 
 import asyncio
 from collections import defaultdict
@@ -35,7 +35,10 @@ Verdicts = list[tuple[Delivery, int]]
 
 
 class ShareMember:
-    """Owned by the workload, which closes it."""
+    """A simulated share consumer that records its deliveries and acknowledgments in a `ShareBook`.
+
+    The workload owns and closes it.
+    """
 
     def __init__(self, plan: ShareGroupPlan, client: Client, node_ids: list[int], book: ShareBook) -> None:
         self.name, self.plan, self.client, self.book = client.name, plan, client, book
@@ -94,7 +97,9 @@ class ShareMember:
         if answer.error_code != ErrorCode.none:
             raise Violation("client: share group", f"{self.name}: error {answer.error_code}: {answer.error_message}")
         if answer.assignment is not None:
-            self._assigned = [(one.topic_id, index) for one in answer.assignment.topic_partitions for index in one.partitions]
+            self._assigned = [
+                (topic.topic_id, index) for topic in answer.assignment.topic_partitions for index in topic.partitions
+            ]
         return int(answer.member_epoch)
 
     # --- the leaders
@@ -116,7 +121,10 @@ class ShareMember:
             await self._pause(self.client.backoff_s())
 
     async def _use(self, session: Session) -> None:
-        """Raises ConnectionError when the session is lost."""
+        """Fetch and acknowledge records in one share session until the member leaves or no longer needs that leader.
+
+        Raise ConnectionError if the session is lost.
+        """
         verdicts: Verdicts = []
         rng = self.client.rng
         if self.plan.is_summoned:
@@ -125,9 +133,9 @@ class ShareMember:
         while not self._is_leaving and (wanted := self._led_by(session.node_id)):
             deliveries = await self._fetch(session, wanted, verdicts)
             if deliveries and rng.random() < 0.1:
-                await self._acknowledge(session, [(one, RENEW) for one in deliveries])
+                await self._acknowledge(session, [(delivery, RENEW) for delivery in deliveries])
             await self._pause(self.plan.work_s * rng.random() if deliveries else 0.02)
-            verdicts = [(one, kind) for one in deliveries if (kind := self._verdict(one)) is not None]
+            verdicts = [(delivery, kind) for delivery in deliveries if (kind := self._verdict(delivery)) is not None]
             if verdicts and rng.random() < 0.4:
                 await self._acknowledge(session, verdicts)
                 verdicts = []
@@ -175,12 +183,12 @@ class ShareMember:
         data, records, bases = bytes(answer.records or b""), {}, []
         for position, header in iterate_headers(data):
             bases.append(header.base_offset)
-            found = iterate_records(data[position:], header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
-            records |= {} if header.is_control else {record.offset: record for record in found}
+            batch_records = iterate_records(data[position:], header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
+            records |= {} if header.is_control else {record.offset: record for record in batch_records}
         counts = [
-            (offset, one.delivery_count)
-            for one in answer.acquired_records
-            for offset in range(one.first_offset, one.last_offset + 1)
+            (offset, acquired.delivery_count)
+            for acquired in answer.acquired_records
+            for offset in range(acquired.first_offset, acquired.last_offset + 1)
         ]
         for rising in (bases, [offset for offset, _ in counts]):
             if rising != sorted(set(rising)):

@@ -1,4 +1,4 @@
-"""An operator replays rejected records of a share group. It repeats each request, as a command does that was killed."""
+"""A simulated operator that replays a share group's rejected records, and repeats requests as a rerun command would."""
 
 import asyncio
 
@@ -13,13 +13,16 @@ PAUSE_S = 0.4
 
 
 async def replay_rejected(client: Client, book: ShareBook, until: float) -> None:
-    """Only records whose first delivery was rejected: all their other deliveries then belong to the replay."""
+    """Keep requesting replays of records that were rejected on their first delivery, until the time `until`.
+
+    Every later delivery of such a record then belongs to the replay.
+    """
     client.want(book.topics)
     while client.now() < until:
         await asyncio.sleep(PAUSE_S)
         rejected = [one.delivery for one in book.acknowledgments if one.kind == REJECT and one.confirmed_at is not None]
-        if first_ones := [one for one in rejected if one.count == 1 and not book.is_replayed(one)]:
-            delivery = client.rng.choice(first_ones[-3:])
+        if candidates := [one for one in rejected if one.count == 1 and not book.is_replayed(one)]:
+            delivery = client.rng.choice(candidates[-3:])
             replay = book.replays.setdefault((delivery.key, delivery.offset), Replay(delivery, client.now()))
             if await _request(client, book.group, delivery):
                 replay.is_confirmed = True

@@ -1,4 +1,4 @@
-"""What share groups do in one run, as plain data: their settings, the records for them, and when members come and go."""
+"""The plan of the share group workload: group settings, the records to send, and when members join and leave."""
 
 import random
 from dataclasses import dataclass, replace
@@ -13,7 +13,10 @@ SENDS_PER_S = 8
 
 @dataclass(frozen=True, slots=True)
 class ShareGroupPlan:
-    """`failures`: the share of deliveries that members release, reject or forget."""
+    """The topics, settings and member behaviour of one simulated share group.
+
+    `failures` is the fraction of deliveries that members release, reject or never acknowledge.
+    """
 
     name: str
     topics: tuple[str, ...]
@@ -39,7 +42,7 @@ class SharesPlan:
 
 
 def draw_share_settings(rng: random.Random) -> dict[str, int]:
-    """Of every node: short times, and an offsets topic that is compacted during the run."""
+    """Choose random node settings with short share group timeouts, and an offsets topic that is compacted often."""
     return draw_compaction_settings(rng) | {
         "group_share_min_session_timeout_ms": 100,
         "group_share_min_heartbeat_interval_ms": 10,

@@ -1,4 +1,4 @@
-"""All members of the share groups of a run, and their producer. At the end, each group must finish every record."""
+"""The simulator's share group workload, at the end of which each group must have finished every record."""
 
 import asyncio
 import random
@@ -25,7 +25,7 @@ LOOK_EVERY_S = 0.5
 
 
 class ShareWorkload:
-    """Used once."""
+    """A single-use workload that runs a producer and the members of all share groups according to a plan."""
 
     def __init__(
         self, plan: SharesPlan, wire: SimWire, node_ids: Sequence[int], rng: random.Random, note: Callable[[str], None]
@@ -102,7 +102,7 @@ class ShareWorkload:
         member.start()
 
     async def finish(self, timeout_s: float) -> None:
-        """Raises Hang."""
+        """Wait until every share group has finished all its records and close the clients, or raise Hang on a timeout."""
         deadline = self._admin.client.now() + timeout_s
         for number in range(len(self.plan.groups)):
             self._join((number, -1))

@@ -1,4 +1,4 @@
-"""A steady stream of small records to partitions on all nodes."""
+"""The plan of a workload that sends a steady stream of small records."""
 
 import random
 
@@ -8,7 +8,10 @@ SENDS_PER_S = 8  # for each node
 
 
 def draw_steady(rng: random.Random, nodes: int, lasts_s: float, *, is_spread: bool) -> WorkloadPlan:
-    """Unless it `is_spread`, one partition has all the traffic. A topic with two replicas can never spare one."""
+    """Generate a steady send workload for one partition per node if `is_spread`, and for a single partition otherwise.
+
+    The plan also has an idle topic with two replicas, whose ISR can never spare a member.
+    """
     least = {"min.insync.replicas": rng.choice(("1", "2"))}
     busy, pair = (
         TopicPlan("t0", nodes if is_spread else 1, nodes if not is_spread else 3, least),

@@ -1,4 +1,4 @@
-"""A member of a streams group (KIP-1071). It follows its assignment like a member of KIP-848.
+"""A simulated member of a streams group (KIP-1071), which reconciles its assignment like a KIP-848 member.
 
 Each topic has a stateless subtopology of the same name, so a task is a partition. One more subtopology has state: the coordinator
 must create its topics, and place its standby tasks. The member only holds the tasks of that one.

@@ -1,6 +1,4 @@
-"""What members of classic groups tell each other through the coordinator, to which it is only bytes: subscriptions and
-assignments of Kafka's consumers, and how a leader shares out partitions.
-"""
+"""The subscription and assignment formats of Kafka's classic consumer protocol, and two partition assignors."""
 
 import struct
 from collections.abc import Iterable, Mapping
@@ -19,7 +17,10 @@ class Subscription(NamedTuple):
 
 
 def encode_subscription(subscription: Subscription) -> bytes:
-    """int16 version | topics | ?bytes user data | owned | int32 generation"""
+    """Encode a subscription in version 2 of Kafka's consumer protocol.
+
+    Layout: int16 version | topics | nullable user data | owned partitions | int32 generation.
+    """
     topics = struct.pack(">i", len(subscription.topics)) + b"".join(map(_text, subscription.topics))
     owned = _encode_keys(subscription.owned)
     return struct.pack(">h", VERSION) + topics + NO_DATA + owned + struct.pack(">i", subscription.generation)
@@ -38,14 +39,21 @@ def decode_subscription(data: bytes) -> Subscription:
 
 
 class Assignment(NamedTuple):
-    """`counts`: how many partitions each topic had when the leader assigned them; empty if the leader did not say."""
+    """A member's assigned partitions, and the partition count per topic that the group leader saw.
+
+    `counts` is empty if the leader did not include it.
+    """
 
     keys: tuple[Key, ...]
     counts: dict[str, int]
 
 
 def encode_assignment(keys: Iterable[Key], counts: Mapping[str, int]) -> bytes:
-    """int16 version | partitions | ?bytes user data, here the counts: one number per topic, in the format of partitions"""
+    """Encode an assignment in Kafka's consumer protocol, with the topics' partition counts as its user data.
+
+    Layout: int16 version | partitions | nullable user data. The counts use the format of the partitions, with one number per
+    topic.
+    """
     user_data = _encode_keys(counts.items())
     return (
         struct.pack(">h", VERSION) + _encode_keys(keys) + (struct.pack(">i", len(user_data)) + user_data if counts else NO_DATA)
@@ -53,7 +61,7 @@ def encode_assignment(keys: Iterable[Key], counts: Mapping[str, int]) -> bytes:
 
 
 def decode_assignment(data: bytes) -> Assignment:
-    """No bytes at all is an empty assignment."""
+    """Decode a consumer protocol assignment, treating empty data as an empty assignment."""
     if not data:
         return Assignment((), {})
     keys, position = _decode_keys(data, 2)
@@ -62,7 +70,7 @@ def decode_assignment(data: bytes) -> Assignment:
 
 
 def _encode_keys(keys: Iterable[Key]) -> bytes:
-    by_topic = [(topic, [key[1] for key in ones]) for topic, ones in groupby(sorted(keys), key=lambda key: key[0])]
+    by_topic = [(topic, [key[1] for key in topic_keys]) for topic, topic_keys in groupby(sorted(keys), key=lambda key: key[0])]
     parts = [_text(topic) + struct.pack(f">{len(numbers) + 1}i", len(numbers), *numbers) for topic, numbers in by_topic]
     return struct.pack(">i", len(by_topic)) + b"".join(parts)
 
@@ -92,8 +100,8 @@ def _read_text(data: bytes, position: int) -> tuple[str, int]:
 # --- sharing out
 
 
-def share_in_turn(members: Iterable[str], partitions: Iterable[Key]) -> dict[str, list[Key]]:
-    """As dealing cards: for members that have given up everything."""
+def assign_round_robin(members: Iterable[str], partitions: Iterable[Key]) -> dict[str, list[Key]]:
+    """Assign the partitions to the members round-robin, for eager rebalancing."""
     names = sorted(members)
     shares: dict[str, list[Key]] = {name: [] for name in names}
     for place, key in enumerate(sorted(partitions)):
@@ -101,9 +109,10 @@ def share_in_turn(members: Iterable[str], partitions: Iterable[Key]) -> dict[str
     return shares
 
 
-def share_keeping(claims: Mapping[str, Subscription], partitions: Iterable[Key]) -> dict[str, list[Key]]:
-    """Cooperatively: everybody keeps what it has up to a fair share. What has to change hands is given to nobody this time: its
-    owner gives it up when it hears so, and everybody joins again.
+def assign_cooperatively(claims: Mapping[str, Subscription], partitions: Iterable[Key]) -> dict[str, list[Key]]:
+    """Assign the partitions cooperatively, letting each member keep what it owns up to a fair share.
+
+    A partition that must move stays unassigned in this round. Its owner revokes it, and the group rebalances again.
     """
     shares: dict[str, list[Key]] = {name: [] for name in sorted(claims)}
     everything = sorted(partitions)
@@ -119,7 +128,7 @@ def share_keeping(claims: Mapping[str, Subscription], partitions: Iterable[Key])
 
 
 def _owners(claims: Mapping[str, Subscription], partitions: list[Key]) -> dict[Key, str]:
-    """Who claims it by the latest generation."""
+    """Map each claimed partition to the member that claims it with the latest generation."""
     owner: dict[Key, str] = {}
     for name in sorted(claims, key=lambda name: (claims[name].generation, name)):
         owner.update(dict.fromkeys(claims[name].owned, name))

@@ -1,4 +1,4 @@
-"""Two tenants whose users try to exceed their limits and their prefixes. Plain data, like the other plans."""
+"""The plan of the tenant workload, in which users of two tenants try to exceed their limits and name prefixes."""
 
 import random
 from dataclasses import dataclass, replace
@@ -15,7 +15,10 @@ OPERATIONS_PER_S = 20
 
 @dataclass(frozen=True, slots=True)
 class TenantOp:
-    """`at` seconds after the tenants exist. `number` chooses the node, and the value that the action needs."""
+    """One operation of the tenant workload, scheduled `at` seconds after the tenants are created.
+
+    `number` selects the node, and any value that the action needs.
+    """
 
     at: float
     action: str
@@ -35,7 +38,7 @@ class TenantsPlan:
 
 
 def draw_tenants(rng: random.Random, lasts_s: float) -> TenantsPlan:
-    """One operation in five names a topic outside the user's prefix."""
+    """Generate a random tenant workload in which some operations name a topic outside the user's prefix."""
     ops, weights, prefixes = [], OF_USERS | OF_OPERATOR, list(PREFIXES.values())
     for at in sorted(round(rng.uniform(0.0, lasts_s), 4) for _ in range(round(OPERATIONS_PER_S * lasts_s))):
         (action,), user = rng.choices(list(weights), list(weights.values())), rng.randrange(len(USERS))

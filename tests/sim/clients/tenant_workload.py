@@ -1,4 +1,4 @@
-"""The users of two tenants, and an operator that changes their limits and moves a user between them."""
+"""The simulator's tenant workload: the users of two tenants, and an operator that changes limits and membership."""
 
 import asyncio
 import random
@@ -11,7 +11,7 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import Record, build_batch
 from tests.sim.invariants.sight import Violation
-from tests.sim.invariants.tenants import Answered, TenantWatch
+from tests.sim.invariants.tenants import TenantResponse, TenantWatch
 from tests.sim.wire import SimWire
 
 from .client import Client
@@ -32,7 +32,10 @@ SETTLE_WITHIN_S = 30.0
 
 
 class TenantWorkload:
-    """Used once. `now` are the seconds of the simulation, by which the watch judges."""
+    """A single-use workload that performs the planned tenant operations, and reports each response to a `TenantWatch`.
+
+    `now` returns the simulated time in seconds, with which the responses are stamped.
+    """
 
     def __init__(
         self,
@@ -69,7 +72,10 @@ class TenantWorkload:
         await asyncio.gather(*map(perform, self._plan.ops))
 
     async def finish(self) -> None:
-        """All faults are over. A tenant deletes its topics, and then fills a new one through all leaders."""
+        """After the faults, check that the tenants survived, and that one of them can fill exactly its storage limit.
+
+        That tenant first deletes its topics, and then writes to all partitions of a new one.
+        """
         self._watch.check_survival()
         client, topic = self._users[0], f"{PREFIXES['a']}last"
         async with asyncio.timeout(SETTLE_WITHIN_S):
@@ -81,11 +87,11 @@ class TenantWorkload:
                 await asyncio.sleep(FILL_PAUSE_S)
             await asyncio.sleep(KNOWN_AFTER_S)
             await self._fill(client, topic)
-        for one in (self._operator, *self._users):
-            await one.close()
+        for open_client in (self._operator, *self._users):
+            await open_client.close()
 
     async def _fill(self, client: Client, topic: str) -> None:
-        """Produce until each partition refuses at the tenant's limit.
+        """Produce to the topic until every partition refuses records because of the tenant's storage limit.
 
         The old copy of a moved replica counts until the nodes have measured again. An early refusal in that time is retried.
         """
@@ -113,7 +119,7 @@ class TenantWorkload:
     # --- the operator
 
     async def _operate(self, op: TenantOp) -> None:
-        """Any of these may be refused."""
+        """Move a user to another tenant or change a tenant's limit, ignoring a refusal."""
         tenant, other = sorted(PREFIXES, reverse=bool(op.number % 2))
         if op.action == "move":
             await self._alter(other, {f"user.{USERS[-1]}": None})
@@ -144,16 +150,16 @@ class TenantWorkload:
             results = {topic.name: topic.error_code for topic in answer.topics}
         else:
             results = {op.topic: _first_result(api_key, answer).error_code}
-        self._watch.on_answer(Answered(client.name, op.action, node_id, sent_at, self._now(), results))
+        self._watch.on_answer(TenantResponse(client.name, op.action, node_id, sent_at, self._now(), results))
 
     async def _produce(self, client: Client, topic: str, partition: int, otherwise: int | None = None) -> int:
-        """To the leader, even if the user may not know it."""
+        """Send one batch to the partition's actual leader, bypassing the user's metadata, and return the error code."""
         node_id = self._watch.leader_of(topic, partition) or otherwise or self._node_ids[0]
         data = [{"name": topic, "partition_data": [{"index": partition, "records": BATCH}]}]
         sent_at = self._now()
         answer = await (await client.reach(node_id)).ask(PRODUCE, {"acks": -1, "timeout_ms": TIMEOUT_MS, "topic_data": data})
         code: int = answer.responses[0].partition_responses[0].error_code
-        self._watch.on_answer(Answered(client.name, "produce", node_id, sent_at, self._now(), {topic: code}))
+        self._watch.on_answer(TenantResponse(client.name, "produce", node_id, sent_at, self._now(), {topic: code}))
         if code == ErrorCode.none:
             self._watch.on_stored(node_id, topic, partition, len(BATCH))
         return code

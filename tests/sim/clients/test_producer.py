@@ -1,4 +1,4 @@
-"""What a producer makes of answers, of silence and of moving leaders."""
+"""Tests of how the simulated producer handles errors, timeouts and leader changes."""
 
 import asyncio
 from collections.abc import Sequence
@@ -41,7 +41,7 @@ def outcomes(history: list[Operation]) -> dict[str, Outcome]:
 
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.ZSTD])
 def test_sends_are_stored_in_order_and_written_down_with_their_offsets(compression: Compression) -> None:
-    """Several at a time, but no more than brokers remember; each process does one thing at a time."""
+    """The producer pipelines at most five batches, stores them in order, and records each with its offsets."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -62,8 +62,8 @@ def test_sends_are_stored_in_order_and_written_down_with_their_offsets(compressi
     run(main)
 
 
-def test_a_process_is_lent_again_only_when_its_operation_is_over() -> None:
-    """One after the other: one process. After an unknown outcome: another."""
+def test_a_process_id_is_not_reused_after_an_unknown_outcome() -> None:
+    """Sequential sends reuse one history process id, until a send ends with an unknown outcome."""
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
@@ -80,7 +80,7 @@ def test_a_process_is_lent_again_only_when_its_operation_is_over() -> None:
 
 
 def test_what_was_stored_without_an_answer_is_not_stored_twice() -> None:
-    """The attempt after it is answered with the offset of the first."""
+    """A batch that was stored despite a timeout is not duplicated by its retry, which gets the original offset."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -97,7 +97,10 @@ def test_what_was_stored_without_an_answer_is_not_stored_twice() -> None:
 
 
 def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
-    """The fake broker reports those behind it as out of order, as Kafka does. All are sent again, in a new epoch."""
+    """If the first pipelined batch is refused, the producer resends all batches in order with a new epoch.
+
+    The fake broker reports the later batches as out of order, as Kafka does.
+    """
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -118,7 +121,7 @@ def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
 
 @pytest.mark.parametrize("seed", range(4))
 def test_a_dead_leader_is_replaced_without_loss_or_repeat(seed: int) -> None:
-    """Whatever was under way goes to the new leader, in order."""
+    """When the leader dies, the producer resends its in-flight batches to the new leader, in order and only once."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -137,7 +140,7 @@ def test_a_dead_leader_is_replaced_without_loss_or_repeat(seed: int) -> None:
 
 
 def test_a_leader_that_moved_is_followed_by_its_hint() -> None:
-    """No metadata is asked for."""
+    """The producer follows the leader hint in an error response without refreshing its metadata."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -156,7 +159,7 @@ def test_a_leader_that_moved_is_followed_by_its_hint() -> None:
 
 
 def test_what_was_never_sent_has_certainly_failed() -> None:
-    """A partition that has no leader: after the delivery timeout. What comes after it goes on with the sequence."""
+    """A batch for a leaderless partition fails definitely at the delivery timeout, and the producer keeps its id."""
 
     async def main(scene: ClientsHarness) -> None:
         first, second = scene.cluster.create("t", partitions=2).partitions
@@ -176,7 +179,7 @@ def test_what_was_never_sent_has_certainly_failed() -> None:
 
 
 def test_what_may_be_stored_has_an_unknown_outcome_and_a_new_producer_id_follows() -> None:
-    """Silence after the request was sent. What was sent behind it is not sent under another id; what waited is."""
+    """Sent batches that get no response end as unknown, and only unsent batches continue under a new producer id."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -206,7 +209,7 @@ def test_what_may_be_stored_has_an_unknown_outcome_and_a_new_producer_id_follows
 
 
 def test_a_record_that_is_too_large_fails_alone() -> None:
-    """The others go on, under a new producer id: the old one's sequences are given up, theirs as well."""
+    """An oversized batch fails, and the following batches are stored under a new producer id."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -228,7 +231,7 @@ def test_a_record_that_is_too_large_fails_alone() -> None:
 
 
 def test_without_idempotence_there_is_one_attempt() -> None:
-    """Refused before storing: failed. Anything else: unknown."""
+    """A non-idempotent send is not retried: it fails if refused before the append, and is unknown on other errors."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -245,8 +248,11 @@ def test_without_idempotence_there_is_one_attempt() -> None:
     run(main)
 
 
-def test_what_the_leader_alone_acknowledged_is_no_promise() -> None:
-    """Nor is what was sent to a topic that may lose it: unknown, and without an offset, which may be another's later."""
+def test_a_send_without_a_durability_guarantee_is_recorded_as_unknown() -> None:
+    """A send with acks=1, or to a topic that may lose records, is recorded as unknown and without an offset.
+
+    Another record could later take that offset.
+    """
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
@@ -263,8 +269,8 @@ def test_what_the_leader_alone_acknowledged_is_no_promise() -> None:
     run(main)
 
 
-def test_a_cluster_that_forgot_what_it_acknowledged_is_found_out_by_the_sequence() -> None:
-    """The log is cut behind the producer's back."""
+def test_a_lost_acknowledged_batch_is_a_sequence_violation() -> None:
+    """The producer reports a violation if the cluster loses an acknowledged batch and then refuses the next sequence."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -285,8 +291,8 @@ def test_a_cluster_that_forgot_what_it_acknowledged_is_found_out_by_the_sequence
     run(main)
 
 
-def test_an_answer_that_no_sound_record_deserves_is_a_violation() -> None:
-    """Such as a corrupt message."""
+def test_a_fatal_error_for_a_valid_batch_is_a_violation() -> None:
+    """The producer reports a violation if a valid batch is refused with CORRUPT_MESSAGE."""
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")

@@ -1,4 +1,4 @@
-"""What a reader makes of answers, of leaders that move and of logs that are not what they were."""
+"""Tests of how the simulated reader handles leader changes, truncated logs and invalid fetch responses."""
 
 import asyncio
 from typing import Any
@@ -38,8 +38,8 @@ def polled(history: list[Operation], process: int | None = None) -> list[tuple[i
     return [record for operation in chosen for step in operation.steps if isinstance(step, Poll) for record in step.records]
 
 
-def test_a_reader_says_what_it_reads_and_then_reads_it() -> None:
-    """From the beginning, several partitions, each in order; a poll that brings nothing is no operation."""
+def test_a_reader_records_its_assignment_and_reads_in_order() -> None:
+    """A reader records its assignment, reads each partition in order from the start, and does not record empty polls."""
 
     async def main(scene: ClientsHarness) -> None:
         for number, partition in enumerate(scene.cluster.create("t", partitions=4).partitions):
@@ -63,7 +63,7 @@ def test_a_reader_says_what_it_reads_and_then_reads_it() -> None:
 
 
 def test_a_poll_ends_as_soon_as_something_comes() -> None:
-    """A long poll is not waited out."""
+    """A poll returns as soon as a record arrives, without waiting for its timeout."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -80,7 +80,7 @@ def test_a_poll_ends_as_soon_as_something_comes() -> None:
 
 
 def test_a_reader_follows_the_leader_and_makes_sure_that_its_last_record_is_there() -> None:
-    """A move, a death, a time without a leader."""
+    """A reader continues without gaps through a leader change, a leader crash and a period without a leader."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -112,8 +112,8 @@ async def _read(reader: Reader, scene: ClientsHarness, count: int) -> None:
             await reader.poll()
 
 
-def test_the_first_answer_about_the_beginning_counts() -> None:
-    """The leader moves while it is asked, so the next one is asked, too. The late answer must not take the reader back."""
+def test_a_late_list_offsets_response_does_not_rewind_the_reader() -> None:
+    """A late second ListOffsets response, as after a leader change, does not move the reader back."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -135,8 +135,8 @@ def test_the_first_answer_about_the_beginning_counts() -> None:
     run(main)
 
 
-def test_a_new_leader_without_what_was_read_is_found_out() -> None:
-    """Its log ends before the record that this reader has read."""
+def test_a_new_leader_that_lacks_a_read_record_is_a_violation() -> None:
+    """The reader reports a truncation violation if a new leader lacks a record that was already read."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -154,8 +154,8 @@ def test_a_new_leader_without_what_was_read_is_found_out() -> None:
 
 
 @pytest.mark.parametrize(("reset", "goes_on_at"), [(EARLIEST, 3), (LATEST, 5)])
-def test_where_records_were_deleted_another_process_goes_on(reset: int, goes_on_at: int) -> None:
-    """As told, at the earliest or at the end."""
+def test_a_reset_after_deleted_records_starts_a_new_process(reset: int, goes_on_at: int) -> None:
+    """After unread records are deleted, the reader resets to the earliest or latest offset as a new history process."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -180,8 +180,8 @@ def test_where_records_were_deleted_another_process_goes_on(reset: int, goes_on_
     run(main)
 
 
-def test_where_the_log_has_become_shorter_the_same_process_goes_on() -> None:
-    """So that the checker sees it go backwards."""
+def test_a_reset_after_the_log_shrinks_keeps_the_process() -> None:
+    """If the log shrinks, the reader resets within the same history process, so the checker sees offsets go back."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -198,7 +198,7 @@ def test_where_the_log_has_become_shorter_the_same_process_goes_on() -> None:
 
 
 def test_starting_over_is_a_new_process_that_reads_everything_again() -> None:
-    """What was fetched for the old one is dropped."""
+    """`start_over` discards buffered records, and rereads the partition from the start as a new history process."""
 
     async def main(scene: ClientsHarness) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -216,7 +216,7 @@ def test_starting_over_is_a_new_process_that_reads_everything_again() -> None:
 
 
 def test_partitions_that_come_later_are_taken_over() -> None:
-    """Of a topic that grows, and of one that was not there."""
+    """A reader adds the partitions of a subscribed topic that is created after the reader has started."""
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
@@ -230,8 +230,8 @@ def test_partitions_that_come_later_are_taken_over() -> None:
     run(main)
 
 
-def test_reading_to_the_end_says_that_there_is_nothing_more() -> None:
-    """A new process, everything, and then an empty poll of each partition, empty ones too."""
+def test_reading_to_the_end_finishes_with_an_empty_poll() -> None:
+    """`read_to_end` reads all records as a new process, and then records an empty poll of every partition."""
 
     async def main(scene: ClientsHarness) -> None:
         first, _ = scene.cluster.create("t", partitions=2).partitions
@@ -250,7 +250,7 @@ def test_reading_to_the_end_says_that_there_is_nothing_more() -> None:
 
 
 def test_fetched_batches_are_read_from_the_wanted_offset_on() -> None:
-    """A batch comes whole; control batches are passed over."""
+    """`read_fetched` skips control batches, and the records of the first batch that precede the requested offset."""
     data = (
         batch("v0", "v1")
         + batch("marker", base_offset=2, is_control=True, is_transactional=True)
@@ -277,6 +277,6 @@ def _broken(data: bytes) -> bytes:
     ],
 )
 def test_bytes_that_should_not_have_been_served_are_violations(data: bytes, name: str) -> None:
-    """Damaged, cut, out of place, of an older epoch, not committed yet."""
+    """`read_fetched` raises Violation for corrupt, partial, misordered, older-epoch and uncommitted batches."""
     with pytest.raises(Violation, match=f"client: {name}"):
         read_fetched("t-0", data, offset=5, epoch=3 if name == "fetched epochs" else -1, high_watermark=10)

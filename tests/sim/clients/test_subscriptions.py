@@ -1,21 +1,21 @@
-"""What members of classic groups tell each other, and how they share out."""
+"""Tests of the simulator's classic consumer protocol encoding and of its partition assignors."""
 
 from .subscriptions import (
     Assignment,
     Subscription,
+    assign_cooperatively,
+    assign_round_robin,
     decode_assignment,
     decode_subscription,
     encode_assignment,
     encode_subscription,
-    share_in_turn,
-    share_keeping,
 )
 
 KEYS = [("a", 0), ("a", 1), ("b", 0)]
 
 
 def test_subscriptions_and_assignments_are_kafkas_bytes() -> None:
-    """Of version 2, by the schemas ConsumerProtocolSubscription and ConsumerProtocolAssignment."""
+    """The encodings match version 2 of Kafka's ConsumerProtocolSubscription and ConsumerProtocolAssignment."""
     subscription = Subscription(("a", "b"), (("a", 1),), 7)
     data = encode_subscription(subscription)
     assert data.hex() == "000200000002000161000162ffffffff000000010001610000000100000001" + "00000007"
@@ -30,18 +30,18 @@ def test_subscriptions_and_assignments_are_kafkas_bytes() -> None:
     assert decode_assignment(b"") == Assignment((), {})
 
 
-def test_partitions_are_dealt_in_turn() -> None:
-    assert share_in_turn(["y", "x"], KEYS) == {"x": [("a", 0), ("b", 0)], "y": [("a", 1)]}
+def test_the_eager_assignor_is_round_robin() -> None:
+    assert assign_round_robin(["y", "x"], KEYS) == {"x": [("a", 0), ("b", 0)], "y": [("a", 1)]}
 
 
-def test_what_changes_hands_is_nobodys_in_between() -> None:
-    """First the owner has to hear that it lost it; an old claim is none."""
+def test_a_moving_partition_is_unassigned_until_its_owner_revokes_it() -> None:
+    """The cooperative assignor leaves a moving partition unassigned for one round, and ignores stale claims."""
     claims = {
         "x": Subscription(("a", "b"), tuple(KEYS), 4),
         "y": Subscription(("a", "b"), (("a", 0),), 3),
         "z": Subscription(("a", "b"), (), -1),
     }
-    shares = share_keeping(claims, KEYS)
+    shares = assign_cooperatively(claims, KEYS)
     assert shares == {"x": [("a", 0)], "y": [], "z": []}
     claims["x"] = Subscription(("a", "b"), (("a", 0),), 5)
-    assert share_keeping(claims, KEYS) == {"x": [("a", 0)], "y": [("a", 1)], "z": [("b", 0)]}
+    assert assign_cooperatively(claims, KEYS) == {"x": [("a", 0)], "y": [("a", 1)], "z": [("b", 0)]}

@@ -1,4 +1,4 @@
-"""Whole workloads against the fake cluster, and the plans that they follow."""
+"""Tests of complete client workloads against the fake cluster, and of their random plans."""
 
 import asyncio
 import random
@@ -32,8 +32,8 @@ def work(scene: ClientsHarness, plan: WorkloadPlan) -> Workload:
     return Workload(plan, scene.wire, sorted(scene.cluster.nodes), scene.rng, scene.history.append)
 
 
-def run_drawn(seed: int) -> ClientsHarness:
-    """Leaders move, a node is cut off for a while, another dies."""
+def run_random_workload(seed: int) -> ClientsHarness:
+    """Run a seed's random workload while leaders move, one node is isolated and another is killed."""
 
     async def main(scene: ClientsHarness) -> None:
         workload = work(scene, draw(seed))
@@ -58,8 +58,8 @@ def run_drawn(seed: int) -> ClientsHarness:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_workload_finds_nothing_wrong_with_a_cluster_that_is_sound(seed: int) -> None:
-    """Though its leaders move, its nodes die and are cut off; and everything is judged."""
-    scene = run_drawn(seed)
+    """The checker finds no anomaly in a correct cluster's history, despite leader changes, a crash and an isolation."""
+    scene = run_random_workload(seed)
     verdict = check(scene.history)
     assert verdict.anomalies == ()
     assert scene.errors == []
@@ -67,22 +67,22 @@ def test_a_workload_finds_nothing_wrong_with_a_cluster_that_is_sound(seed: int) 
     assert outcomes.count(Outcome.OK) > len(outcomes) / 3
 
 
-def test_a_seed_repeats_itself() -> None:
-    """The same history, to the last digit of every time."""
-    assert run_drawn(1).history == run_drawn(1).history
+def test_the_same_seed_gives_the_same_history() -> None:
+    """Two workload runs with the same seed produce identical histories, including all timestamps."""
+    assert run_random_workload(1).history == run_random_workload(1).history
 
 
 def test_a_process_of_a_history_does_one_thing_at_a_time() -> None:
-    """Also of clients that have several things under way."""
+    """The operations of one history process never overlap, even for clients with several requests in flight."""
     ends: dict[int, float] = {}
-    for operation in sorted(run_drawn(2).history, key=lambda operation: operation.invoked):
+    for operation in sorted(run_random_workload(2).history, key=lambda operation: operation.invoked):
         assert operation.completed is not None
         assert operation.invoked >= ends.get(operation.process, 0.0)
         ends[operation.process] = operation.completed
 
 
-def test_a_plan_loses_single_operations() -> None:
-    """What is left keeps its order."""
+def test_removing_operations_keeps_the_order() -> None:
+    """A workload plan is sorted by time and has unique values, and `without` keeps the remaining order."""
     plan = draw(1)
     assert plan.without({0, len(plan.ops) - 1}).ops == plan.ops[1:-1]
     assert [op.at for op in plan.ops] == sorted(op.at for op in plan.ops)
@@ -90,8 +90,8 @@ def test_a_plan_loses_single_operations() -> None:
     assert len(set(values)) == len(values)
 
 
-def test_drawn_plans_use_everything() -> None:
-    """All kinds of clients and operations, over some seeds, at about the rate that was asked for."""
+def test_random_plans_cover_all_client_kinds_and_actions() -> None:
+    """Across 40 seeds, workload plans cover every client kind and basic action, at about the requested rate."""
     plans = [draw(seed) for seed in range(40)]
     assert {client.kind for plan in plans for client in plan.clients} == {"idempotent", "plain", "leader", "reader", "admin"}
     actions = {"send", "poll", "restart-reader", "create-topic", "delete-topic", "create-partitions"}
@@ -99,8 +99,8 @@ def test_drawn_plans_use_everything() -> None:
     assert all(30 * (LASTS_S - 1) <= len(plan.ops) <= 30 * LASTS_S + 120 for plan in plans)
 
 
-def test_what_is_sent_to_a_topic_that_is_deleted_is_no_promise() -> None:
-    """Unless the deletion is left out of the plan."""
+def test_a_send_to_a_topic_that_the_plan_deletes_is_recorded_as_unknown() -> None:
+    """A send is recorded as unknown if the plan deletes its topic, and as ok once that deletion is removed."""
     send = Op(0.5, 0, "send", "t", 0, value="v0")
     delete = Op(1.0, 2, "delete-topic", "t")
 
@@ -120,7 +120,7 @@ def test_what_is_sent_to_a_topic_that_is_deleted_is_no_promise() -> None:
 
 
 def test_an_acknowledged_record_that_is_gone_is_found() -> None:
-    """The last reading goes to the end and has not seen it."""
+    """The checker reports an acknowledged record as unseen if the final read reaches the log end without it."""
 
     async def main(scene: ClientsHarness) -> None:
         clients = (ClientPlan("plain"), *CLIENTS[1:])
@@ -135,7 +135,7 @@ def test_an_acknowledged_record_that_is_gone_is_found() -> None:
 
 
 def test_a_hang_names_the_reader_that_does_not_come_to_the_end() -> None:
-    """A partition stays without a leader."""
+    """If a partition stays leaderless, `finish` raises a Hang that names the stuck reader and the partition."""
 
     async def main(scene: ClientsHarness) -> None:
         workload = work(scene, plan_of(Op(0.5, 1, "poll")))
@@ -148,7 +148,7 @@ def test_a_hang_names_the_reader_that_does_not_come_to_the_end() -> None:
 
 
 def test_a_hang_names_the_topic_that_nobody_creates() -> None:
-    """With the last answer."""
+    """If a topic cannot be created, `finish` raises a Hang that names the topic and the last error."""
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.admin_errors = [(ErrorCode.request_timed_out, False)] * 10_000
@@ -161,7 +161,7 @@ def test_a_hang_names_the_topic_that_nobody_creates() -> None:
 
 
 def test_pending_operations_are_named() -> None:
-    """A send that waits for a leader, a poll, a creation."""
+    """`pending` lists an unfinished topic creation, a send that waits for a leader, and a running poll."""
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.admin_errors = [(ErrorCode.none, True)] + [(ErrorCode.not_controller, False)] * 1000
@@ -180,8 +180,8 @@ def test_pending_operations_are_named() -> None:
     run(main)
 
 
-def test_an_admin_asks_again_until_the_answer_is_clear() -> None:
-    """Done, though the answer was lost, counts as done; what it cannot get done it gives up, with the reason."""
+def test_the_admin_retries_until_success_or_its_deadline() -> None:
+    """The admin client treats a timed-out but applied request as done, and gives up on a lasting error with its code."""
 
     async def main(scene: ClientsHarness) -> None:
         admin = Admin(scene.client())
@@ -200,7 +200,7 @@ def test_an_admin_asks_again_until_the_answer_is_clear() -> None:
 
 
 def test_a_late_poll_is_left_out() -> None:
-    """A reader that was held up for long does not poll for all that time afterwards."""
+    """A reader that falls behind its plan skips the overdue polls instead of performing them all."""
 
     async def main(scene: ClientsHarness) -> None:
         ops = [Op(0.5 + number / 1000, 1, "poll") for number in range(100)]

@@ -1,4 +1,4 @@
-"""Tiers the topics of another workload, and adds one whose tiering is paused and switched off and on."""
+"""A plan extension that enables tiered storage for a workload, and adds a topic whose tiering is toggled."""
 
 import random
 from dataclasses import replace
@@ -18,7 +18,7 @@ CHANGES = (
 
 
 def draw_tiering_settings(rng: random.Random) -> dict[str, int | str]:
-    """Objects are smaller or larger than segments, and the cache often has room for only a few."""
+    """Choose random tiered storage settings, with objects smaller or larger than segments and often a tiny cache."""
     own = random.Random(repr(rng.getstate()))  # the other choices of a seed do not depend on these
     return {
         "remote_merge_objects": own.choice((2, 3, 6)),
@@ -37,7 +37,9 @@ def draw_tiering_settings(rng: random.Random) -> dict[str, int | str]:
 
 def with_tiering(rng: random.Random, plan: WorkloadPlan, *, nodes: int, lasts_s: float) -> WorkloadPlan:
     plan = replace(
-        plan, topics=tuple(_tiered(rng, one) for one in plan.topics), later=tuple(_tiered(rng, one) for one in plan.later)
+        plan,
+        topics=tuple(_tiered(rng, planned) for planned in plan.topics),
+        later=tuple(_tiered(rng, planned) for planned in plan.later),
     )
     if plan.is_about_events:
         return plan

@@ -1,4 +1,4 @@
-"""What transactional producers do in one run, as plain data."""
+"""The plan of the transaction workload, as plain data."""
 
 import random
 from dataclasses import dataclass, replace
@@ -11,8 +11,10 @@ SENDS_PER_S, TRANSACTIONS_PER_S = 8, 4
 
 @dataclass(frozen=True, slots=True)
 class WriterPlan:
-    """One transactional id. `version`: of transactions, 1 or 2 (KIP-890). One that moves reads `in` for its group, writes what it
-    makes of each record to its own partition of `out`, and commits how far it has come in the same transaction.
+    """The settings of one simulated transactional producer, whose `name` is its transactional id.
+
+    `version` is the transaction version, 1 or 2 (KIP-890). With `moves`, the producer is a "mover": it reads the topic `in`,
+    writes a result for each record to its own partition of `out`, and commits its offsets in the same transaction.
     """
 
     name: str
@@ -23,9 +25,10 @@ class WriterPlan:
 
 @dataclass(frozen=True, slots=True)
 class TransactionOp:
-    """At `at` seconds writer number `writer` does one transaction, and `ends` it: commit, abort, or leave (it crashes, and what
-    comes next does another instance). `usurps`: another instance of the same id does it, beside the one that there is. `more`: so
-    many follow it at once, each as soon as the one before has its answer.
+    """One transaction of writer number `writer`, scheduled `at` seconds after the start.
+
+    `ends` is commit, abort, or leave, which simulates a crash with the transaction open. With `usurps`, a second instance with
+    the same transactional id runs the transaction concurrently. `more` further transactions follow without a pause.
     """
 
     at: float
@@ -46,12 +49,12 @@ class TransactionsPlan:
     ops: tuple[TransactionOp, ...]  # by time
 
     def without(self, numbers: set[int]) -> "TransactionsPlan":
-        """Without the operations of these numbers."""
+        """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 
 def draw_transactions(rng: random.Random, lasts_s: float) -> TransactionsPlan:
-    """One mover at least, and others that only write."""
+    """Generate a random plan for two to four transactional producers, at least one of which also consumes."""
     writers = tuple(_draw_writer(rng, number) for number in range(rng.randint(2, 4)))
     inputs, outputs = rng.randint(1, 2), len(writers) + rng.randint(0, 2)
     ops = [_draw_op(rng, number, writers, inputs, outputs, lasts_s) for number in range(int(lasts_s * TRANSACTIONS_PER_S))]
@@ -59,7 +62,10 @@ def draw_transactions(rng: random.Random, lasts_s: float) -> TransactionsPlan:
 
 
 def draw_more(rng: random.Random, plan: TransactionsPlan) -> TransactionsPlan:
-    """Let some transactions be followed at once by others: with version 2 before the markers of the last one are everywhere."""
+    """Return the plan with some transactions followed immediately by further ones.
+
+    With transaction version 2, those begin before all markers of the previous transaction are written.
+    """
     ops = tuple(replace(op, more=rng.choice((0, 0, 0, 0, 0, 1, 3))) for op in plan.ops)
     return replace(plan, ops=ops)
 
@@ -88,7 +94,7 @@ def _draw_op(
 
 
 def draw_transaction_settings(rng: random.Random) -> dict[str, int]:
-    """Few partitions, so that transactions share their fate."""
+    """Choose random node settings with few coordinator partitions, so that transactions share a coordinator."""
     return {
         "transaction_state_log_num_partitions": rng.choice((1, 2, 4)),
         "offsets_topic_num_partitions": rng.choice((1, 2)),
@@ -97,7 +103,7 @@ def draw_transaction_settings(rng: random.Random) -> dict[str, int]:
 
 
 def draw_input(rng: random.Random, nodes: int, plan: TransactionsPlan, lasts_s: float) -> WorkloadPlan:
-    """What movers read: records of an idempotent producer. Whoever reads, reads what is committed."""
+    """Generate the workload that fills the input topic with an idempotent producer, and reads with read-committed."""
     replicas = min(nodes, 3)
     topics = (TopicPlan(INPUT, plan.input_partitions, replicas), TopicPlan(OUTPUT, plan.output_partitions, replicas))
     clients = (

@@ -1,4 +1,4 @@
-"""All transactional producers of a run, and what must have become of their transactions.
+"""The simulator's transaction workload, which runs transactional producers and checks exactly-once processing.
 
     transactions = TransactionWorkload(plan, wire, node_ids, rng, record, note)
     await transactions.run()              faults go on meanwhile
@@ -26,7 +26,7 @@ from .coordinator import Coordinator, Unanswered
 from .fetched import read_fetched
 from .processes import Processes
 from .transaction_plan import INPUT, OUTPUT, TransactionOp, TransactionsPlan, WriterPlan
-from .transactor import Over, Seats, Transactor
+from .transactor import TransactionalIdUsers, TransactionFailed, Transactor
 from .workload import Hang, _all_of
 
 PROCESSES_FROM = 2_000_000  # numbers of the history that the other workloads will not come to
@@ -39,8 +39,8 @@ LOOK_EVERY_S = 0.1
 Key = tuple[str, int]
 
 
-class Tried(NamedTuple):
-    """One transaction: what it wrote, by partition, and what its writer knows of its end."""
+class TransactionAttempt(NamedTuple):
+    """One attempted transaction: its writer, the values that it wrote, and the outcome that the writer saw."""
 
     name: str
     values: tuple[str, ...]
@@ -48,7 +48,10 @@ class Tried(NamedTuple):
 
 
 class TransactionWorkload:
-    """Used once. Ends all that it has begun in `finish`, or in `close`."""
+    """A single-use workload that runs the planned transactions, and then checks their atomicity.
+
+    `finish` or `close` closes all its clients.
+    """
 
     def __init__(
         self,
@@ -69,18 +72,18 @@ class TransactionWorkload:
         self._loop = asyncio.get_running_loop()
         self._begun_at = self._loop.time()
         self._clients: list[Client] = []
-        self._tried: list[Tried] = []
+        self._tried: list[TransactionAttempt] = []
         self._attempts = 0
         self._doing: dict[str, None] = {}
         self._places: dict[Transactor, dict[Key, int]] = {}  # that a mover's last transaction has committed
-        self._seats = Seats()
+        self._seats = TransactionalIdUsers()
         self._writers = [self._instance(writer) for writer in plan.writers]
         self._reader = self._client("looks at transactions")
 
     # --- running
 
     async def run(self) -> None:
-        """Every operation at its time; one writer does one after the other, usurpers come beside it."""
+        """Run each planned transaction at its time, sequentially per writer, with rival instances running concurrently."""
         self._begun_at = self._loop.time()
         await _all_of([self._drive(number) for number in range(len(self.plan.writers))])
 
@@ -126,9 +129,9 @@ class TransactionWorkload:
         await self._try(writer, {}, writes, {}, op.ends)
 
     async def _move(self, number: int, writer: Transactor, partitions: Sequence[int], ends: str, *, at_once: bool = False) -> int:
-        """Read on where the group is, write what is made of it, and commit both. How many records.
+        """Copy new input records to the output and commit the offsets in one transaction, and return the record count.
 
-        `at_once`: where the writer's last transaction was committed it knows that place, and commits it again if nothing is new.
+        With `at_once`, reuse the offsets of the writer's last committed transaction, and commit them again if no record is new.
         """
         group = f"group of {writer.name}"
         known = self._places.pop(writer, None)
@@ -161,16 +164,16 @@ class TransactionWorkload:
         offsets: dict[Key, int],
         ends: str,
     ) -> Outcome:
-        """One transaction; one operation of the history."""
+        """Run one transaction, record it as one operation in the history, and return its outcome."""
         invoked = self._loop.time()
         sent = {(key, value): None for key, values in writes.items() for value in values}
-        found: dict[tuple[Key, str], int | None] = dict(sent)
-        outcome = await self._carry_out(writer, writes, offsets, ends, found)
+        written_offsets: dict[tuple[Key, str], int | None] = dict(sent)
+        outcome = await self._carry_out(writer, writes, offsets, ends, written_offsets)
         steps: list[Send | Poll] = [Poll(f"{topic}-{number}", records) for (topic, number), records in polled.items()]
-        steps += [Send(f"{topic}-{number}", value, offset) for ((topic, number), value), offset in found.items()]
+        steps += [Send(f"{topic}-{number}", value, offset) for ((topic, number), value), offset in written_offsets.items()]
         completed = None if outcome is Outcome.UNKNOWN else self._loop.time()
         self._record(Operation(self._processes.new(), "txn", invoked, completed, outcome, tuple(steps)))
-        self._tried.append(Tried(writer.name, tuple(value for _, value in sent), outcome))
+        self._tried.append(TransactionAttempt(writer.name, tuple(value for _, value in sent), outcome))
         return outcome
 
     async def _carry_out(
@@ -190,7 +193,7 @@ class TransactionWorkload:
                 found |= {(key, value): offset for value, offset in zip(values, offsets_written, strict=True)}
             if offsets:
                 await writer.commit_offsets(f"group of {writer.name}", offsets)
-        except Over:
+        except TransactionFailed:
             await self._give_up(writer)
             return Outcome.FAIL
         if ends == "leave":
@@ -202,7 +205,7 @@ class TransactionWorkload:
         return outcome
 
     async def _give_up(self, writer: Transactor) -> None:
-        """Abort, or leave it to whoever comes next, or to time."""
+        """Abandon the writer's transaction, randomly either aborting it or leaving it to be fenced or to time out."""
         if self._rng.random() < 0.5:
             await writer.end(commit=False)
         writer.forget()
@@ -210,8 +213,8 @@ class TransactionWorkload:
     # --- reading
 
     async def _committed(self, group: str, keys: Sequence[Key]) -> dict[Key, int]:
-        """What the group has committed, once no transaction is about to change it."""
-        way = Coordinator(self._reader, group)
+        """Return the group's committed offsets, waiting until no pending transaction can change them."""
+        coordinator = Coordinator(self._reader, group)
         body = {
             "groups": [
                 {
@@ -225,38 +228,40 @@ class TransactionWorkload:
         }
         while True:
             try:
-                answer = await way.ask(OFFSET_FETCH, body, code_of=lambda answer: int(answer.groups[0].error_code))
+                answer = await coordinator.ask(OFFSET_FETCH, body, code_of=lambda answer: int(answer.groups[0].error_code))
             except Unanswered:
                 await asyncio.sleep(LOOK_EVERY_S)
                 continue
-            ones = [one for topic in answer.body.groups[0].topics for one in topic.partitions]
-            if answer.code == ErrorCode.none and all(one.error_code == ErrorCode.none for one in ones):
-                return {(INPUT, one.partition_index): one.committed_offset for one in ones}
-            codes = {answer.code, *(one.error_code for one in ones)} - {ErrorCode.none, ErrorCode.unstable_offset_commit}
+            results = [result for topic in answer.body.groups[0].topics for result in topic.partitions]
+            if answer.code == ErrorCode.none and all(result.error_code == ErrorCode.none for result in results):
+                return {(INPUT, result.partition_index): result.committed_offset for result in results}
+            codes = {answer.code, *(result.error_code for result in results)} - {ErrorCode.none, ErrorCode.unstable_offset_commit}
             if codes:
                 raise Violation("client: group", f"{group}: OffsetFetch is answered with errors {sorted(codes)}")
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def _fetch(self, key: Key, offset: int) -> tuple[list[tuple[int, str]], int]:
-        """Committed records from `offset` on, as many as come at once, and where to read on."""
+        """Fetch committed records from `offset` on, retrying on errors, and return them with the next offset."""
         while True:
             leader = self._reader.leader(*key)
             if leader is not None:
                 try:
-                    one = await self._fetch_from(leader.node_id, key, offset)
+                    response = await self._fetch_from(leader.node_id, key, offset)
                 except ConnectionError:
-                    one = None
-                if one is not None and one.error_code == ErrorCode.none:
-                    aborted = [(entry.producer_id, entry.first_offset) for entry in one.aborted_transactions]
+                    response = None
+                if response is not None and response.error_code == ErrorCode.none:
+                    aborted = [(entry.producer_id, entry.first_offset) for entry in response.aborted_transactions]
                     fetched = read_fetched(
                         f"{key[0]}-{key[1]}",
-                        one.records or b"",
+                        response.records or b"",
                         offset=offset,
                         epoch=-1,
-                        high_watermark=one.last_stable_offset,
+                        high_watermark=response.last_stable_offset,
                         aborted=aborted,
                     )
-                    if one.records or offset >= one.last_stable_offset:  # otherwise they are on their way from the object store
+                    if (
+                        response.records or offset >= response.last_stable_offset
+                    ):  # otherwise they are on their way from the object store
                         return fetched.records, fetched.next_offset
                 self._reader.refresh()
             await asyncio.sleep(LOOK_EVERY_S)
@@ -285,7 +290,10 @@ class TransactionWorkload:
     # --- the end
 
     async def finish(self, timeout_s: float) -> None:
-        """Raises Hang, and Violation for what does not fit together."""
+        """End all transactions, check atomicity and exactly-once processing, and close the clients.
+
+        Raise Hang on a timeout, and Violation if a check fails.
+        """
         try:
             async with asyncio.timeout(timeout_s):
                 await self._judge(await self._end_for_good())
@@ -299,7 +307,10 @@ class TransactionWorkload:
             await client.close()
 
     async def _end_for_good(self) -> list[int | None]:
-        """The ends of `in` up to which everything was moved. A batch whose producer has given up may still come late."""
+        """Process all input and end all transactions, and return the final end offsets of the input topic.
+
+        Repeat until those offsets are stable, because a batch that its producer gave up may still arrive.
+        """
         while True:
             ends = await self._input_ends()
             await self._end_all()
@@ -311,7 +322,7 @@ class TransactionWorkload:
         return [await self._find_end((INPUT, number), UNCOMMITTED) for number in range(self.plan.input_partitions)]
 
     async def _end_all(self) -> None:
-        """Movers move what is left; of the others some leave what they have open to time."""
+        """Process the remaining input, and fence the open transactions that would take too long to time out."""
         for number, plan in enumerate(self.plan.writers):
             self._doing = {f"{plan.name} comes to its end": None}
             if plan.moves:
@@ -344,40 +355,40 @@ class TransactionWorkload:
             answer = await (await self._reader.reach(leader.node_id)).ask(LIST_OFFSETS, body)
         except ConnectionError:
             return None
-        found = answer.topics[0].partitions[0]
-        if found.error_code != ErrorCode.none:
+        result = answer.topics[0].partitions[0]
+        if result.error_code != ErrorCode.none:
             self._reader.refresh()
             return None
-        return int(found.offset)
+        return int(result.offset)
 
     async def _judge(self, input_ends: list[int | None]) -> None:
         seen = Counter(
             [value for number in range(self.plan.output_partitions) for value in await self._read_all((OUTPUT, number))]
         )
         for tried in self._tried:
-            there = [value for value in tried.values if seen[value]]
-            if there and len(there) < len(tried.values):
-                raise Violation("torn-transaction", f"{tried.name}: of {tried.values} only {there} can be read")
-            if there and tried.outcome is Outcome.FAIL:
-                raise Violation("aborted-read", f"{tried.name}: {there} can be read, and were never committed")
-            if tried.values and not there and tried.outcome is Outcome.OK:
+            visible = [value for value in tried.values if seen[value]]
+            if visible and len(visible) < len(tried.values):
+                raise Violation("torn-transaction", f"{tried.name}: of {tried.values} only {visible} can be read")
+            if visible and tried.outcome is Outcome.FAIL:
+                raise Violation("aborted-read", f"{tried.name}: {visible} can be read, and were never committed")
+            if tried.values and not visible and tried.outcome is Outcome.OK:
                 raise Violation("lost-transaction", f"{tried.name}: {tried.values} were committed, and cannot be read")
-        made = [Counter(_origins(seen, plan)) for plan in self.plan.writers if plan.moves]
-        given = Counter([value for number, end in enumerate(input_ends) for value in await self._read_all((INPUT, number), end)])
-        for plan, counts in zip([plan for plan in self.plan.writers if plan.moves], made, strict=True):
-            if counts != given:
+        processed = [Counter(_origins(seen, plan)) for plan in self.plan.writers if plan.moves]
+        inputs = Counter([value for number, end in enumerate(input_ends) for value in await self._read_all((INPUT, number), end)])
+        for plan, counts in zip([plan for plan in self.plan.writers if plan.moves], processed, strict=True):
+            if counts != inputs:
                 raise Violation(
                     "exactly-once",
-                    f"{plan.name}: lost {sorted((given - counts).elements())}, twice {sorted((counts - given).elements())}",
+                    f"{plan.name}: lost {sorted((inputs - counts).elements())}, twice {sorted((counts - inputs).elements())}",
                 )
         ended = Counter(tried.outcome.value for tried in self._tried)
-        self._note(f"of {len(self._tried)} transactions {dict(ended)}, {given.total()} records moved")
+        self._note(f"of {len(self._tried)} transactions {dict(ended)}, {inputs.total()} records moved")
 
     async def _read_topic(self, topic: str, partitions: int) -> Counter[str]:
         return Counter([value for number in range(partitions) for value in await self._read_all((topic, number))])
 
     async def _read_all(self, key: Key, end: int | None = None) -> list[str]:
-        """Of a partition, as who reads what is committed sees it; up to its present end, or to the one that is given."""
+        """Return the committed values of a partition up to `end`, or by default up to its last stable offset."""
         values: list[str] = []
         offset = 0
         if end is None:
@@ -404,7 +415,7 @@ class TransactionWorkload:
 
 
 def _origins(seen: Counter[str], plan: WriterPlan) -> dict[str, int]:
-    """Of which records of `in` something was made by this writer, and how often."""
+    """Count, for each input record, how many output records the given writer produced from it."""
     origins: Counter[str] = Counter()
     for value, count in seen.items():
         origin, _, attempt = value.partition(MADE_OF)

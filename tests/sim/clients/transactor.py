@@ -1,4 +1,4 @@
-"""One instance of a transactional producer, as Java's or librdkafka's: it retries what can be retried, and knows when it is over.
+"""A simulated transactional producer modelled on Java's and librdkafka's, with their retries and fatal errors.
 
     begin -> write, commit_offsets, in any order -> end: committed, aborted, or unknown
 
@@ -48,13 +48,14 @@ OVER = {  # this instance, or this transaction, cannot go on
 FENCED = {ErrorCode.producer_fenced, ErrorCode.invalid_producer_epoch, ErrorCode.invalid_producer_id_mapping}
 
 
-class Over(Exception):
-    """The transaction cannot commit any more."""
+class TransactionFailed(Exception):
+    """Raised when the current transaction can no longer be committed."""
 
 
-class Seats:
-    """Who has asked to work with a transactional id: without another who did, or a transaction that took too long, nobody may be
-    told that it is shut out.
+class TransactionalIdUsers:
+    """A registry of the producer instances that have used each transactional id, for detecting unjustified fencing.
+
+    A producer may be fenced only if another instance has used its id, or if its transaction has timed out.
     """
 
     def __init__(self) -> None:
@@ -68,9 +69,12 @@ class Seats:
 
 
 class Transactor:
-    """Owned by a workload; `close` its client."""
+    """One instance of a simulated transactional producer.
 
-    def __init__(self, client: Client, name: str, version: int, timeout_ms: int, seats: Seats) -> None:
+    The workload that owns it must close its client.
+    """
+
+    def __init__(self, client: Client, name: str, version: int, timeout_ms: int, seats: TransactionalIdUsers) -> None:
         self.client = client
         self.name = name
         self.version = version
@@ -89,7 +93,7 @@ class Transactor:
         self._has_late_requests = False  # an InitProducerId without an answer may still be carried out
 
     async def begin(self) -> None:
-        """A transaction. Without a producer id, or after a failure, with the next epoch."""
+        """Begin a transaction, first obtaining a producer id and a new epoch if the producer is new or has failed."""
         while self._producer is None:
             await self._init()
         self._added.clear()
@@ -123,7 +127,7 @@ class Transactor:
     # --- writing
 
     async def write(self, topic: str, partition: int, values: tuple[str, ...]) -> list[int]:
-        """In several batches, without waiting for answers in between. The offsets of the values. Raises Over."""
+        """Write the values in up to five pipelined batches and return their offsets, or raise TransactionFailed."""
         place = (topic, partition)
         if self.version == 1 and place not in self._added:
             await self._add(place)
@@ -135,14 +139,14 @@ class Transactor:
             for code, offset in await self._produce(topic, partition, left):
                 if code != ErrorCode.none:
                     self._check_sequence(code, place, first + len(offsets))
-                    await self._go_on(code, "Produce")
+                    await self._back_off_or_raise(code, "Produce")
                     break
                 offsets += range(offset, offset + min(size, len(values) - len(offsets)))
         self._sequences[place] = first + len(values)
         return offsets
 
     def _check_sequence(self, code: int, place: tuple[str, int], sequence: int) -> None:
-        """Raises Violation for a gap where everything before was acknowledged: clients take it for a lost record."""
+        """Raise Violation for a sequence error after only acknowledged batches, which real clients treat as data loss."""
         if code == ErrorCode.out_of_order_sequence_number and sequence and sequence != self._reused.get(place):
             raise Violation(
                 "client: sequence", f"{self.name}: {place} refused sequence {sequence}, and acknowledged all before it"
@@ -165,7 +169,7 @@ class Transactor:
         return None
 
     async def _produce(self, topic: str, partition: int, batches: Sequence[bytes]) -> list[tuple[int, int]]:
-        """One after the other. Error codes and offsets, in order."""
+        """Send the batches to the leader as pipelined requests, and return the error code and base offset of each."""
         leader = self.client.leader(topic, partition)
         if leader is None:
             return [(ErrorCode.leader_not_available, -1)]
@@ -192,14 +196,14 @@ class Transactor:
     # --- offsets
 
     async def commit_offsets(self, group: str, offsets: Mapping[tuple[str, int], int]) -> None:
-        """Raises Over."""
+        """Add the group's offsets to the current transaction, or raise TransactionFailed."""
         if self.version == 1 and not self._has_offsets:
             await self._until_done(ADD_OFFSETS_TO_TXN, self._identity() | {"group_id": group})
             self._has_offsets = True
         topics: dict[str, list[dict[str, Any]]] = {}
         for (topic, partition), offset in offsets.items():
-            one = {"partition_index": partition, "committed_offset": offset, "committed_leader_epoch": -1}
-            topics.setdefault(topic, []).append(one | {"committed_metadata": ""})
+            entry = {"partition_index": partition, "committed_offset": offset, "committed_leader_epoch": -1}
+            topics.setdefault(topic, []).append(entry | {"committed_metadata": ""})
         body = self._identity() | {
             "group_id": group,
             "generation_id": -1,
@@ -213,7 +217,7 @@ class Transactor:
     # --- ending
 
     async def end(self, *, commit: bool) -> Outcome:
-        """OK if the transaction ended so, FAIL if it certainly did not, UNKNOWN if nobody can tell (only of a commit)."""
+        """Commit or abort the transaction, and return OK if that succeeded, FAIL if it did not, or UNKNOWN if unclear."""
         is_doubtful = False
         while True:
             body = self._identity() | {"committed": commit}
@@ -246,7 +250,7 @@ class Transactor:
             self._sequences |= self._reused
 
     def forget(self) -> None:
-        """This instance is over; what comes next begins with another epoch."""
+        """Drop the producer id and epoch, so that the next transaction starts with InitProducerId."""
         self._producer = None
 
     # --- inside
@@ -265,29 +269,29 @@ class Transactor:
     ) -> None:
         while True:
             try:
-                asked = (way or self._coordinator).ask(
+                request = (way or self._coordinator).ask(
                     api_key, body, code_of=code_of, version=self._versions[api_key], extra_s=4.0
                 )
-                code = (await asked).code
+                code = (await request).code
             except Unanswered:
                 code = ErrorCode.network_exception
             if code == ErrorCode.none:
                 return
-            await self._go_on(code, f"API {api_key}")
+            await self._back_off_or_raise(code, f"API {api_key}")
 
-    async def _go_on(self, code: int, what: str) -> None:
-        """Pause before another try. Raises Over if there is none."""
+    async def _back_off_or_raise(self, code: int, what: str) -> None:
+        """Back off before retrying after an error, or raise TransactionFailed if it is fatal or the deadline has passed."""
         if self.version == 2 and code == ErrorCode.invalid_txn_state:  # each transaction has an epoch, which tells what is late
             raise Violation("client: transaction", f"{self.name}: {what} of a new transaction is answered with INVALID_TXN_STATE")
         self._check_fenced(code, what)
-        if code in OVER or (self.client.now() > self._deadline and _may_pass(code)):
-            raise Over(f"{what}: {ErrorCode(code).name}")
-        if not _may_pass(code):
+        if code in OVER or (self.client.now() > self._deadline and _is_transient(code)):
+            raise TransactionFailed(f"{what}: {ErrorCode(code).name}")
+        if not _is_transient(code):
             raise Violation("client: transaction", f"{self.name}: {what} is answered with error {code}")
         await self._pause()
 
     def _check_fenced(self, code: int, what: str) -> None:
-        """Raises Violation where nobody and nothing can have shut this producer out."""
+        """Raise Violation if the producer was fenced without a rival instance, a late request or a possible timeout."""
         may_be_timed_out = self.client.now() - self._begun_at > 0.9 * self._timeout_ms / 1000 - CLOCKS_APART_S
         if code in FENCED and self._seats.is_alone(self) and not self._has_late_requests and not may_be_timed_out:
             raise Violation("client: transaction", f"{self.name}: {what} is answered with {ErrorCode(code).name} for no reason")
@@ -305,16 +309,20 @@ def _produced(answer: Struct | BaseException) -> tuple[int, int]:
     return partition.error_code, partition.base_offset
 
 
-def _may_pass(code: int) -> bool:
+def _is_transient(code: int) -> bool:
     return code == ErrorCode.concurrent_transactions or is_retriable(code)
 
 
 def _worst_added(answer: Struct) -> int:
-    codes = [one.partition_error_code for topic in answer.results_by_topic_v3_and_below for one in topic.results_by_partition]
+    codes = [
+        partition.partition_error_code
+        for topic in answer.results_by_topic_v3_and_below
+        for partition in topic.results_by_partition
+    ]
     worst: int = max(codes)
     return worst
 
 
 def _worst_committed(answer: Struct) -> int:
-    worst: int = max(one.error_code for topic in answer.topics for one in topic.partitions)
+    worst: int = max(partition.error_code for topic in answer.topics for partition in topic.partitions)
     return worst

@@ -1,4 +1,4 @@
-"""All clients of a run: they do what the plan says when it says so, then finish what is pending, then read everything once more.
+"""The simulator's basic workload, which runs the planned producers, readers and admins, and finally reads everything.
 
     workload = Workload(plan, wire, node_ids, rng, record)
     await workload.run()              faults go on meanwhile
@@ -29,11 +29,14 @@ OVERDUE_S = 1.0  # a poll that is so late is left out, as an application would p
 
 
 class Hang(Exception):
-    """Something was not answered in time though nothing was in its way; the message names it."""
+    """Raised when an operation does not finish in time although no fault prevents it; the message names it."""
 
 
 class Workload:
-    """Used once. Ends all that it has begun in `finish`, or in `close`."""
+    """A single-use workload that runs the producers, readers and admin clients of a plan.
+
+    `finish` or `close` closes all its clients.
+    """
 
     def __init__(
         self,
@@ -46,8 +49,10 @@ class Workload:
         record_deletion: Callable[[str, int, int], None] = lambda topic, partition, low_watermark: None,
         on_given_up: GivenUp = lambda topic, partition, producer_id, sequences: None,
     ) -> None:
-        """`record_events`: told instead of `record` what became of events that are sent again and again. `record_deletion`: told
-        the topic, the partition and the low watermark of a deletion that was answered. `on_given_up`: as of a `Producer`.
+        """Create the plan's clients, which pass their finished operations to `record`.
+
+        If the plan sends duplicate events, `record_events` receives the sends instead. `record_deletion` receives the topic,
+        partition and low watermark of each confirmed deletion. `on_given_up` is passed to each `Producer`.
         """
         self.plan = plan
         self._record_sends = record if record_events is None or not plan.is_about_events else record_events
@@ -78,18 +83,18 @@ class Workload:
     # --- running
 
     async def run(self) -> None:
-        """Create the topics and do every operation at its time; sends may still be under way at the end."""
+        """Create the topics and start each planned operation at its time, without waiting for sends to finish."""
         self._begun_at = self._loop.time()
         work = [self._create(self._creator, topic) for topic in self.plan.topics]
         work += [self._drive(number) for number in range(len(self._clients))]
         await _all_of(work)
 
     async def flush(self) -> None:
-        """Wait until everything is sent, or given up."""
+        """Wait until every producer's batches are acknowledged or given up."""
         await _all_of([client.flush() for client in self._clients if isinstance(client, Producer)])
 
     async def finish(self, timeout_s: float) -> None:
-        """Wait for all that is pending, then let every reader start over and read to the end. Raises Hang."""
+        """Wait for pending sends, let every reader reread its topics to the end, and raise Hang on a timeout."""
         try:
             async with asyncio.timeout(timeout_s):
                 await self.flush()
@@ -102,7 +107,7 @@ class Workload:
             await self.close()
 
     async def close(self) -> None:
-        """End everything at once."""
+        """Close all clients without waiting for their pending operations."""
         for client in (*self._clients, self._creator, *self._auditors):
             await client.close()
 
@@ -138,7 +143,7 @@ class Workload:
             self._client(name),
             plan.topics,
             self._processes,
-            # Who reads compacted topics misses records, and rightly: the history, by which that is judged, tells of the others.
+            # A reader of compacted or deduplicated topics rightly misses records, so its polls stay out of the history.
             self._forget if self.plan.is_about_events or any(map(self.plan.is_compacted, plan.topics)) else self._record,
             reset=LATEST if plan.reset == "latest" else EARLIEST,
             max_wait_s=plan.max_wait_s,
@@ -147,12 +152,12 @@ class Workload:
         )
 
     def _forget(self, operation: Operation) -> None:
-        """It is not part of the history."""
+        """Discard an operation instead of recording it in the history."""
 
     # --- operations
 
     async def _drive(self, number: int) -> None:
-        """All that one client does."""
+        """Perform the planned operations of client `number`, each at its time."""
         client = self._clients[number]
         for op in [op for op in self.plan.ops if op.client == number]:
             late_s = self._loop.time() - self._begun_at - op.at
@@ -212,7 +217,7 @@ class Workload:
     # --- the end
 
     def pending(self) -> str:
-        """What is under way and not answered yet, in words."""
+        """Return a description of all operations that are still waiting for a response."""
         sends = [client.pending() for client in self._clients if isinstance(client, Producer)]
         return "; ".join([*self._pending.values(), *filter(None, sends), *(reader.describe() for reader in self._finishing)])
 
@@ -224,7 +229,7 @@ class Workload:
             raise Hang(f"topics could not be created: {', '.join(missing)}")
 
     async def _read_to_end(self, reader: Reader) -> None:
-        """Of topics whose records must stay, or the last of each key."""
+        """Let the reader read to the end of each of its topics that retains all records or is compacted."""
         counts = {
             topic: count
             for topic, count in self._partitions.items()
@@ -242,8 +247,8 @@ def _values(op: Op) -> tuple[str, ...]:
 
 
 async def _all_of(work: Sequence[Coroutine[Any, Any, None]]) -> None:
-    """To their ends; the first that fails ends the others."""
-    tasks = [asyncio.get_running_loop().create_task(one) for one in work]
+    """Run the coroutines concurrently until all finish, and cancel the rest if one fails."""
+    tasks = [asyncio.get_running_loop().create_task(coroutine) for coroutine in work]
     try:
         await asyncio.gather(*tasks)
     finally:

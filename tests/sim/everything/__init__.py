@@ -1,1 +1,1 @@
-"""The workload `everything`: each topic draws its own features, and a run can end with a disaster recovery drill."""
+"""The workload `everything`, in which topics combine random features and a run can end with a recovery drill."""

@@ -1,4 +1,4 @@
-"""A consumer of committed records that reads every partition from its start, and passes all to the ledger."""
+"""A read-committed consumer that reads every partition from its start, and reports each record to the ledger."""
 
 import asyncio
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ PAUSE_S = 0.25
 
 
 class Auditor:
-    """It reads until its client is closed."""
+    """A consumer that reports the committed records of the given partitions to the ledger until its client closes."""
 
     def __init__(self, client: Client, ledger: Ledger, places: list[NamedPartition]) -> None:
         self.client, self._ledger = client, ledger
@@ -48,7 +48,7 @@ class Auditor:
                 ledger.on_start(place, start)
                 offset = max(offset, start)
                 continue
-            aborted = [(one.producer_id, one.first_offset) for one in answer.aborted_transactions or ()]
+            aborted = [(transaction.producer_id, transaction.first_offset) for transaction in answer.aborted_transactions or ()]
             records, offset, _ = read_fetched(
                 str(place),
                 answer.records or b"",

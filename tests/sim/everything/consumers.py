@@ -1,4 +1,4 @@
-"""The consumer group and the share groups in one cluster. The ledger learns which records their members have got."""
+"""The consumer group and share groups of the `everything` workload, which report received records to the ledger."""
 
 import asyncio
 from dataclasses import replace
@@ -15,7 +15,10 @@ from tests.sim.world import GROUPS_SETTLE_WITHIN_S
 
 
 class BookWithGaps(GroupBook):
-    """Not every offset has a record here, and another cluster may have taken a commit. The ledger finds skipped records."""
+    """A group checker that tolerates offset gaps and offsets that were committed on another cluster.
+
+    The ledger detects skipped records instead.
+    """
 
     def on_commit(self, key: Key, token: str, offset: int, *, is_of_member: bool, now: float) -> None:
         super().on_commit(key, token, offset, is_of_member=False, now=now)
@@ -33,13 +36,13 @@ class Worker(ShareMember):
 
     def _verdict(self, delivery: Delivery) -> int | None:
         verdict, record = super()._verdict(delivery), delivery.record
-        if record is not None and (one := self.ledger.find(delivery.key, (record.value or b"").decode())) is not None:
-            (self.ledger.finished if verdict == ACCEPT else self.ledger.delivered).add(one.name)
+        if record is not None and (entry := self.ledger.find(delivery.key, (record.value or b"").decode())) is not None:
+            (self.ledger.finished if verdict == ACCEPT else self.ledger.delivered).add(entry.name)
         return verdict
 
 
 class Consumers:
-    """They work from `run` to `leave`."""
+    """The consumer group members and share group workers of one cluster, which are active from `run` until `leave`."""
 
     def __init__(self, plan: EverythingPlan, site: Site, ledger: Ledger, *, has_faults: bool) -> None:
         self._ledger, nodes = ledger, sorted(site.machines)
@@ -61,7 +64,7 @@ class Consumers:
         await asyncio.gather(self._readers._leave_all(GROUPS_SETTLE_WITHIN_S), *(one.leave() for one in self._workers))
         await self._readers.close()
         for worker in self._workers:
-            worker.book.judge_deliveries()
+            worker.book.check_deliveries()
 
     def _on_operation(self, operation: Operation) -> None:
         for step in (one for one in operation.steps if isinstance(one, Poll)):

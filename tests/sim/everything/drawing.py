@@ -1,4 +1,4 @@
-"""What a seed decides for the workload: topics, groups, the drill, and the cluster at its end."""
+"""The random plan generator of the `everything` workload: topics, groups, the drill and its destination cluster."""
 
 import random
 from dataclasses import replace
@@ -8,8 +8,8 @@ from tests.sim.clients import group_plan, share_plan
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.clients.tiering_plan import draw_tiering_settings
 from tests.sim.everything.topics import DEAD_LETTERS, GROUPS, SHARES, Topic, draw_topics
-from tests.sim.mirror.drawing import ALONE, CUT_OFF, _by_time, _draw_some
-from tests.sim.plan import OLDER_COPY, EverythingPlan, Options, Plan, draw_falls, draw_faults, draw_object_faults
+from tests.sim.mirror.drawing import ALONE, CUT_OFF, _by_time, _random_faults
+from tests.sim.plan import OLDER_COPY, EverythingPlan, Options, Plan, draw_faults, draw_object_faults, draw_transaction_crashes
 
 STAY, PROMOTION, MIGRATION, FAILOVER = "none", "promotion", "migration and the way back", "failover and the way back"
 RESTORE, FLUSHED_RESTORE = "restore", "restore after a flush"
@@ -31,9 +31,9 @@ def draw_everything_settings(rng: random.Random) -> dict[str, int | str]:
 
 
 def with_everything(rng: random.Random, plan: Plan) -> Plan:
-    """Consecutive seeds take the drills in turn."""
+    """Return the plan extended with random topics, groups, faults and a drill, which rotates with the seed."""
     topics, drill, lasts_s = draw_topics(rng), DRILLS[plan.seed % len(DRILLS)], plan.heal_at_s
-    falls = () if any(one.kind == OLDER_COPY for one in plan.faults) else draw_falls(rng, lasts_s)
+    falls = () if any(one.kind == OLDER_COPY for one in plan.faults) else draw_transaction_crashes(rng, lasts_s)
     everything = EverythingPlan(
         topics,
         _draw_readers(rng, topics, lasts_s),
@@ -46,7 +46,7 @@ def with_everything(rng: random.Random, plan: Plan) -> Plan:
 
 
 def _draw_readers(rng: random.Random, topics: tuple[Topic, ...], lasts_s: float) -> group_plan.GroupsPlan:
-    """The first operation is the join of a member that stays."""
+    """Generate a random plan for a two-member consumer group, whose first operation joins a member that never leaves."""
     if not (names := tuple(one.name for one in topics if one.has(GROUPS))):
         return group_plan.GroupsPlan((), ())
     group = replace(group_plan._draw_group(rng, "readers", names), topics=names, members=2, statics=0)
@@ -54,7 +54,10 @@ def _draw_readers(rng: random.Random, topics: tuple[Topic, ...], lasts_s: float)
 
 
 def _draw_workers(rng: random.Random, topic: Topic, last: Topic) -> share_plan.ShareGroupPlan:
-    """A group belongs to the tenant of its dead-letter topic. The group that reads that topic has none."""
+    """Generate a random share group for `topic`, which sends dead-letter records to `last` if that topic allows it.
+
+    The group belongs to the tenant of `last`. The group that reads `last` has no dead-letter topic.
+    """
     group = share_plan._draw_group(rng, f"{last.prefix}workers-{topic.number}", (topic.name,))
     settings = group.settings | {"share.isolation.level": "read_committed", "share.record.expiry.ms": "-1"}
     settings[DEAD_LETTER_TOPIC] = last.name
@@ -65,10 +68,13 @@ def _draw_workers(rng: random.Random, topic: Topic, last: Topic) -> share_plan.S
 
 
 def _draw_destination(rng: random.Random, plan: Plan, drill: str) -> Plan:
-    """One node, which is quick to simulate, or three. Its clocks are right. It has faults while it mirrors the traffic."""
+    """Generate the plan of the drill's destination cluster, which has one or three nodes and accurate clocks.
+
+    In a promotion or failover drill, that cluster has faults while it mirrors the traffic.
+    """
     nodes, lasts_s, faults = rng.choice((1, 1, 3)), plan.heal_at_s, ()
     options = Options(nodes=nodes, voters=nodes, settings=plan.options.settings)
     if drill in (PROMOTION, FAILOVER):
-        own = _draw_some(rng, ALONE, lasts_s) if nodes == 1 else draw_faults(rng, options, lasts_s)
-        faults = (*(one for one in own if one.kind != "wall clock"), *_draw_some(rng, (CUT_OFF,), lasts_s)[:2])
+        own = _random_faults(rng, ALONE, lasts_s) if nodes == 1 else draw_faults(rng, options, lasts_s)
+        faults = (*(fault for fault in own if fault.kind != "wall clock"), *_random_faults(rng, (CUT_OFF,), lasts_s)[:2])
     return Plan(-1 - plan.seed, options, _by_time(faults), lasts_s, WorkloadPlan((), (), ()))

@@ -1,4 +1,4 @@
-"""The workload `failover`: exactly-once services commit without a pause, and the primary is lost in the middle of that."""
+"""The workload `failover`, in which the primary cluster is lost while exactly-once services keep committing."""
 
 import asyncio
 import random
@@ -11,13 +11,13 @@ from tests.sim.blocking import blocking
 from tests.sim.clients.byte_reader import read_committed
 from tests.sim.clients.group_plan import GroupsPlan
 from tests.sim.clients.plan import WorkloadPlan
-from tests.sim.clients.transactor import Over, Seats, Transactor
+from tests.sim.clients.transactor import TransactionalIdUsers, TransactionFailed, Transactor
 from tests.sim.clients.workload import Hang, _all_of
 from tests.sim.everything import mirroring
 from tests.sim.everything.ledger import NamedPartition
 from tests.sim.everything.world import CUTS_APART_S, EverythingWorld
 from tests.sim.invariants.sight import Violation
-from tests.sim.mirror.drawing import ALONE, CUT_OFF, _by_time, _draw_some
+from tests.sim.mirror.drawing import ALONE, CUT_OFF, _by_time, _random_faults
 from tests.sim.plan import EverythingPlan, Options, Plan
 
 DRILL = "failover of services"
@@ -33,12 +33,15 @@ LATE_S = 40.0  # longer than a mirror withholds anything from a source that work
 
 
 def draw_failover_plan(seed: int) -> Plan:
-    """Consecutive seeds take turns: faults at the standby, none, and faults at the primary. Even seeds give it slow disks."""
+    """Generate a failover plan that has faults at the standby, no faults, or faults at the primary, in seed order.
+
+    Even seeds give the primary slow disks.
+    """
     rng = random.Random(f"{seed} plan with failover")
     lasts_s = round(rng.uniform(0.7, 1.3) if seed % 3 == 1 else rng.uniform(2.0, 4.0), 4)
     options, idle = Options(settings=SETTINGS), WorkloadPlan((), (), ())
-    of_standby = _draw_some(rng, (*ALONE, CUT_OFF), lasts_s) if seed % 3 == 0 else ()
-    of_primary = _draw_some(rng, ALONE, lasts_s) if seed % 3 == 2 else ()
+    of_standby = _random_faults(rng, (*ALONE, CUT_OFF), lasts_s) if seed % 3 == 0 else ()
+    of_primary = _random_faults(rng, ALONE, lasts_s) if seed % 3 == 2 else ()
     standby = Plan(-1 - seed, options, _by_time(of_standby), lasts_s, idle)
     everything = EverythingPlan((), GroupsPlan((), ()), (), DRILL, standby, lasts_s)
     primary_options = options if seed % 2 else replace(options, sync_s=SLOW_SYNC_S)
@@ -46,7 +49,10 @@ def draw_failover_plan(seed: int) -> Plan:
 
 
 class FailoverWorld(EverythingWorld):
-    """Each transaction writes an order, two invoices in shared partitions, and the offset after its order."""
+    """A simulation that fails over to a standby cluster during transactions, and checks that they stay atomic.
+
+    Each transaction writes an order, two invoices in shared partitions, and the offset after its order.
+    """
 
     async def _travel(self) -> None:
         standby = self._destination
@@ -73,7 +79,9 @@ class FailoverWorld(EverythingWorld):
             raise Violation("failover-is-exactly-once", f"the standby had no fault, and reports {report.may_be_repeated}")
 
     async def _serve(self, number: int) -> None:
-        writer = Transactor(self.client(f"service {number}"), f"x{number}", self.rng.choice((1, 2)), 60_000, Seats())
+        writer = Transactor(
+            self.client(f"service {number}"), f"x{number}", self.rng.choice((1, 2)), 60_000, TransactionalIdUsers()
+        )
         orders = ("orders", number)
         while True:
             await writer.begin()
@@ -82,14 +90,14 @@ class FailoverWorld(EverythingWorld):
                 for place in (orders, *(("invoices", index) for index in self.rng.sample(range(SERVICES), 2))):
                     (offsets[place],) = await writer.write(*place, (f"v{self.rng.getrandbits(32)}",))
                 await writer.commit_offsets(f"g{number}", {orders: offsets[orders] + 1})
-            except Over:
+            except TransactionFailed:
                 writer.forget()
                 continue
             self._written.append(offsets)
             await writer.end(commit=self.rng.random() < 0.9)
 
     def _wait_for_offsets(self) -> None:
-        """Until the standby's coordinators exist, and have got a cut."""
+        """Wait until the standby has committed group offsets and its mirror is at a consistent cut, or raise Hang."""
         admin = self._destination.admin
 
         def has_offsets() -> bool:
@@ -99,7 +107,7 @@ class FailoverWorld(EverythingWorld):
             raise Hang("the standby reaches no cut")
 
     def _lose_primary(self) -> None:
-        """Its nodes die one after another, or the nodes of the standby lose it. In a rehearsal, it continues."""
+        """Randomly kill the primary's nodes, disconnect the standby from them, or leave them running as in a rehearsal."""
         ways = [[lines.cut for lines in self._destination.lines.values()], []]
         if not self.plan.faults:
             ways.append([machine.kill for machine in self.machines.values()])

@@ -1,4 +1,4 @@
-"""Creates topics, settings and rules, and compares what an administrator sees of them before and after a drill."""
+"""Helpers that create topics, settings and ACLs, and compare them before and after a disaster recovery drill."""
 
 import json
 from typing import Any, NamedTuple
@@ -20,11 +20,13 @@ ACL = Acl(ResourceType.TOPIC, PatternType.PREFIXED, "t", "User:bob", "*", Operat
 
 
 class Inventory(NamedTuple):
+    """A snapshot of a cluster's settings and group offsets, as an admin client sees them."""
+
     settings: dict[tuple[str, str], Any]  # by their subject and their name
     positions: dict[tuple[str, str, int], int]  # by group, topic and partition
 
     def without_records(self, topics: tuple[str, ...]) -> "Inventory":
-        """Without all that has offsets of these topics."""
+        """Return the inventory without the given topics' group offsets and growth settings, which refer to records."""
         return Inventory(
             {key: value for key, value in self.settings.items() if key[1] != GROWTH or key[0] not in topics},
             {key: value for key, value in self.positions.items() if key[1] not in topics},
@@ -34,7 +36,7 @@ class Inventory(NamedTuple):
         return self._replace(settings={key: value for key, value in self.settings.items() if key[1] not in SETTINGS[TIERS]})
 
     def constant(self) -> "Inventory":
-        """What has not changed since it was created, and so survives a disaster."""
+        """Return only the part of the inventory that never changes after creation, and so must survive a disaster."""
         return self.without_records(tuple(subject for subject, _ in self.settings))
 
     def check_arrived(self, found: "Inventory") -> None:

@@ -1,4 +1,4 @@
-"""What the operator of a mirror does, with the functions behind `quorumlog mirror`. Call them through `blocking`."""
+"""Operator actions on a mirror, using the functions behind `quorumlog mirror`. Call them through `blocking`."""
 
 import time
 
@@ -19,8 +19,11 @@ OVERTAKEN = "has deleted the offsets"
 
 
 def create(admin: Admin, source: Admin, ledger: Ledger) -> None:
-    """The way back cannot continue a tiered topic, so the operator deletes it."""
-    schemas = any(one.has(VALIDATION) for one in ledger.topics.values())
+    """Create a mirror of all topics and groups of `source`.
+
+    Existing tiered topics are deleted first, because a failback cannot continue them.
+    """
+    schemas = any(topic.has(VALIDATION) for topic in ledger.topics.values())
     spec = MirrorSpec(topics_pattern=".*", groups_pattern=".*", schemas=schemas, rules=True, sync_interval_ms=500)
     for name in sorted(admin.topics.all().keys() & ledger.topics.keys()):
         if ledger.topics[name].has(TIERS):
@@ -33,7 +36,7 @@ def standby(admin: Admin, source: Admin) -> None:
 
 
 def wait_for_alert(admin: Admin) -> None:
-    """The source has come back empty."""
+    """Wait until the mirror reports that its source has come back empty. Raise Violation if it does not."""
     deadline = time.monotonic() + STALLED_S
     while not (status := status_of(admin, NAME)).source_change:
         if time.monotonic() > deadline or not admin.acls.describe():
@@ -42,13 +45,16 @@ def wait_for_alert(admin: Admin) -> None:
 
 
 def verify(admin: Admin, ledger: Ledger, *, is_way_back: bool) -> None:
-    """A verification also lists passing troubles, such as an election, so it is repeated unless records differ."""
+    """Verify the mirror against its source, and raise Violation if they differ.
+
+    A verification also lists transient problems, such as an election, so it is repeated unless records differ.
+    """
     for _ in range(VERIFICATIONS):
         _catch_up(admin, ledger)
-        found = verifying.verify(admin, NAME, stalled_s=STALLED_S)
+        report = verifying.verify(admin, NAME, stalled_s=STALLED_S)
         # On the way back, a group keeps the offsets up to which it had read further in this cluster.
-        differences = [one for one in found.differences if not (is_way_back and "its offset of" in one)]
-        if not differences or verifying.record_differences(found.partitions):
+        differences = [difference for difference in report.differences if not (is_way_back and "its offset of" in difference)]
+        if not differences or verifying.record_differences(report.partitions):
             break
     if differences:
         raise Violation("verification-agrees", "; ".join(differences))
@@ -59,7 +65,7 @@ def promote(admin: Admin) -> None:
 
 
 def fail_over(admin: Admin, ledger: Ledger) -> dict[NamedPartition, int]:
-    """The ends that the report promises. The ledger learns which transactions it names."""
+    """Fail over to the mirror, and return the reported end offsets. Mark doubtful transactions in the ledger."""
     report = ending.fail_over(admin, NAME, stalled_s=STALLED_S)
     repeated = ending.fail_over(admin, NAME, stalled_s=STALLED_S)
     if ending.NO_REPORT in report.may_be_missing or list(repeated.may_be_missing) != list(report.may_be_missing):
@@ -69,19 +75,19 @@ def fail_over(admin: Admin, ledger: Ledger) -> dict[NamedPartition, int]:
     unknown = {(one.topic, one.partition): one.offset for one in report.doubtful_transactions if one.producer_id < 0}
     stopped = {one.place for one in report.partitions if one.state == "stopped" and ledger.starts[one.place] > one.high_watermark}
     for one in ledger.sent.values():
-        if (whole := one.transaction) is not None:
-            whole.is_reported |= (
-                whole.producer_id in named or one.is_stored_below(unknown.get(one.place, 0)) or one.place in stopped
+        if (transaction := one.transaction) is not None:
+            transaction.is_reported |= (
+                transaction.producer_id in named or one.is_stored_below(unknown.get(one.place, 0)) or one.place in stopped
             )
     return ends
 
 
 def _catch_up(admin: Admin, ledger: Ledger) -> None:
-    """If retention has overtaken the copy of a topic, the operator deletes that, and it is copied again."""
+    """Wait until the mirror has caught up. Delete topics that retention has overtaken, so that they are copied again."""
     deadline = time.monotonic() + STALLED_S
     while True:
         status = status_of(admin, NAME)
-        for topic, reason in {one.topic: one.reason for one in status.in_state("stopped")}.items():
+        for topic, reason in {partition.topic: partition.reason for partition in status.in_state("stopped")}.items():
             if OVERTAKEN not in reason or not ledger.topics[topic].has(RETENTION):
                 raise Violation("stops-have-a-cause", f"{topic}: {reason}")
             admin.topics.delete(topic)

@@ -11,8 +11,8 @@ from quorumlog.wire.records.record import Record, build_batch
 from tests.sim.clients.client import Client
 from tests.sim.clients.connection import is_retriable
 from tests.sim.clients.schedule_workload import DelayingTransactor, _numbered
-from tests.sim.clients.transactor import WALL_START_MS, Over, Seats
-from tests.sim.everything.ledger import Ledger, NamedPartition, Sent, Transaction
+from tests.sim.clients.transactor import WALL_START_MS, TransactionalIdUsers, TransactionFailed
+from tests.sim.everything.ledger import Ledger, NamedPartition, TrackedRecord, Transaction
 from tests.sim.everything.topics import DEDUPLICATION, DELAYS, TRANSACTIONS
 from tests.sim.invariants.mirrors import TRANSACTION_KEY
 from tests.sim.invariants.sight import Violation
@@ -24,74 +24,82 @@ VALUE_BYTES, FIRST_SCHEMA = 100, b"\0\0\0\0\1"
 
 
 class Producers:
-    """The owner closes the client."""
+    """Writes records and transactions to one cluster, and enters them in the ledger. The caller closes the client."""
 
     def __init__(self, client: Client, ledger: Ledger, producer_id: int) -> None:
         self.client, self._rng, self._ledger, self._producer_id = client, client.rng, ledger, producer_id
         self._sequences, self._positions = Counter[NamedPartition](), Counter[NamedPartition]()
 
     async def send(self, place: NamedPartition, delay_s: float | None = None) -> None:
-        """One call at a time for each partition."""
-        one, sequence = self._new(place, None, delay_s), self._sequences[place]
+        """Produce one new record, and wait for its acknowledgment. Calls for the same partition must not overlap."""
+        record, sequence = self._new(place, None, delay_s), self._sequences[place]
         self._sequences[place] += 1
-        batch = build_batch([self._record(one)], producer_id=self._producer_id, producer_epoch=0, base_sequence=sequence)
-        one.acknowledged_offset = (await self._produce(place, batch)).base_offset
-        one.is_promised = True
+        batch = build_batch([self._record(record)], producer_id=self._producer_id, producer_epoch=0, base_sequence=sequence)
+        record.acknowledged_offset = (await self._produce(place, batch)).base_offset
+        record.is_promised = True
 
     async def resend_events(self, place: NamedPartition) -> None:
-        """A new replica does not learn the ids of deleted records, so those are not sent again."""
-        sent = (one for one in self._ledger.sent.values() if one.place == place and not self._ledger.is_deleted(one))
-        if events := [one for one in sent if one.is_event and not one.delay_s]:
-            await self._produce(place, build_batch(_numbered([self._record(one) for one in events])))
-        for one in events:
-            one.is_promised = True
+        """Resend the events of a partition to exercise deduplication.
+
+        Deleted records are skipped, because a new replica does not learn their ids.
+        """
+        sent = (record for record in self._ledger.sent.values() if record.place == place and not self._ledger.is_deleted(record))
+        if events := [record for record in sent if record.is_event and not record.delay_s]:
+            await self._produce(place, build_batch(_numbered([self._record(record) for record in events])))
+        for record in events:
+            record.is_promised = True
 
     async def send_invalid(self, place: NamedPartition) -> None:
         await self._produce(place, build_batch([Record(0, WALL_START_MS, b"k", b"invalid")]), ErrorCode.invalid_record)
 
     async def transact(self) -> None:
-        """Write to each topic that has transactions, and commit how far one of them was read."""
+        """Run one transaction that writes to each transactional topic and commits a group offset. It may abort at random."""
         places = [(name, 0) for name, topic in self._ledger.topics.items() if topic.has(TRANSACTIONS)]
-        writer = DelayingTransactor(self.client, f"x{len(self._ledger.transactions)}", self._rng.choice((1, 2)), 60_000, Seats())
+        writer = DelayingTransactor(
+            self.client, f"x{len(self._ledger.transactions)}", self._rng.choice((1, 2)), 60_000, TransactionalIdUsers()
+        )
         await writer.begin()
-        self._ledger.transactions.append(whole := Transaction(writer._producer[0]))
+        self._ledger.transactions.append(transaction := Transaction(writer._producer[0]))
         commits, outcome, records = self._rng.random() < 0.75, Outcome.FAIL, []
         try:
-            records = [await self._write(writer, place, whole) for place in places]
-            await self._commit_position(writer, self._rng.choice(places), whole)
-            whole.is_aborted = not commits
+            records = [await self._write(writer, place, transaction) for place in places]
+            await self._commit_position(writer, self._rng.choice(places), transaction)
+            transaction.is_aborted = not commits
             outcome = await writer.end(commit=commits)
-        except Over:
+        except TransactionFailed:
             writer.forget()
         if outcome is not Outcome.OK:
-            whole.is_aborted, whole.position = whole.is_aborted or outcome is Outcome.FAIL, None
+            transaction.is_aborted, transaction.position = transaction.is_aborted or outcome is Outcome.FAIL, None
             await writer.begin()  # the next epoch ends the transaction
-        for one in records if commits and outcome is Outcome.OK else ():
-            one.is_promised = True
+        for record in records if commits and outcome is Outcome.OK else ():
+            record.is_promised = True
 
-    async def _write(self, writer: DelayingTransactor, place: NamedPartition, whole: Transaction) -> Sent:
-        one = self._new(place, whole, None)
-        writer.prepared = {one.name: self._record(one)}
-        (one.acknowledged_offset,) = await writer.write(*place, (one.name,))
-        return one
+    async def _write(self, writer: DelayingTransactor, place: NamedPartition, whole: Transaction) -> TrackedRecord:
+        record = self._new(place, whole, None)
+        writer.prepared = {record.name: self._record(record)}
+        (record.acknowledged_offset,) = await writer.write(*place, (record.name,))
+        return record
 
     async def _commit_position(self, writer: DelayingTransactor, place: NamedPartition, whole: Transaction) -> None:
         if (offset := self._ledger.read_to[place]) > self._positions[place]:
             self._positions[place], whole.position = offset, (place, offset)
             await writer.commit_offsets(MOVERS, {place: offset})
 
-    def _new(self, place: NamedPartition, whole: Transaction | None, delay_s: float | None) -> Sent:
-        """Timers and events have keys of their own, so that compaction cannot hide their loss."""
+    def _new(self, place: NamedPartition, whole: Transaction | None, delay_s: float | None) -> TrackedRecord:
+        """Add a new random record to the ledger, and return it.
+
+        Timers and events have unique keys, so that compaction cannot hide their loss.
+        """
         ledger, rng = self._ledger, self._rng
         topic, name = ledger.topics[place[0]], f"r{len(ledger.sent)}"
         delay_s = (rng.choice(DELAYS_S) if delay_s is None else delay_s) * topic.has(DELAYS)
         is_event = topic.has(DEDUPLICATION) and whole is None and rng.random() < 0.6
         key = name if delay_s or is_event or rng.random() < 0.4 else f"k{rng.randrange(2)}"
         key = key if whole is None else TRANSACTION_KEY.decode() + key
-        ledger.sent[name] = Sent(name, topic, place, key, ledger.now() + delay_s, delay_s, is_event, whole)
+        ledger.sent[name] = TrackedRecord(name, topic, place, key, ledger.now() + delay_s, delay_s, is_event, whole)
         return ledger.sent[name]
 
-    def _record(self, one: Sent) -> Record:
+    def _record(self, one: TrackedRecord) -> Record:
         name, time_ms = one.name.encode(), WALL_START_MS + int(1000 * self._ledger.now())
         headers = [("event-id", name)] * one.is_event + [("deliver-after-ms", b"%d" % (1000 * one.delay_s))] * bool(one.delay_s)
         return Record(0, time_ms, one.key.encode(), FIRST_SCHEMA + name.ljust(VALUE_BYTES), tuple(headers))

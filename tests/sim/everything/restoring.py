@@ -11,15 +11,15 @@ from tests.sim.invariants import ledger as committed
 
 
 async def restore(site: Site, objects: dict[str, bytes], old: Image, ledger: Ledger) -> dict[NamedPartition, int]:
-    """The ends that the report promises. The ledger learns which transactions it names."""
+    """Restore `site` from `objects`, and return the reported end offsets. Mark omitted transactions in the ledger."""
     report = await _fill_disks(site, objects)
     ends = {(topic["topic"], one["partition"]): one["end_offset"] for topic in report.topics for one in topic["partitions"]}
     site.note(f"restored up to {ends}, without {report.left_out}")
     for (topic, partition), end in ends.items():
         key = old.topics[topic].topic_id, partition
         site.watch.model.ledgers[key] = committed.Ledger(key, restored_to=end)
-    for whole in ledger.transactions:
-        whole.is_reported = any(f"of producer {whole.producer_id} " in line for line in report.left_out)
+    for transaction in ledger.transactions:
+        transaction.is_reported = any(f"of producer {transaction.producer_id} " in line for line in report.left_out)
     for one in ledger.sent.values():
         if one.topic.name in not_uploaded(ledger):
             one.transaction = None
@@ -27,8 +27,8 @@ async def restore(site: Site, objects: dict[str, bytes], old: Image, ledger: Led
 
 
 def not_uploaded(ledger: Ledger) -> tuple[str, ...]:
-    """The topics of which a bucket has only the settings."""
-    return tuple(name for name, one in ledger.topics.items() if not one.has(TIERS, COMPACTION))
+    """Return the names of the topics whose records are not uploaded to the object store."""
+    return tuple(name for name, topic in ledger.topics.items() if not topic.has(TIERS, COMPACTION))
 
 
 async def _fill_disks(site: Site, objects: dict[str, bytes]) -> RestoreReport:

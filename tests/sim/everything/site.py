@@ -1,4 +1,4 @@
-"""One of the two clusters of a run. It has its own faults and invariants, and is started and stopped by the drill."""
+"""The clusters of a disaster recovery simulation."""
 
 import asyncio
 import random
@@ -10,24 +10,26 @@ from tests.fakes.loop import Process, SimLoop
 from tests.sim.clients.client import Client
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.faults import End, find_victim
-from tests.sim.invariants.logs import SequencesGoOn
-from tests.sim.invariants.mirrors import spare_transactions
+from tests.sim.invariants.logs import SequencesAreContiguous
+from tests.sim.invariants.mirrors import exempt_transactional_keys
 from tests.sim.invariants.shares import ShareBook
 from tests.sim.mirror.drawing import CUT_OFF
-from tests.sim.mirror.lines import Lines
+from tests.sim.mirror.lines import SourceLinks
 from tests.sim.plan import Fault, Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 T = TypeVar("T")
 
 
-class Site(World):
+class Site(SimulatedCluster):
+    """A simulated cluster with its own faults and invariants, which a recovery drill starts and stops."""
+
     def __init__(self, plan: Plan, loop: SimLoop | None = None) -> None:
         super().__init__(plan, loop)
         self.rng = random.Random(f"{plan.seed} site")
-        self.lines: dict[int, Lines] = {}  # to the other cluster
+        self.lines: dict[int, SourceLinks] = {}  # to the other cluster
         self.share_books: list[ShareBook] = []
-        spare_transactions(self.watch)
+        exempt_transactional_keys(self.watch)
 
     def client(self, name: str) -> Client:
         return Client(name, self.wire, sorted(self.machines), random.Random(self.rng.getrandbits(64)))
@@ -56,16 +58,24 @@ class Site(World):
         await self.until_whole()
 
     async def stop(self) -> None:
-        """With the last checks of the logs. Those of tiering do not know compacted topics or waiting records."""
+        """Stop the cluster, and run the final checks of its logs.
+
+        The checks of tiered storage are skipped: they do not support compacted topics or delayed records.
+        """
         self.tiers = None
         self.admin.close()
         await self._finish(self._make_workload(), self._all(), self._clients)
         self._operator = None
 
     def expect_copies(self) -> None:
-        """Copied logs have the gaps of their source, and objects of which this cluster has not seen the batches."""
+        """Disable the checks of producer sequences and tiered storage, which do not hold for copied logs.
+
+        Such logs have the gaps of their source, and objects whose batches this cluster has not seen.
+        """
         self.tiers = None
-        self.watch.invariants[:] = [one for one in self.watch.invariants if not isinstance(one, SequencesGoOn)]
+        self.watch.invariants[:] = [
+            invariant for invariant in self.watch.invariants if not isinstance(invariant, SequencesAreContiguous)
+        ]
 
     def _books_of_shares(self) -> list[ShareBook]:
         return self.share_books
@@ -87,13 +97,13 @@ class Destination(Site):
         self._graveyard, self._digest, self.struck, self.events = origin._graveyard, origin._digest, origin.struck, origin.events
         self.expect_copies()
         for site, other in ((self, origin), (origin, self)):
-            site.lines = {node_id: Lines(other.wire, node_id) for node_id in site.machines}
+            site.lines = {node_id: SourceLinks(other.wire, node_id) for node_id in site.machines}
 
     def note(self, event: str) -> None:
         super().note(f"destination: {event}")
 
 
-class Rebuilt(Site):
+class RebuiltSite(Site):
     """The first cluster after the loss of all disks: it has the same id, the address of node 1, and no data."""
 
     node_title = "rebuilt node"

@@ -1,4 +1,4 @@
-"""The plans of `everything` combine all features."""
+"""Tests that the random plans of the `everything` simulation combine all features."""
 
 from itertools import combinations
 
@@ -8,7 +8,7 @@ from tests.sim.everything.topics import SETTINGS, is_permitted
 from tests.sim.run import draw_everything_plan
 
 
-def test_each_permitted_pair_of_features_occurs_on_one_topic_and_each_feature_on_each_drill() -> None:
+def test_plans_cover_each_permitted_pair_of_features_and_each_feature_in_each_drill() -> None:
     plans = [draw_everything_plan(seed).everything for seed in range(200)]
     pairs = {pair for plan in plans for topic in plan.topics for pair in combinations(topic.features, 2)}
     assert pairs == set(filter(is_permitted, combinations(sorted(SETTINGS), 2)))
@@ -16,7 +16,7 @@ def test_each_permitted_pair_of_features_occurs_on_one_topic_and_each_feature_on
         assert {one for plan in plans if plan.drill == drill for topic in plan.topics for one in topic.features} == {*SETTINGS}
 
 
-def test_each_declared_feature_is_drawn_or_named_here() -> None:
+def test_each_declared_feature_is_simulated_or_explicitly_excluded() -> None:
     others = (
         declared.INTERNAL,
         declared.LOST_REPLICAS,  # only a restore to fewer nodes sets it

@@ -1,4 +1,4 @@
-"""The features of a topic, drawn independently of each other, and the settings that switch them on."""
+"""Random combinations of topic features, and the settings that enable them."""
 
 import random
 from collections.abc import Collection
@@ -31,14 +31,14 @@ SETTINGS: dict[str, dict[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """It has one partition, and two after its growth."""
+    """A simulated topic and its features. It has one partition, or two after it has grown."""
 
     number: int
     features: tuple[str, ...]
 
     def has(self, *features: str) -> bool:
-        """Whether it has any of them."""
-        return any(one in self.features for one in features)
+        """Return whether the topic has any of `features`."""
+        return any(feature in self.features for feature in features)
 
     @property
     def prefix(self) -> str:
@@ -51,27 +51,32 @@ class Topic:
     @property
     def settings(self) -> dict[str, str]:
         policy = "compact" + ",delete" * self.has(RETENTION) if self.has(COMPACTION) else "delete"
-        settings = {"cleanup.policy": policy} | {key: value for one in self.features for key, value in SETTINGS[one].items()}
+        settings = {"cleanup.policy": policy} | {
+            key: value for feature in self.features for key, value in SETTINGS[feature].items()
+        }
         if self.number == 1 and self.has(DEDUPLICATION):
             settings["quorumlog.dedup.by.content"] = "true"
         return settings
 
 
 def draw_topics(rng: random.Random) -> tuple[Topic, ...]:
-    """Three topics. The last one takes the dead letters of the others, if those have share groups."""
+    """Return three topics with random features. The last is a dead-letter topic if another has share groups."""
     topics = [_draw_topic(rng, number, []) for number in range(2)]
-    return (*topics, _draw_topic(rng, 2, [DEAD_LETTERS] * any(one.has(SHARES) for one in topics)))
+    return (*topics, _draw_topic(rng, 2, [DEAD_LETTERS] * any(topic.has(SHARES) for topic in topics)))
 
 
 def is_permitted(features: Collection[str]) -> bool:
     return not any(
-        one.applies_at_level(DISASTER_RECOVERY) and one.feature.name in features and one.other.name in features
-        for one in CONFLICTS
+        conflict.applies_at_level(DISASTER_RECOVERY) and conflict.feature.name in features and conflict.other.name in features
+        for conflict in CONFLICTS
     )
 
 
 def _draw_topic(rng: random.Random, number: int, features: list[str]) -> Topic:
-    """The order is random, so that each side of a conflict is left out equally often."""
+    """Return a topic with `features` and a random set of other compatible features.
+
+    They are tried in random order, so that each side of a conflict is left out equally often.
+    """
     for feature in rng.sample(list(SETTINGS), len(SETTINGS)):
         if feature != DEAD_LETTERS and rng.random() < 0.5 and is_permitted([*features, feature]):
             features.append(feature)

@@ -1,4 +1,4 @@
-"""The stay of all clients in one cluster: arrive -> work -> leave, or finish in the last cluster."""
+"""Runs the clients against one cluster of a recovery drill: `arrive`, `work`, and then `leave` or `finish`."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
@@ -22,14 +22,17 @@ PAID_WITHIN_S, PAUSE_S = 20.0, 0.4
 NEW_PRODUCER = {"transactional_id": None, "producer_id": -1, "producer_epoch": -1}
 
 
-class Visit:
-    """Its methods raise Violation."""
+class SiteClients:
+    """The producers, consumers and auditor of a run while they use one cluster. The methods raise Violation."""
 
     def __init__(self, plan: EverythingPlan, site: Site, ledger: Ledger) -> None:
         self._plan, self.site, self._ledger = plan, site, ledger
 
     async def arrive(self, ends: Mapping[NamedPartition, int]) -> None:
-        """Read everything. `ends` has the partitions of which the drill may have lost records."""
+        """Connect the clients, and check that all required records can be read.
+
+        `ends` has the partitions in which the drill may have lost records.
+        """
         site, ledger = self.site, self._ledger
         topics = (await blocking(site.admin.metadata, list(ledger.topics))).topics
         self._steps = {name: growth.steps_of(site.image(), name) for name in topics}
@@ -37,7 +40,7 @@ class Visit:
         self._producers = Producers(site.client("producer"), ledger, producer.producer_id)
         ledger.cut(ends)
         self._auditor = Auditor(
-            site.client("auditor"), ledger, [tuple(place) for one in topics.values() for place in one.places()]
+            site.client("auditor"), ledger, [tuple(place) for topic in topics.values() for place in topic.places()]
         )
         await self._await()
         if ends:
@@ -49,12 +52,12 @@ class Visit:
         await self._resend_events()
         topics, until = self._plan.topics, self.site.loop.now + lasts_s
         self._consumers = Consumers(self._plan, self.site, self._ledger, has_faults=has_faults)
-        work = [self._consumers.run(), self._transact(until), *(self._produce(one, until) for one in topics)]
-        await _all_of([*work, *(self._grow(one, lasts_s) for one in topics if one.has(GROWTH))])
+        work = [self._consumers.run(), self._transact(until), *(self._produce(topic, until) for topic in topics)]
+        await _all_of([*work, *(self._grow(topic, lasts_s) for topic in topics if topic.has(GROWTH))])
         self.site.note("the producers have ended")
 
     async def leave(self) -> None:
-        """Each partition is left with a record that no group has got, and with a timer."""
+        """Disconnect the clients, leaving an unconsumed record and a pending timer in each partition."""
         await self._consumers.leave()
         for delay_s in (0.0, FAR_S):
             await _all_of([self._producers.send(place, delay_s) for place in self._auditor.places])
@@ -62,7 +65,7 @@ class Visit:
         await self._close()
 
     async def finish(self) -> None:
-        """All timers fire, and all groups get all records. Then a new auditor reads everything again."""
+        """Wait until all timers have fired and all groups have all records. Then check everything with a new auditor."""
         await self._await(self._ledger.missing_records, self._ledger.missing_work)
         await self._resend_events()
         await self._auditor.client.close()
@@ -77,16 +80,16 @@ class Visit:
         if topic.has(VALIDATION):
             await self._producers.send_invalid((topic.name, 0))
         while self.site.loop.now < until:
-            await self._producers.send(self.site.rng.choice([one for one in self._auditor.places if one[0] == topic.name]))
+            await self._producers.send(self.site.rng.choice([place for place in self._auditor.places if place[0] == topic.name]))
             await asyncio.sleep(self.site.rng.uniform(0.0, PAUSE_S))
 
     async def _transact(self, until: float) -> None:
-        while self.site.loop.now < until and any(one.has(TRANSACTIONS) for one in self._plan.topics):
+        while self.site.loop.now < until and any(topic.has(TRANSACTIONS) for topic in self._plan.topics):
             await self._producers.transact()
             await asyncio.sleep(self.site.rng.uniform(0.0, PAUSE_S))
 
     async def _grow(self, topic: Topic, within_s: float) -> None:
-        """After a disaster, the operator repeats a growth that is lost or not finished."""
+        """Grow the topic to two partitions. After a disaster, repeat a growth that is lost or unfinished."""
         steps = self._steps[topic.name]
         if steps[-1].ends is None if steps else (topic.name, 1) not in self._auditor.places:
             await asyncio.sleep(self.site.rng.uniform(0.0, 0.7 * within_s))
@@ -94,11 +97,11 @@ class Visit:
             self._auditor.follow((topic.name, 1))
 
     async def _await(self, *debts: Callable[[], Iterator[Violation]]) -> None:
-        """Wait until the auditor has read all that is committed now, and nothing of these kinds is owed."""
+        """Wait until the auditor has read all committed records and no check in `debts` yields a violation."""
         since = self.site.loop.now
-        while (owed := next(chain(self._auditor.unread(since), *(one() for one in debts)), None)) is not None:
+        while (violation := next(chain(self._auditor.unread(since), *(check() for check in debts)), None)) is not None:
             if self.site.loop.now > since + PAID_WITHIN_S:
-                raise owed
+                raise violation
             await asyncio.sleep(0.05)
 
     async def _close(self) -> None:

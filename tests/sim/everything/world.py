@@ -14,8 +14,8 @@ from tests.sim.everything.inventory import Inventory, create_all, take_inventory
 from tests.sim.everything.ledger import Ledger, NamedPartition
 from tests.sim.everything.producers import FAR_S
 from tests.sim.everything.restoring import not_uploaded, restore
-from tests.sim.everything.site import Destination, Rebuilt, Site
-from tests.sim.everything.visit import Visit
+from tests.sim.everything.site import Destination, RebuiltSite, Site
+from tests.sim.everything.visit import SiteClients
 from tests.sim.plan import Plan
 from tests.sim.wire import Factory, SimServer
 
@@ -23,20 +23,20 @@ ENDS_WITHIN_S, LATER_TRAFFIC_S, CUTS_APART_S = 150.0, 0.6, 0.5
 
 
 class EverythingWorld(Site):
-    """It is also the first cluster."""
+    """A simulation that combines all features with a disaster recovery drill. It also acts as the first cluster."""
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
         assert plan.everything is not None
         self._everything, self._skipped_s = plan.everything, 0.0
         self._destination = Destination(plan.everything.destination, self)
-        self._rebuilt: Rebuilt | None = None
+        self._rebuilt: RebuiltSite | None = None
         turn = plan.seed // len(drawing.DRILLS)
         self._is_standby, self._returns_empty = turn % 2 == 1, turn % 3 != 2
         self._ledger = Ledger(plan.everything.topics, lambda: self.loop.now + self._skipped_s)
 
     def run(self) -> None:
-        with simulated_commands(self.loop, {one.kafka_host: one.wire for one in (self, self._destination)}, self.rng):
+        with simulated_commands(self.loop, {site.kafka_host: site.wire for site in (self, self._destination)}, self.rng):
             super().run()
 
     async def _run(self) -> None:
@@ -54,7 +54,7 @@ class EverythingWorld(Site):
         }
         await self.start()
         await create_all(self, self._everything)
-        self._visit = Visit(self._everything, self, self._ledger)
+        self._visit = SiteClients(self._everything, self, self._ledger)
         await self._visit.arrive({})
         await drills[self._everything.drill]()
         self._advance_clocks()
@@ -70,28 +70,34 @@ class EverythingWorld(Site):
         await self._promote(self, self._destination, await self._leave())
 
     async def _migration(self) -> None:
-        """The first copy meets compacted and deleted records. The way back can continue the logs that are here."""
+        """Migrate to the second cluster and back.
+
+        The first copy has to handle compacted and deleted records. The failback can continue the existing logs.
+        """
         await self._work_among_faults()
         await self._migrate(self, self._destination)
         await self._migrate(self._destination, self)
 
     async def _failover(self) -> None:
-        """The nodes lose the source one after another. Its clients continue for a while, so the clusters diverge."""
-        there = self._destination
-        await self._mirror(self, there)
-        for lines in there.lines.values():
+        """Cut the mirror off from its source node by node, fail over, and migrate back.
+
+        The clients of the source continue for a while, so the clusters diverge.
+        """
+        destination = self._destination
+        await self._mirror(self, destination)
+        for lines in destination.lines.values():
             self.loop.call_later(self._everything.lost_at_s - self.rng.uniform(0.0, CUTS_APART_S), lines.cut)
-        await _all_of([self._work_among_faults(), there.suffer()])
+        await _all_of([self._work_among_faults(), destination.suffer()])
         inventory = await self._leave()
         if self._returns_empty:
             await self._return_empty()
-        await self._interrupt(60, partial(ending.fail_over, name=mirroring.NAME), there)
-        ends, _ = await asyncio.gather(blocking(mirroring.fail_over, there.admin, self._ledger), self.stop())
-        await self._arrive(there, self._mirrored(inventory).constant(), ends)
-        await self._migrate(there, self)
+        await self._interrupt(60, partial(ending.fail_over, name=mirroring.NAME), destination)
+        ends, _ = await asyncio.gather(blocking(mirroring.fail_over, destination.admin, self._ledger), self.stop())
+        await self._arrive(destination, self._mirrored(inventory).constant(), ends)
+        await self._migrate(destination, self)
 
     async def _restore(self) -> None:
-        """From the bucket as it was at one instant among the faults."""
+        """Restore the second cluster from a copy of the bucket that was taken during the faults."""
         await blocking(self.admin.logs.flush)
         objects: dict[str, bytes] = {}
         self.loop.call_later(self._everything.lost_at_s, objects.update, self.objects.objects)
@@ -100,12 +106,12 @@ class EverythingWorld(Site):
         await self._arrive(self._destination, inventory.constant(), await self._restore_from(objects))
 
     async def _flushed_restore(self) -> None:
-        """Only the topics that are not uploaded may lose anything."""
+        """Flush the logs to the bucket, and restore from it. Only topics that are not uploaded may lose records."""
         await self._work_among_faults()
         inventory, empty = await self._leave(), not_uploaded(self._ledger)
         await blocking(self.admin.logs.flush, timeout_s=mirroring.STALLED_S)
         ends = await self._restore_from(dict(self.objects.objects))
-        await self._arrive(self._destination, inventory.without_records(empty), {one: 0 for one in ends if one[0] in empty})
+        await self._arrive(self._destination, inventory.without_records(empty), {place: 0 for place in ends if place[0] in empty})
 
     # --- their steps
 
@@ -119,7 +125,7 @@ class EverythingWorld(Site):
     async def _arrive(self, site: Site, inventory: Inventory, ends: Mapping[NamedPartition, int]) -> None:
         site.note(f"the clients arrive; records may be lost from {ends}")
         inventory.check_arrived(await blocking(take_inventory, site.admin, self._everything))
-        self._visit = Visit(self._everything, site, self._ledger)
+        self._visit = SiteClients(self._everything, site, self._ledger)
         await self._visit.arrive(ends)
         await self._visit.work(LATER_TRAFFIC_S)
 
@@ -134,7 +140,7 @@ class EverythingWorld(Site):
         site.note("the mirror is created")
 
     def _mirrored(self, inventory: Inventory) -> Inventory:
-        """Only a standby switches tiered storage on."""
+        """Return the inventory that the mirror's cluster should have. Only a standby enables tiered storage."""
         return inventory if self._is_standby else inventory.mirrored()
 
     async def _interrupt(self, waits_max: int, command: Callable[..., object], *sites: Site) -> None:
@@ -143,7 +149,7 @@ class EverythingWorld(Site):
             await interrupted(self.rng.randint(1, waits_max), command, *admins)
 
     async def _return_empty(self) -> None:
-        self._rebuilt = rebuilt = self._outside.run(Rebuilt, self)
+        self._rebuilt = rebuilt = self._outside.run(RebuiltSite, self)
         await rebuilt.start()
         for lines in self._destination.lines.values():
             lines.redirect(rebuilt.wire)
@@ -182,7 +188,7 @@ class EverythingWorld(Site):
     # --- both clusters share the loop
 
     def _running_site(self) -> Site:
-        if self._rebuilt is not None and self.loop.running.startswith(Rebuilt.node_title):
+        if self._rebuilt is not None and self.loop.running.startswith(RebuiltSite.node_title):
             return self._rebuilt
         return self._destination if self.loop.running.startswith(Destination.node_title) else self
 

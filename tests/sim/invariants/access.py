@@ -1,4 +1,4 @@
-"""A node serves and refuses by the rules of its own image at that time, however these rules reached it."""
+"""Checks that each node authorizes requests by the ACLs in its own current metadata image."""
 
 from collections.abc import Mapping
 
@@ -6,21 +6,21 @@ from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.node import Node
 from quorumlog.wire.acls import Operation, PatternType, Permission
 from tests.sim.clients.access_plan import GUARDED
-from tests.sim.clients.access_workload import Asked
+from tests.sim.clients.access_workload import PermissionProbe
 
-from .sight import Sight, Violation
+from .sight import ClusterObservation, Violation
 
 Rules = Mapping[Acl, bool]
 
 
 class AccessWatch:
-    """Owned by one run: the rules that each node had, and since when."""
+    """Records the ACLs that each node had over time, and checks its responses against them."""
 
     def __init__(self) -> None:
         self._nodes: dict[int, Node] = {}
         self._rules: dict[int, list[tuple[float, Rules]]] = {}
 
-    def look(self, sight: Sight) -> None:
+    def look(self, sight: ClusterObservation) -> None:
         for node_id in sight.moved:
             node = sight.nodes.get(node_id)
             if node is None:
@@ -31,8 +31,8 @@ class AccessWatch:
                 self._nodes[node_id] = node
                 rules.append((sight.now, acls))
 
-    def on_answer(self, asked: Asked) -> None:
-        """Raises Violation if no image that the node had meanwhile explains the answer."""
+    def on_answer(self, asked: PermissionProbe) -> None:
+        """Raise Violation if the response fits none of the ACL sets that the node had during the request."""
         rules = self._rules[asked.node_id]
         ends = [since for since, _ in rules[1:]] + [float("inf")]
         meanwhile = [
@@ -48,15 +48,18 @@ class AccessWatch:
 
 
 def permits(rules: Rules, operation: Operation) -> bool:
-    """Kafka's rules for the guarded topic, without any index or memory. All rules are for everybody."""
-    about = [
+    """Return whether the ACLs allow `operation` on the guarded topic, by Kafka's rules.
+
+    This reference implementation has no index or cache, and assumes that each ACL applies to all users.
+    """
+    matching = [
         acl
         for acl in rules
         if acl.resource_name == GUARDED or (acl.pattern_type is PatternType.PREFIXED and GUARDED.startswith(acl.resource_name))
     ]
-    denied = {acl.operation for acl in about if acl.permission is Permission.DENY}
-    allowed = {acl.operation for acl in about if acl.permission is Permission.ALLOW}
+    denied = {acl.operation for acl in matching if acl.permission is Permission.DENY}
+    allowed = {acl.operation for acl in matching if acl.permission is Permission.ALLOW}
     if denied & {operation, Operation.ALL}:
         return False
     enough = {operation, Operation.ALL} | ({Operation.READ, Operation.WRITE} if operation is Operation.DESCRIBE else set())
-    return bool(allowed & enough) or not about
+    return bool(allowed & enough) or not matching

@@ -1,22 +1,22 @@
-"""What clients were told."""
+"""The invariant that acknowledged records are committed."""
 
-from .model import Model
-from .sight import Invariant, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class AcknowledgedIsCommitted(Invariant):
-    """When a client hears that its records are safe (acks=all), they are committed.
+    """Checks that records are committed when a client receives their acknowledgment (acks=all).
 
-    Asked at the first look after the answer came. Not asked of a name whose topic was deleted, for the answer may be of that one;
-    nor while a replica's log cannot be read to its end, for a rotten leader's commits are not seen then.
+    The check runs at the first observation after the response. It skips the name of a deleted topic, because the response may
+    refer to that topic. It also skips a partition with an unreadable log, because the commits of a corrupt leader cannot be seen.
     """
 
     name = "acknowledged-is-committed"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for topic, partition, offset in news.acknowledged:
             ids = self._model.ids_of_topic.get(topic, [])
             if any(topic_id not in self._model.newest.topic_names for topic_id in ids):

@@ -1,25 +1,24 @@
-"""What compaction leaves."""
+"""The invariant that compaction keeps the last record of each key."""
 
 from quorumlog.wire.records.record import Record
 
-from .copies import Copy, Rotten
-from .model import Model
-from .sight import Invariant, News
+from .copies import BatchChangedOnDisk, ObservedReplica
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class CompactionKeepsLast(Invariant):
-    """Of each key the last committed record is in every replica's log as it was written, unless it deletes the key; and nothing
-    is in a log that was not written there.
+    """Checks that every replica keeps the last committed record of each key unchanged, unless it is a tombstone.
 
-    Looked at after each compaction, and at the end.
+    The check runs after each compaction, and at the end.
     """
 
     name = "compaction-keeps-last"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             if copy.is_keyed and copy.swaps != copy.swaps_judged:
                 copy.swaps_judged = copy.swaps
@@ -31,12 +30,12 @@ class CompactionKeepsLast(Invariant):
                 if copy.is_keyed and not copy.is_frozen:
                     self._check(copy)
 
-    def _check(self, copy: Copy) -> None:
+    def _check(self, copy: ObservedReplica) -> None:
         if copy.ledger.excuse is not None or self._model.is_doubtful(copy) or copy.fault is not None:
             return
         try:
             held = {record.offset: record for number in range(len(copy.headers)) for record in copy.records_of(number)}
-        except Rotten as error:
+        except BatchChangedOnDisk as error:
             if self._model.is_rotten(copy.node_id, copy.key):
                 return
             raise self.broken(f"{copy}: {error}") from None
@@ -44,7 +43,7 @@ class CompactionKeepsLast(Invariant):
             if copy.stand.log_start <= last.offset < copy.stand.high_watermark:
                 self._check_last(copy, key, last, held.get(last.offset))
 
-    def _check_last(self, copy: Copy, key: bytes, last: Record, found: Record | None) -> None:
+    def _check_last(self, copy: ObservedReplica, key: bytes, last: Record, found: Record | None) -> None:
         if found is None and last.value is None:
             return
         if found is None or (found.key, found.value, found.timestamp) != (last.key, last.value, last.timestamp):

@@ -1,4 +1,4 @@
-"""One replica's log, read from the bytes on its simulated disk: no production code reads them, and no read is counted."""
+"""Reads a replica's log directly from its simulated disk, bypassing the product's log reader and the read counters."""
 
 from bisect import bisect_left, bisect_right
 from typing import Any, NamedTuple
@@ -20,8 +20,11 @@ from .ledger import Ledger
 DECOMPRESSED_BYTES_MAX = 64 << 20
 
 
-class Stand(NamedTuple):
-    """Where a replica stands. Compared at every look, so no more than can change what is promised."""
+class ReplicaSnapshot(NamedTuple):
+    """A snapshot of a replica's role, epochs and offsets.
+
+    It is compared at every observation, so it has only the fields that the invariants need.
+    """
 
     role: ReplicaRole
     leader_epoch: int
@@ -37,15 +40,15 @@ class Stand(NamedTuple):
     damage: Damage | None
 
 
-NOWHERE = Stand(ReplicaRole.OFFLINE, -1, -1, (), 0, 0, 0, 0, 0, 0, 0, None)
+NOWHERE = ReplicaSnapshot(ReplicaRole.OFFLINE, -1, -1, (), 0, 0, 0, 0, 0, 0, 0, None)
 
 
-class Rotten(Exception):
-    """A batch has changed on the disk since its header was read."""
+class BatchChangedOnDisk(Exception):
+    """Raised when a batch has changed on disk since its header was read."""
 
 
-class Copy:
-    """A partition's replica in one process of a node; afterwards, what is known to be on its disk until the next one opens it.
+class ObservedReplica:
+    """The invariants' view of one replica in one node process. After a crash, it keeps the last known disk state.
 
     `headers` are those of all its batches, below and above the high watermark.
     """
@@ -56,13 +59,11 @@ class Copy:
         self.partition = partition
         self.key = (partition.topic_id, partition.tp.partition)
         self.ledger = ledger
-        self.before: Stand | None = None
+        self.before: ReplicaSnapshot | None = None
         self.stand = NOWHERE
         self.fault: str | None = None  # why the stored bytes could not be read
         self.is_frozen = False  # its process is gone
-        self.is_anew = (
-            True  # it did more than go on since the last time: its role, its damage, or what was read before is another
-        )
+        self.is_anew = True  # its role, leader epoch or damage has changed since the last observation
         self.was_swapped = False  # a compaction or a repair has replaced a segment since the last time
         self.headers: list[BatchHeader] = []
         self._log = partition.log
@@ -70,14 +71,14 @@ class Copy:
         self._disk = disk
         self._places: list[tuple[str, int]] = []  # of each batch: its file, and where in it the batch ends
         self._seen: tuple[Any, ...] = ()
-        self.swaps_judged = -1  # the compactions of this life that were looked at
+        self.swaps_judged = -1  # the segment replacements of this process that were checked
         self._begin()
 
     def __str__(self) -> str:
         return f"{self.partition.tp} on node {self.node_id}"
 
     def _begin(self) -> None:
-        """Nothing is read yet."""
+        """Forget the batches read so far, so that the next read begins at the start of the log."""
         self.headers.clear()
         self._places.clear()
         self._base, self._position = -1, 0
@@ -87,7 +88,7 @@ class Copy:
     # --- noticing
 
     def has_moved(self) -> bool:
-        """True if the replica stands elsewhere than at the last call."""
+        """Return whether the replica's state has changed since the last call."""
         partition, log, replica = self.partition, self._log, self._replica
         seen = (
             partition.role,
@@ -110,9 +111,9 @@ class Copy:
         return True
 
     def follow(self) -> None:
-        """Take over the new stand, and read what was appended."""
+        """Update the snapshot of the replica's state, and read the newly appended batches."""
         self.before = None if self.stand is NOWHERE else self.stand
-        before, stand = self.before, Stand._make(self._seen[:-1])
+        before, stand = self.before, ReplicaSnapshot._make(self._seen[:-1])
         self.stand = stand
         self.is_anew = before is None or (before.role, before.leader_epoch) != (stand.role, stand.leader_epoch)
         self.is_anew |= before is not None and before.damage is not stand.damage
@@ -120,21 +121,21 @@ class Copy:
         self._read()
         may_be_read_anew = self._durable == 0  # after a truncation, or after retention has deleted a rotten segment
         if before is None or stand.flushed_offset != before.flushed_offset or may_be_read_anew:
-            self.durable_end()  # while its process lives: a power cut puts anything behind it
+            self.durable_end()  # compute it now: a power cut can leave arbitrary bytes after it
 
     @property
     def is_cut(self) -> bool:
-        """The log was truncated, compacted or repaired since it was read."""
+        """Whether the log was truncated, compacted or repaired since it was last read."""
         return (self._log.truncations, self._log.swaps) != (self._truncations, self._swaps)
 
     @property
     def swaps(self) -> int:
-        """Segments of this log that a compaction or a repair has replaced in this life."""
+        """The number of segments that compactions and repairs have replaced since the process started."""
         return self._log.swaps
 
     @property
     def effective_isr(self) -> set[int]:
-        """Whom its leader counts."""
+        """The nodes that the leader waits for before it commits: the ISR and its proposed members."""
         return self._replica.effective_isr
 
     @property
@@ -142,22 +143,22 @@ class Copy:
         return self.stand.role is ReplicaRole.LEADER
 
     @property
-    def vouches_by_sync(self) -> bool:
-        """False where a commit is promised by the operating system's memory only."""
+    def syncs_before_commit(self) -> bool:
+        """Whether the partition requires an fsync before a commit."""
         return self.partition.settings.fsync
 
     # --- reading
 
     def reread(self) -> None:
-        """Read everything anew."""
+        """Read the replica's log again from its start."""
         self._begin()
         self._read()
 
     def is_sound_on_disk(self) -> bool:
-        """Whether all of its files can be read now. What this copy has read before stays as it is."""
-        anew = Copy(self.node_id, self.life, self.partition, self._disk, self.ledger)
-        anew.reread()
-        return anew.fault is None
+        """Return whether all batches in the replica's files are valid now. The cached headers are not changed."""
+        fresh = ObservedReplica(self.node_id, self.life, self.partition, self._disk, self.ledger)
+        fresh.reread()
+        return fresh.fault is None
 
     def _read(self) -> None:
         log = self._log
@@ -219,7 +220,7 @@ class Copy:
     # --- comparing
 
     def matched_end(self) -> int:
-        """Up to here its log is what the cluster has committed."""
+        """Return the offset up to which the replica's log matches the cluster's committed log."""
         if not self.headers:
             return self.stand.log_start
         committed, own = self.ledger.headers, self.headers
@@ -228,7 +229,7 @@ class Copy:
             index = bisect_left(self.ledger.bases, own[0].base_offset)
         is_keyed = self.is_keyed
         while matched < len(own) and index < len(committed):
-            if own[matched] == committed[index] or (is_keyed and _is_left_of(own[matched], committed[index])):
+            if own[matched] == committed[index] or (is_keyed and _is_compacted_form(own[matched], committed[index])):
                 matched += 1
             elif not is_keyed or committed[index].next_offset > own[matched].base_offset:
                 break
@@ -237,10 +238,7 @@ class Copy:
         return own[matched - 1].next_offset if matched else own[0].base_offset
 
     def commit(self) -> bool:
-        """What this replica holds below its high watermark is committed, if it goes on where the cluster's log ends.
-
-        True if that was news.
-        """
+        """Extend the committed log with this replica's batches below its high watermark. Return whether any were added."""
         high_watermark, ledger = self.stand.high_watermark, self.ledger
         if high_watermark <= ledger.end:
             return False
@@ -254,7 +252,7 @@ class Copy:
             is_read = (self.is_keyed or self.partition.dedup is not None or has_delays) and not (has_delays and header.is_control)
             try:
                 records = self.records_of(self._matched) if is_read else []
-            except Rotten as error:  # another replica will tell what was committed
+            except BatchChangedOnDisk as error:  # another replica will tell what was committed
                 self.fault = str(error)
                 break
             ledger.append(header)
@@ -270,21 +268,21 @@ class Copy:
 
     @property
     def is_keyed(self) -> bool:
-        """Whether only the last record of each key has to stay."""
+        """Whether the topic is compacted, so that only the last record of each key must remain."""
         return self.partition.is_compacted
 
     def records_of(self, number: int) -> list[Record]:
-        """The records of the batch with this number. Raises Rotten."""
+        """Return the records of the batch at index `number`. Raise an error if the batch has changed on disk."""
         header, (path, end) = self.headers[number], self._places[number]
         # A compacted segment is renamed after the swap, and the next pass can use its former name.
         for file in filter(None, map(self._disk._files.get, (path, path.removesuffix(CLEANED_SUFFIX)))):
             data = bytes(file.live[end - header.size : end])
             if crc32c(data[CRC_START:]) == header.crc:
                 return list(iterate_records(data, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX))
-        raise Rotten(f"the batch at offset {header.base_offset} has changed since it was read (byte {end} of {path})")
+        raise BatchChangedOnDisk(f"the batch at offset {header.base_offset} has changed since it was read (byte {end} of {path})")
 
     def durable_end(self) -> int:
-        """Up to here a power cut can take nothing."""
+        """Return the offset up to which the replica's log would survive a power cut."""
         if not self.is_frozen:
             start = self.stand.log_start
             while self._durable < len(self.headers):
@@ -296,7 +294,7 @@ class Copy:
         return self.headers[self._durable - 1].next_offset if self._durable else self.headers[0].base_offset
 
     def durable_log_start(self) -> int:
-        """The least log start that this replica may have after a power cut."""
+        """Return the lowest log start offset that the replica could have after a power cut."""
         store, key = self._log.store, self._log.keys.log_start
         assert isinstance(store, SimStore), store
         values = [store._values.get(key), *(old for undo in store._unsynced for changed, old in undo if changed == key)]
@@ -309,17 +307,17 @@ class Copy:
         return content.synced_size >= end or journaled_size(self._disk, path) >= end
 
     def held_at_mismatch(self) -> str:
-        """What is there instead of what was committed."""
+        """Describe what the replica has at the first offset where it differs from the committed log."""
         if self._matched < len(self.headers):
-            return f"it holds {brief(self.headers[self._matched])}"
+            return f"it holds {describe_batch(self.headers[self._matched])}"
         return f"its log ends at {self.stand.log_end}" + (f", for {self.fault}" if self.fault else "")
 
 
-def _is_left_of(own: BatchHeader, committed: BatchHeader) -> bool:
-    """Whether a compaction may have made one of the other."""
+def _is_compacted_form(own: BatchHeader, committed: BatchHeader) -> bool:
+    """Return whether compacting the batch `committed` could have produced the batch `own`."""
     same = ("base_offset", "leader_epoch", "last_offset_delta", "producer_id", "producer_epoch", "base_sequence")
     return own.record_count <= committed.record_count and all(getattr(own, name) == getattr(committed, name) for name in same)
 
 
-def brief(header: BatchHeader) -> str:
+def describe_batch(header: BatchHeader) -> str:
     return f"offsets {header.base_offset} to {header.last_offset} of epoch {header.leader_epoch}, CRC {header.crc:#010x}"

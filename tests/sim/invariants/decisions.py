@@ -1,4 +1,4 @@
-"""A coordinator sends the markers of a transaction only after its decision is committed.
+"""Checks that a coordinator sends the markers of a transaction only after its decision is committed.
 
 Clients would see an early marker only if the coordinator failed within milliseconds, and its successor decided otherwise.
 """

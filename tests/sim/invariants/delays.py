@@ -1,11 +1,14 @@
-"""No sick node is felt, and no healthy one is suspected. Only for runs whose one fault is a sickness."""
+"""Checks that a slow node does not delay commits, and that no healthy node is put on probation.
+
+The checks apply only to runs whose single fault is slowness.
+"""
 
 from collections import defaultdict, deque
 
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.partitions.partition import ReplicaRole
 
-from .sight import Sight, Violation
+from .sight import ClusterObservation, Violation
 
 COMMIT_S = 0.1  # with healthy nodes, a commit takes a tenth of this
 FOLLOWER_FELT_S, LEADER_FELT_S = 1.0, 5.0  # from the beginning of the sickness
@@ -13,7 +16,7 @@ IN_SYNC_WITHIN_S = 10.0  # from its end
 
 
 class DelayWatch:
-    """Owned by one run. Each method may raise Violation."""
+    """Checks commit latency, ISR membership and probation while a node is slow. The methods may raise Violation."""
 
     def __init__(self) -> None:
         self._sick: int | None = None  # None also while all nodes are slow
@@ -34,7 +37,7 @@ class DelayWatch:
         if now - self._until > IN_SYNC_WITHIN_S:
             raise Violation("probation-ends", f"all replicas were in sync {now - self._until:.1f} s after the sickness")
 
-    def look(self, sight: Sight) -> None:
+    def look(self, sight: ClusterObservation) -> None:
         for node_id in sight.moved:
             node = sight.nodes[node_id]
             if self._image is None or node.cluster.image.index > self._image.index:
@@ -57,7 +60,7 @@ class DelayWatch:
                 elif 2 * len(state.isr) <= len(state.replicas) and state != self._left_by_fencing.get((topic.name, number)):
                     raise Violation("probation-keeps-a-majority", f"{topic.name}-{number}: {state}")
 
-    def _has_sick_leader(self, partition, sight: Sight) -> bool:
+    def _has_sick_leader(self, partition, sight: ClusterObservation) -> bool:
         """Return whether the sick node leads the partition, or is fenced and still the leader for a member of the ISR.
 
         A broker that gets its metadata from a silent voter learns of the failover only at its next heartbeat. A voter that is
@@ -71,7 +74,7 @@ class DelayWatch:
         states = [image.partition(*partition.tp) for image in images]
         return any(state is not None and state.leader == self._sick for state in states)
 
-    def _check_commits(self, partition, sight: Sight) -> None:
+    def _check_commits(self, partition, sight: ClusterObservation) -> None:
         now = sight.now
         if self._sick is None or now >= self._until or len(partition.replicas) < 3:
             return

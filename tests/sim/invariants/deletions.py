@@ -1,31 +1,32 @@
-"""Records that a client has deleted."""
+"""The invariant that records removed by DeleteRecords stay deleted."""
 
 from quorumlog.wire.ids import TopicIdPartition
 
-from .model import Model
-from .sight import Invariant, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class DeletedStaysDeleted(Invariant):
-    """When DeleteRecords was answered, each complete replica has the new log start where no power cut can take it, and so has
-    every replica that becomes complete later.
+    """Checks that, after a DeleteRecords response, the new log start is durable on each ISR and ELR member.
+
+    This includes replicas that become members later.
     """
 
     name = "deleted-stays-deleted"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
         self._starts: dict[TopicIdPartition, int] = {}  # the greatest that was answered
         self._answered: dict[TopicIdPartition, None] = {}  # since the last look
 
     def deleted(self, topic: str, partition: int, low_watermark: int) -> None:
-        """A client was told that the records below are gone. The name is used for one topic only."""
+        """Record a DeleteRecords response for the next check. The topic must never have been recreated."""
         (topic_id,) = self._model.ids_of_topic[topic]
         key = (topic_id, partition)
         self._starts[key] = max(low_watermark, self._starts.get(key, 0))
         self._answered[key] = None
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         if not self._starts:
             return
         for key in {**self._answered, **news.keys}:

@@ -1,33 +1,32 @@
-"""Topics that drop events which come again."""
+"""The invariant of topics that deduplicate events."""
 
 from quorumlog.partitions.dedup.content import hash_content
 from quorumlog.partitions.dedup.event_ids import hashed, scoped
 from quorumlog.wire.batches import HEADER_SIZE
 from quorumlog.wire.records.record import Record, build_batch
 
-from .copies import Copy
+from .copies import ObservedReplica
 from .ledger import event_of
-from .model import Model
-from .sight import Invariant, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class EventsOnce(Invariant):
-    """Of what is committed no event is there twice; one that was acknowledged is there, where its producer was told. And each
-    replica remembers the events of its own log: all, and no other.
+    """Checks that no event is committed twice, and that each acknowledged event is at its acknowledged offset.
 
-    The last is looked at when a replica begins another role, and at the end.
+    Each replica's deduplication index must also match its log exactly. That is checked at role changes and at the end.
     """
 
     name = "events-once"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
         self._acknowledged: list[tuple[str, int, bytes, int | None]] = []
 
     def acknowledged(self, topic: str, partition: int, event: bytes, offset: int | None) -> None:
         self._acknowledged.append((topic, partition, event, offset))
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             if repeated := self._model.ledgers[key].repeated:
                 event, first, second = repeated[0]
@@ -40,32 +39,36 @@ class EventsOnce(Invariant):
         for topic, partition, event, offset in self._acknowledged:
             for topic_id in self._model.ids_of_topic.get(topic, []):
                 ledger = self._model.ledgers[topic_id, partition]
-                found = ledger.events.get(event)
-                if ledger.excuse is None and (found is None or found != (found if offset is None else offset)):
-                    raise self.broken(f"{topic}-{partition}: {event!r} was acknowledged at offset {offset}, and is at {found}")
+                committed_offset = ledger.events.get(event)
+                if ledger.excuse is None and (
+                    committed_offset is None or committed_offset != (committed_offset if offset is None else offset)
+                ):
+                    raise self.broken(
+                        f"{topic}-{partition}: {event!r} was acknowledged at offset {offset}, and is at {committed_offset}"
+                    )
         for copies in self._model.copies.values():
             for copy in copies.values():
                 if not copy.is_frozen:
                     self._check_remembered(copy)
 
-    def _check_remembered(self, copy: Copy) -> None:
+    def _check_remembered(self, copy: ObservedReplica) -> None:
         dedup = copy.partition.dedup
         if dedup is None or copy.fault is not None or copy.stand.damage is not None:
             return
         if self._model.is_rotten(copy.node_id, copy.key):  # what it remembers may be what was there before
             return
         start = copy.stand.log_start
-        held = {one: offset for one, offset in dedup.ids.since(0)[1] if offset >= start}
+        in_index = {event_hash: offset for event_hash, offset in dedup.ids.since(0)[1] if offset >= start}
         by_content = copy.partition.config.quorumlog_dedup_by_content
-        there = {
+        in_log = {
             (_content_hash(record) if by_content and b"@" not in event else _hash_of(event)): record.offset
             for number, header in enumerate(copy.headers)
             if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
             if (event := event_of(record)) and record.offset >= start
         }
-        if held != there:
-            offsets = sorted({offset for _, offset in held.items() ^ there.items()})
+        if in_index != in_log:
+            offsets = sorted({offset for _, offset in in_index.items() ^ in_log.items()})
             raise self.broken(f"{copy}: what it remembers of offsets {offsets[:10]} is not what its log has there")
 
     def _name(self, topic_id: object) -> str:

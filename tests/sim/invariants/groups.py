@@ -1,10 +1,9 @@
-"""What members of consumer groups were told, judged as they hear it: no partition has two owners, nothing goes back, nothing
-committed is forgotten, nothing is skipped.
+"""Checks the responses to consumer group members: one owner per partition, rising epochs, no lost commits or skips.
 
-A member *owns* a partition from the moment it is told so until it says that it has given it up. It cannot know when it was thrown
-out; but an answer that takes it for a member shows that it still owned, when it asked, what it had not given up. An answer that
-needed no record may come from a coordinator of the past that does not know it yet, so such an answer counts only against what
-the same node has said; one to a commit counts against everybody.
+A member owns a partition from its assignment until it reports the revocation. It cannot know when it was expelled. But a response
+that treats it as a member proves that it still owned its partitions when it sent the request. A response that needed no log
+record may come from a deposed coordinator, so it is compared only with responses of the same node. A commit response is compared
+with those of all nodes.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,7 +14,7 @@ from .registers import Register
 from .sight import Violation
 
 Key = tuple[str, int]  # topic, partition
-EVERYBODY = -1  # in place of a node: what the log vouches for
+EVERYBODY = -1  # in place of a node id: the response is backed by the log
 
 
 def named(keys: Iterable[Key]) -> str:
@@ -23,22 +22,25 @@ def named(keys: Iterable[Key]) -> str:
 
 
 @dataclass(slots=True, eq=False)
-class Tenure:
-    """A member owns a partition: certainly since `told_at`, and as some answer showed, until `shown[node]`."""
+class OwnershipPeriod:
+    """The period in which a member certainly owned a partition: from `told_at` until `shown[node]`."""
 
     member: str
-    node_id: int  # that told
+    node_id: int  # that sent the assignment
     asked_at: float
     told_at: float
     shown: dict[int, float] = field(default_factory=dict)
 
     def until(self, node_id: int) -> float:
-        """As far as is certain against what that node said."""
+        """Return the latest time at which a commit or a response of `node_id` confirmed the ownership."""
         return max(self.shown.get(EVERYBODY, self.told_at), self.shown.get(node_id, self.told_at))
 
 
-def _overlap(first: Tenure, second: Tenure) -> bool:
-    """Is it certain that both owned at once? The second was given it between its question and the answer."""
+def _overlap(first: OwnershipPeriod, second: OwnershipPeriod) -> bool:
+    """Return whether two members certainly owned a partition at the same time.
+
+    The ownership of `second` began at some time between its request and the response.
+    """
     if first.until(second.node_id) <= second.told_at:
         return False
     is_given_meanwhile = first.told_at < second.asked_at
@@ -48,7 +50,7 @@ def _overlap(first: Tenure, second: Tenure) -> bool:
 
 @dataclass(slots=True)
 class GroupBook:
-    """One group, over all its members and their lives."""
+    """Records the assignments, epochs and commits of one consumer group, and checks them as they occur."""
 
     name: str
     keeps_epochs: bool = True  # a group that is empty as it changes its protocol begins anew
@@ -56,24 +58,24 @@ class GroupBook:
     registers: dict[Key, Register] = field(default_factory=dict)
     processed: dict[Key, set[int]] = field(default_factory=dict)
     processed_to: dict[Key, int] = field(default_factory=dict)  # all below were
-    tenures: dict[Key, dict[str, Tenure]] = field(default_factory=dict)
+    tenures: dict[Key, dict[str, OwnershipPeriod]] = field(default_factory=dict)
     told: dict[int, dict[str, frozenset[Key]]] = field(default_factory=dict)  # generation -> who was assigned what
     greatest: list[tuple[float, int, int]] = field(default_factory=list)  # when, node, generation or epoch: whenever it rose
     epochs: dict[str, int] = field(default_factory=dict)  # of each member (KIP-848)
 
     # --- owning
 
-    def on_told(self, member: str, keys: Iterable[Key], *, node_id: int, asked_at: float, now: float) -> None:
-        """An answer gave these to the member; what it had of them it keeps."""
+    def on_partitions_granted(self, member: str, keys: Iterable[Key], *, node_id: int, asked_at: float, now: float) -> None:
+        """Record that a response assigned the partitions `keys` to the member, and check that they have no other owner."""
         for key in keys:
             held = self.tenures.setdefault(key, {})
             if member not in held:
-                self.growth.on_told(key, self.processed_to)
-                held[member] = Tenure(member, node_id, asked_at, now)
+                self.growth.on_partitions_granted(key, self.processed_to)
+                held[member] = OwnershipPeriod(member, node_id, asked_at, now)
                 self._check_owners(key, held[member])
 
-    def on_shown(self, member: str, *, node_id: int, asked_at: float) -> None:
-        """An answer took the member for one that owns what it has; a commit's by EVERYBODY."""
+    def on_ownership_confirmed(self, member: str, *, node_id: int, asked_at: float) -> None:
+        """Record that a response confirmed the member's current assignment. For a commit, pass EVERYBODY as `node_id`."""
         for key, held in self.tenures.items():
             tenure = held.get(member)
             if tenure is not None and tenure.until(node_id) < asked_at:
@@ -81,17 +83,17 @@ class GroupBook:
                 self._check_owners(key, tenure)
 
     def on_given_up(self, member: str, keys: Iterable[Key] | None = None) -> None:
-        """The member says from now on that it does not have these; None: any. Or it has ended, or knows that it is out."""
+        """Record that the member no longer owns the partitions `keys`, or any partition if `keys` is None."""
         for key in self.tenures if keys is None else keys:
             self.tenures.get(key, {}).pop(member, None)
 
     def owners(self, key: Key) -> list[str]:
         return sorted(self.tenures.get(key, {}))
 
-    def _check_owners(self, key: Key, tenure: Tenure) -> None:
+    def _check_owners(self, key: Key, tenure: OwnershipPeriod) -> None:
         for other in self.tenures[key].values():
             if other is not tenure:
-                first, second = sorted((tenure, other), key=lambda one: one.told_at)
+                first, second = sorted((tenure, other), key=lambda period: period.told_at)
                 if _overlap(first, second):
                     raise Violation(
                         "one-owner-at-a-time",
@@ -104,22 +106,25 @@ class GroupBook:
     def on_assigned(
         self, member: str, generation: int, keys: Iterable[Key], *, node_id: int, asked_at: float, now: float
     ) -> None:
-        """SyncGroup's answer. A static member is told by its instance id: its next process has the same assignment."""
+        """Record a SyncGroup response, and check that the assignments of its generation are stable and disjoint.
+
+        Pass the instance id for a static member, because its next process has the same assignment.
+        """
         assigned = frozenset(keys)
         self._check_rises("generation", generation, node_id=node_id, asked_at=asked_at)
         self._rise(generation, node_id, now)
-        told = self.told.setdefault(generation, {})
-        if told.get(member, assigned) != assigned:
-            change = f"{member} was assigned {named(told[member])}, and later {named(assigned)}"
+        assignments = self.told.setdefault(generation, {})
+        if assignments.get(member, assigned) != assigned:
+            change = f"{member} was assigned {named(assignments[member])}, and later {named(assigned)}"
             raise Violation("one-assignment-a-generation", f"group {self.name}: in generation {generation} {change}")
-        for other, its in told.items():
-            if other != member and assigned & its:
-                both = f"both {other} and {member} were assigned {named(assigned & its)}"
+        for other, other_keys in assignments.items():
+            if other != member and assigned & other_keys:
+                both = f"both {other} and {member} were assigned {named(assigned & other_keys)}"
                 raise Violation("one-owner-a-generation", f"group {self.name}: in generation {generation} {both}")
-        told[member] = assigned
+        assignments[member] = assigned
 
     def _check_rises(self, what: str, number: int, *, node_id: int, asked_at: float) -> None:
-        """Against what this node has said before, or EVERYBODY."""
+        """Raise Violation if `node_id` (any node, for EVERYBODY) had already returned a higher generation or epoch."""
         for at, node, greater in self.greatest:
             if at < asked_at and greater > number and node_id in (node, EVERYBODY):
                 raise Violation(
@@ -135,14 +140,14 @@ class GroupBook:
     # --- epochs (KIP-848)
 
     def on_joined(self, member: str, epoch: int, *, node_id: int, asked_at: float, now: float) -> None:
-        """A join is logged: its epoch is no older than any that was told before it."""
+        """Record the epoch of a joining member, and check that it is not below any epoch returned earlier."""
         if self.keeps_epochs:
             self._check_rises("epoch", epoch, node_id=EVERYBODY, asked_at=asked_at)
         self.epochs[member] = epoch
         self._rise(epoch, node_id, now)
 
     def on_epoch(self, member: str, epoch: int, *, node_id: int, now: float) -> None:
-        """Of a member that goes on."""
+        """Record the epoch of an existing member, and check that it has not decreased."""
         if epoch < self.epochs[member]:
             raise Violation(
                 "generations-rise",
@@ -165,7 +170,7 @@ class GroupBook:
         return self.registers.setdefault(key, Register())
 
     def on_commit(self, key: Key, token: str, offset: int, *, is_of_member: bool, now: float) -> None:
-        """It is about to be sent. A member commits what it has processed, and began where the group had been."""
+        """Record an offset commit that is about to be sent, and check that a member skips no unprocessed record."""
         self.register(key).write(token, offset, now)
         if is_of_member and offset > self.processed_to.get(key, 0):
             raise Violation(
@@ -175,8 +180,11 @@ class GroupBook:
             )
 
     def on_committed(self, key: Key, token: str, *, generation: int, asked_at: float, now: float) -> None:
-        """`generation`: of the classic protocol, -1 where there is none."""
-        later = next((one for one in self.greatest if 0 <= generation < one[2] and one[0] < asked_at), None)
+        """Record an acknowledged offset commit, and check that its generation was not stale.
+
+        `generation` is that of the classic protocol, or -1 if there is none.
+        """
+        later = next((rise for rise in self.greatest if 0 <= generation < rise[2] and rise[0] < asked_at), None)
         if later is not None:
             raise Violation(
                 "old-generations-are-refused",
@@ -187,7 +195,7 @@ class GroupBook:
         self.growth.on_committed(key)
 
     def on_fetched(self, key: Key, token: str, offset: int, *, asked_at: float, now: float) -> None:
-        if offset < 0 and any(one.told_at <= asked_at for one in self.tenures.get(key, {}).values()):
+        if offset < 0 and any(tenure.told_at <= asked_at for tenure in self.tenures.get(key, {}).values()):
             self.growth.on_no_offset(key)
         if (token, offset) == ("", 0) and self.growth.is_child(key):  # the coordinator has written it
             offset = -1
@@ -195,7 +203,7 @@ class GroupBook:
             raise self._forgotten(key, complaint)
 
     def finish(self, note: Callable[[str], None] = lambda _text: None) -> None:
-        """All is over."""
+        """Check at the end of the run that the committed offsets of each partition are linearizable."""
         for key, register in sorted(self.registers.items()):
             if (complaint := register.judge()) is not None:
                 raise self._forgotten(key, complaint)

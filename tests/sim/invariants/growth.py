@@ -1,4 +1,4 @@
-"""A topic grows in order: a group gets a new partition only after the earlier records of its keys, and skips nothing there."""
+"""Checks that a group gets a topic's new partition only after the earlier records of its keys, and skips nothing there."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ Steps = Callable[[str], Sequence[Step]]  # of a topic, in the newest metadata
 
 @dataclass(slots=True)
 class GrowthBook:
-    """Of one group."""
+    """Checks that one consumer group keeps the order of keys when a topic gains partitions."""
 
     group: str = ""
     steps: Steps = lambda _topic: ()
@@ -22,8 +22,8 @@ class GrowthBook:
     def is_child(self, key: Key) -> bool:
         return any(step.before <= key[1] < step.after for step in self.steps(key[0]))
 
-    def on_told(self, key: Key, processed_to: Mapping[Key, int]) -> None:
-        """A member gets the partition. Follow its keys back through the steps."""
+    def on_partitions_granted(self, key: Key, processed_to: Mapping[Key, int]) -> None:
+        """Check that the group has processed the parents of a newly assigned partition up to the growth."""
         topic, partition = key
         for step in reversed(self.steps(topic)):
             if partition >= step.before:
@@ -37,7 +37,10 @@ class GrowthBook:
         self.first_commits.setdefault(key, len(self.steps(key[0])))
 
     def on_no_offset(self, key: Key) -> None:
-        """The partition has an owner, which would start where its `auto.offset.reset` says."""
+        """Raise Violation if an assigned child partition has no offset although the group had committed in its parent.
+
+        The owner would start where its `auto.offset.reset` says.
+        """
         topic, partition = key
         for number, step in enumerate(self.steps(topic)):
             if step.before <= partition < step.after:

@@ -1,27 +1,29 @@
-"""ISRs: KIP-966's promises."""
+"""The invariants of the ISR and the eligible leader replicas (KIP-966)."""
 
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.wire.ids import TopicIdPartition
 
-from .copies import Copy
-from .model import Model
-from .sight import Invariant, News
+from .copies import ObservedReplica
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class InSyncIsComplete(Invariant):
-    """Whoever is in the ISR, or eligible (ELR), by the newest committed image, has every committed record on its disk,
-    safe from a power cut; a node that is down counts by its disk. Where `flush.policy` is `os` having it is enough.
+    """Checks that each ISR and ELR member has every committed record durably on its disk.
 
-    Not asked of: a disk that was replaced, until the node has registered with it; a replica that the simulator damaged and that
-    shows it; a partition whose complete replicas all lost their disks, or that was led by an incomplete one with leave to.
+    The newest committed image decides the membership. Nodes that are down are checked, too. With `flush.policy=os`, the records
+    need not be synced.
+
+    Exempt are a replaced disk until its node registers, a replica with detected injected damage, a partition whose complete
+    replicas all lost their disks, and a partition after a permitted unclean election.
     """
 
     name = "in-sync-is-complete"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         model = self._model
         for key in news.keys:
             ledger = model.ledgers[key]
@@ -32,7 +34,7 @@ class InSyncIsComplete(Invariant):
                 if member not in model.wiped:
                     self._check_member(key, member, copies.get(member))
 
-    def _check_member(self, key: TopicIdPartition, member: int, copy: Copy | None) -> None:
+    def _check_member(self, key: TopicIdPartition, member: int, copy: ObservedReplica | None) -> None:
         model = self._model
         committed = model.ledgers[key].end
         if copy is None and committed <= model.ledgers[key].restored_to:
@@ -42,7 +44,7 @@ class InSyncIsComplete(Invariant):
             raise self.broken(f"{name}: node {member} is a complete replica without a log; committed is up to {committed}")
         if model.is_doubtful(copy):
             return
-        safe = copy.durable_end() if copy.vouches_by_sync else copy.matched_end()
+        safe = copy.durable_end() if copy.syncs_before_commit else copy.matched_end()
         if min(copy.matched_end(), safe) < committed:
             raise self.broken(
                 f"{copy} has the committed log up to {copy.matched_end()} and on its disk up to {safe}, committed is up to "
@@ -51,16 +53,14 @@ class InSyncIsComplete(Invariant):
 
 
 class InSyncIsValid(Invariant):
-    """The controller's ISR: replicas each once, apart from the eligible ones, with the leader in it; empty only where
-    nobody leads.
-    """
+    """Checks that the ISR and the ELR are disjoint sets of replicas, and that the leader, if any, is in the ISR."""
 
     name = "in-sync-is-valid"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         pass
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for _, state in news.states:
             members = {*state.isr, *state.elr}
             if len(members) != len(state.isr) + len(state.elr) or not members <= set(state.replicas):
@@ -70,16 +70,14 @@ class InSyncIsValid(Invariant):
 
 
 class LeaderCountsAll(Invariant):
-    """Within its epoch a leader counts at least the controller's ISR, whether it knows it already or has asked for it:
-    the set it knows and all it has proposed since cover the controller's.
-    """
+    """Checks that the leader's ISR, with its pending proposals, includes every member of the controller's ISR."""
 
     name = "leader-counts-all"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         states = self._model.states
         leading = [copy for copy in news.copies if copy.is_leading]
         for _, state in news.states:

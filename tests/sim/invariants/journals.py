@@ -1,4 +1,4 @@
-"""What the blocks of a node's journal promise, read from its simulated disk without production code."""
+"""Parses a node's journal from its simulated disk, without product code, to check which writes are durable."""
 
 import struct
 from collections import Counter
@@ -20,7 +20,7 @@ class _Entries:
         self._payload = b""
 
     def read(self, data):
-        """Of each write: the number of its entry, its path, its position and its size."""
+        """Parse journal blocks, and yield the entry number, path, position and size of each write in them."""
         blocks = bytearray(data)
         for end in range(512, len(blocks) + 1, 512):
             block, sector = divmod(end // 512 - 1, 8)
@@ -42,7 +42,7 @@ class _Entries:
 
 
 class JournalWatch:
-    """A new start or a revocation is written only when the segments have synced the writes that it releases.
+    """Checks that the journal releases a write only after its segment file has been synced.
 
     The disk calls it at each write, because a block may reach the medium before any sync.
     """
@@ -67,9 +67,9 @@ class JournalWatch:
             if size:
                 self._held.append((number, target, self._disk._files[target], position + size))
             else:
-                self._release("revocations", {one for one in self._held if one[1].startswith(f"{target}/")})
+                self._release("revocations", {write for write in self._held if write[1].startswith(f"{target}/")})
         if entries.start > start:
-            self._release("new starts", {one for one in self._held if one[0] < entries.start})
+            self._release("new starts", {write for write in self._held if write[0] < entries.start})
         self.seen["full rings"] += entries.end - entries.start + RESERVED_BLOCKS >= len(content.live) // BLOCK.size
 
     def _release(self, kind, released):
@@ -77,11 +77,11 @@ class JournalWatch:
         for _, path, content, end in filter(released.__contains__, self._held):
             if content.synced_size < end:
                 self.violation = f"the journal has released {path} up to byte {end}, and {content.synced_size} are synced"
-        self._held = [one for one in self._held if one not in released]
+        self._held = [write for write in self._held if write not in released]
 
 
-class _Promises(_Entries):
-    """Of the synced blocks."""
+class _SyncedEntries(_Entries):
+    """The segment writes that are recorded in the synced blocks of a journal."""
 
     def __init__(self, content):
         super().__init__(content)
@@ -92,7 +92,9 @@ class _Promises(_Entries):
             if size:
                 self.writes.setdefault(path, []).append((number, position, position + size))
             else:
-                self.writes = {one: held for one, held in self.writes.items() if not one.startswith(f"{path}/")}
+                self.writes = {
+                    file_path: writes for file_path, writes in self.writes.items() if not file_path.startswith(f"{path}/")
+                }
         self.content.synced_writes.clear()
 
 
@@ -100,16 +102,16 @@ _of_disks = WeakKeyDictionary()
 
 
 def journaled_size(disk: SimDisk, path: str) -> int:
-    """The size that a file has at least after a power cut and a replay."""
+    """Return the minimum size that the file would have after a power cut and a journal replay."""
     size, content = disk._files[path].synced_size, disk._durable_files.get("journal")
     if content is None:
         return size
     if disk not in _of_disks or _of_disks[disk].content is not content:
-        _of_disks[disk] = _Promises(content)
-    promises = _of_disks[disk]
-    promises.catch_up()
-    promises.writes[path] = [write for write in promises.writes.get(path, ()) if write[0] >= promises.start]
-    for _, position, end in promises.writes[path]:
+        _of_disks[disk] = _SyncedEntries(content)
+    entries = _of_disks[disk]
+    entries.catch_up()
+    entries.writes[path] = [write for write in entries.writes.get(path, ()) if write[0] >= entries.start]
+    for _, position, end in entries.writes[path]:
         if position <= size:
             size = max(size, end)
     return size

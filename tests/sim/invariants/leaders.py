@@ -1,25 +1,25 @@
-"""Who leads a partition, and how far it says that is committed."""
+"""The invariants of partition leaders and their high watermarks."""
 
 from quorumlog.wire.ids import TopicIdPartition
 
-from .model import Model
-from .sight import Invariant, Life, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant, NodeIncarnation
 
 
-class OneLeaderAnEpoch(Invariant):
-    """In a leader epoch one process of one node acts as the leader, and no other ever does, be it the same node started anew."""
+class OneLeaderPerEpoch(Invariant):
+    """Checks that only one process leads a partition in each leader epoch. A restarted node is another process."""
 
     name = "one-leader-an-epoch"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
-        self._leaders: dict[tuple[TopicIdPartition, int], Life] = {}
+        self._leaders: dict[tuple[TopicIdPartition, int], NodeIncarnation] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             if not copy.is_leading:
                 continue
-            epoch, life = copy.stand.leader_epoch, Life(copy.node_id, copy.life)
+            epoch, life = copy.stand.leader_epoch, NodeIncarnation(copy.node_id, copy.life)
             first = self._leaders.setdefault((copy.key, epoch), life)
             if first != life:
                 raise self.broken(f"{copy.partition.tp}, epoch {epoch}: {life} acts as the leader, and so did {first}")
@@ -29,16 +29,17 @@ class OneLeaderAnEpoch(Invariant):
 
 
 class LeaderIsComplete(Invariant):
-    """Who leads in the newest epoch has every committed record from the moment it acts. A leader that was replaced already, and
-    does not know it, may lack what its successor has committed.
+    """Checks that the leader of the newest epoch has every committed record.
+
+    A deposed leader may lack the records that its successor has committed.
     """
 
     name = "leader-is-complete"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             state = self._model.states[key]
             copy = self._model.copies.get(key, {}).get(state.leader)
@@ -54,16 +55,18 @@ class LeaderIsComplete(Invariant):
 
 
 class HighWatermarkRises(Invariant):
-    """Within an epoch a leader's high watermark never falls, nor exceeds what the leader itself has flushed; no log starts beyond
-    what is committed. (The cluster's committed end cannot fall: the ledger only grows, and who leads must have all of it.)
+    """Checks that a leader's high watermark never falls within an epoch, and never exceeds its flushed offset.
+
+    No log may start beyond the committed end, either. That end cannot fall: the ledger only grows, and each leader must have all
+    of it.
     """
 
     name = "high-watermark-rises"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         pass
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             stand, before = copy.stand, copy.before
             if stand.log_start > max(copy.ledger.end, stand.high_watermark):

@@ -1,4 +1,4 @@
-"""What the cluster has committed of one partition: it only ever grows."""
+"""The reference copy of a partition's committed log, with which the invariants compare the replicas."""
 
 from uuid import UUID
 
@@ -7,7 +7,7 @@ from quorumlog.wire.records.record import Record
 
 
 class Ledger:
-    """Made when the first replica shows; outlives all of them, until the topic is deleted."""
+    """An append-only list of the batches committed in one partition. It outlives the replicas."""
 
     def __init__(self, key: tuple[UUID, int], restored_to: int = 0) -> None:
         self.key = key
@@ -42,12 +42,12 @@ class Ledger:
                 self.repeated.append((event, first, record.offset))
 
     def at(self, offset: int) -> BatchHeader | None:
-        """The first batch that ends behind `offset`."""
+        """Return the header of the first committed batch that contains or follows `offset`, or None."""
         return next((header for header in self.headers if header.next_offset > offset), None)
 
 
 def event_of(record: Record) -> bytes | None:
-    """ID, ID@SCOPE or ID#CONTENT."""
+    """Return the identity by which a record is deduplicated (ID, ID@SCOPE or ID#CONTENT), or None if it has no id."""
     headers = dict(record.headers)
     event_id, scope = headers.get("event-id"), headers.get("quorumlog-event-scope")
     if event_id and record.value and record.value.startswith(event_id + b"#"):

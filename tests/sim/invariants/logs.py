@@ -1,43 +1,44 @@
-"""What the replicas' logs hold."""
+"""The invariants of the contents of replica logs."""
 
 from uuid import UUID
 
 from quorumlog.wire.batches import DELETE_HORIZON, NO_PRODUCER, NO_SEQUENCE, SEQUENCE_LIMIT, BatchHeader
 from quorumlog.wire.ids import TopicIdPartition
 
-from .copies import Copy, brief
+from .copies import ObservedReplica, describe_batch
 from .ledger import Ledger
-from .model import Model
-from .sight import Invariant, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 
 class CommittedStays(Invariant):
-    """A batch once committed keeps its offsets, its epoch, its producer and its checksum: every replica's log is, below that
-    replica's own high watermark, what the cluster committed. So logs match below the smallest one.
+    """Checks that each replica's log equals the cluster's committed log below that replica's high watermark.
+
+    A committed batch keeps its offsets, epoch, producer and checksum.
     """
 
     name = "committed-stays"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             if copy.ledger.excuse is None and not self._model.is_doubtful(copy):
                 self._compare(copy)
 
-    def _compare(self, copy: Copy) -> None:
+    def _compare(self, copy: ObservedReplica) -> None:
         matched = copy.matched_end()
         if matched < copy.stand.high_watermark:
             committed = copy.ledger.at(matched)
-            what = brief(committed) if committed is not None else f"nothing behind {copy.ledger.end}"
+            what = describe_batch(committed) if committed is not None else f"nothing behind {copy.ledger.end}"
             raise self.broken(
                 f"{copy} has the high watermark {copy.stand.high_watermark}, but its log is the committed one up to {matched} "
                 f"only: committed is {what}; {copy.held_at_mismatch()}"
             )
 
     def finish(self) -> None:
-        """Everything is healed: every replica that runs has all that was committed."""
+        """Check that every running replica has all committed records, after all faults have ended."""
         for key, state in self._model.states.items():
             for copy in self._model.copies.get(key, {}).values():
                 if copy.node_id not in state.replicas:  # a node that starts may open a partition before it learns of the move
@@ -51,51 +52,51 @@ class CommittedStays(Invariant):
 
 
 class StoredIsSound(Invariant):
-    """What a replica counts as its log lies on its disk batch by batch, offsets without gaps, checksums right, unless the
-    simulator damaged that disk.
-    """
+    """Checks that each log on disk has contiguous offsets and valid checksums, unless the simulator corrupted it."""
 
     name = "stored-is-sound"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             if copy.fault is not None and not self._model.is_rotten(copy.node_id, copy.key):
                 raise self.broken(f"{copy}: {copy.fault}")
 
 
 class DamageHasACause(Invariant):
-    """A replica takes its log for damaged only where the simulator damaged its disk: else synced bytes were lost, or a leader
-    lacks what was committed. It may be in doubt after a power failure, too, but not because of a torn journal.
+    """Checks that a replica reports damage only if the simulator corrupted its disk.
+
+    Other damage means that synced bytes were lost, or that a leader lacks committed records. A replica may also suspect damage
+    after a power cut, but not because of a torn journal.
     """
 
     name = "damage-has-a-cause"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for copy in news.copies:
             damage = copy.stand.damage
             if damage is None or copy.ledger.excuse is not None or self._model.is_rotten(copy.node_id, copy.key):
                 continue
-            if not damage.is_certain and self._model.may_doubt(copy.node_id) and "journal" not in damage.reason:
+            if not damage.is_certain and self._model.has_lost_power(copy.node_id) and "journal" not in damage.reason:
                 continue
             raise self.broken(f"{copy} is damaged at offset {damage.offset}, and nobody did it: {damage.reason}")
 
 
-class SequencesGoOn(Invariant):
-    """In what is committed of a partition an idempotent producer's sequence has no gap and no repeat within a producer epoch,
-    begins at 0 in each, and never goes back to an older epoch. An unknown producer may begin later if it gave up everything
-    before that. Where logs are compacted it may have been known to a log that was compacted since, and where a topic was made
-    again, to the one before: there it may begin anywhere (as Kafka's may everywhere).
+class SequencesAreContiguous(Invariant):
+    """Checks that the committed sequence numbers of an idempotent producer have no gaps or duplicates.
+
+    They begin at 0 in each producer epoch, and the epoch never decreases. An unknown producer may begin later if it gave up all
+    earlier batches. In a compacted or recreated topic, it may begin anywhere, as it always may in Kafka.
     """
 
     name = "sequences-go-on"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
         self._read: dict[TopicIdPartition, int] = {}  # how many batches were looked at
         self._last: dict[tuple[TopicIdPartition, int], tuple[int, int]] = {}  # (producer epoch, last sequence)
@@ -104,7 +105,7 @@ class SequencesGoOn(Invariant):
     def given_up(self, topic: str, partition: int, producer_id: int, sequences: range) -> None:
         self._given_up.setdefault((topic, partition, producer_id), set()).update(sequences)
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             ledger = self._model.ledgers[key]
             start = self._read.get(key, 0)
@@ -122,33 +123,34 @@ class SequencesGoOn(Invariant):
             name = self._model.newest.topic_names.get(ledger.key[0])
             raise self.broken(
                 f"{name}-{ledger.key[1]}: producer {header.producer_id} has sequence {header.base_sequence} of epoch "
-                f"{header.producer_epoch} committed ({brief(header)}), after sequence {last} of epoch {epoch}"
+                f"{header.producer_epoch} committed ({describe_batch(header)}), after sequence {last} of epoch {epoch}"
             )
         self._last[producer] = (header.producer_epoch, header.last_sequence)
 
     def _before_first(self, ledger: Ledger, header: BatchHeader) -> int:
-        """The sequence after which a producer may begin that has nothing committed here."""
+        """Return the sequence number to assume before a producer's first committed batch in the partition."""
         topic_id, partition = ledger.key
         given_up = self._given_up.get((self._model.newest.topic_names[topic_id], partition, header.producer_id), set())
-        may_begin = ledger.last or self._is_made_again(topic_id) or given_up.issuperset(range(header.base_sequence))
+        may_begin = ledger.last or self._is_recreated(topic_id) or given_up.issuperset(range(header.base_sequence))
         return header.base_sequence - 1 if may_begin else NO_SEQUENCE
 
-    def _is_made_again(self, topic_id: UUID) -> bool:
+    def _is_recreated(self, topic_id: UUID) -> bool:
         return any(topic_id in ids[1:] for ids in self._model.ids_of_topic.values())
 
 
-class HeadersTellTheTime(Invariant):
-    """The greatest timestamp in a committed batch's header is not below that of its first record, whatever the producer wrote
-    there: retention and searches by time go by it.
+class MaxTimestampIsValid(Invariant):
+    """Checks that the maximum timestamp in a committed batch header is not below that of its first record.
+
+    Retention and lookups by time rely on this, whatever the producer wrote there.
     """
 
     name = "headers-tell-the-time"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._model = model
         self._read: dict[TopicIdPartition, int] = {}  # how many batches were looked at
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             headers = self._model.ledgers[key].headers
             start = self._read.get(key, 0)
@@ -160,5 +162,5 @@ class HeadersTellTheTime(Invariant):
                     continue
                 if header.record_count and not header.is_log_append_time and header.max_timestamp < header.base_timestamp:
                     raise self.broken(
-                        f"{brief(header)}: the greatest timestamp is {header.max_timestamp}, the first {header.base_timestamp}"
+                        f"{describe_batch(header)}: the greatest timestamp is {header.max_timestamp}, the first {header.base_timestamp}"
                     )

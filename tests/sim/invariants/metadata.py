@@ -1,21 +1,23 @@
-"""The cluster image and its controller."""
+"""The invariants of the metadata image and the controller."""
 
 from quorumlog.metadata.image import Image
 from quorumlog.wire.ids import TopicIdPartition
 
-from .model import Model
-from .sight import Invariant, Life, News
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant, NodeIncarnation
 
 
 class ImagesAgree(Invariant):
-    """Nodes that have applied the metadata log up to the same entry have equal images, however they came by them."""
+    """Checks that nodes that have applied the metadata log up to the same index have equal images."""
 
     name = "images-agree"
 
-    def __init__(self, model: Model) -> None:
-        self._images: dict[int, tuple[Life, Image]] = {}  # by index, as the first node had it; they share most of what they hold
+    def __init__(self, model: ClusterModel) -> None:
+        self._images: dict[
+            int, tuple[NodeIncarnation, Image]
+        ] = {}  # by index, as the first node had it; they share most of what they hold
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, _, image in news.images:
             first, expected = self._images.setdefault(image.index, (life, image))
             if expected is not image and expected != image:
@@ -24,14 +26,14 @@ class ImagesAgree(Invariant):
 
 
 class ImagesGoForward(Invariant):
-    """A process never goes back to an older image, nor to older partitions."""
+    """Checks that a process never returns to an older metadata image, leader epoch or partition epoch."""
 
     name = "images-go-forward"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         pass
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, old, image in news.images:
             if image.index < old.index:
                 raise self.broken(f"{life} went from index {old.index} back to {image.index}")
@@ -47,16 +49,14 @@ class ImagesGoForward(Invariant):
 
 
 class EpochsRise(Invariant):
-    """In the committed metadata every change of a partition raises its partition epoch, a new leader its leader epoch; neither
-    ever falls.
-    """
+    """Checks that each committed partition change raises the partition epoch, and each new leader the leader epoch."""
 
     name = "epochs-rise"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         pass
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for before, state in news.states:
             if before is None:
                 continue
@@ -66,29 +66,29 @@ class EpochsRise(Invariant):
 
 
 class ReplicasStay(Invariant):
-    """A partition never has fewer replicas than at its creation, whatever moves it: nobody asks for fewer here."""
+    """Checks that a partition never has fewer replicas than at its creation. No simulated move requests fewer."""
 
     name = "replicas-stay"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._counts: dict[TopicIdPartition, int] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for _, state in news.states:
             created_with = self._counts.setdefault((state.topic_id, state.partition), len(state.original))
             if len(state.target) < created_with or len(state.original) < created_with:
                 raise self.broken(f"created with {created_with} replicas: {state}")
 
 
-class OneControllerATerm(Invariant):
-    """In a term one process is the active controller, and no other ever is."""
+class OneControllerPerTerm(Invariant):
+    """Checks that at most one process is the active controller in each Raft term."""
 
     name = "one-controller-a-term"
 
-    def __init__(self, model: Model) -> None:
-        self._active: dict[int, Life] = {}
+    def __init__(self, model: ClusterModel) -> None:
+        self._active: dict[int, NodeIncarnation] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, term in news.controllers:
             first = self._active.setdefault(term, life)
             if first != life:

@@ -1,4 +1,4 @@
-"""A mirror: its committed log is a prefix of one history of the source, then its own markers, then what local producers wrote."""
+"""Checks that a mirrored log is a prefix of the source's log, followed only by its own markers and local writes."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -9,10 +9,10 @@ from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.records.record import Record
 
 from .compacted import CompactionKeepsLast
-from .copies import Copy, brief
+from .copies import ObservedReplica, describe_batch
 from .ledger import Ledger
-from .model import Model
-from .sight import Invariant, News, Violation
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant, Violation
 from .source_logs import History, NamedPartition, SourceLog, SourceLogs, id_of
 from .watch import Watch
 
@@ -20,16 +20,16 @@ TRANSACTION_KEY = b"x"  # the keys of transactional records begin so, and no oth
 COMMIT_KEY = b"\0\0\0\1"
 
 
-class Local(NamedTuple):
-    """A batch of a producer at the mirror."""
+class LocalBatch(NamedTuple):
+    """A batch that a producer writes directly to the mirror's cluster."""
 
     producer_id: int
     sequence: int
     count: int
 
 
-class Match:
-    """How far a mirrored log agrees with one history."""
+class HistoryMatch:
+    """Tracks how far a mirrored log agrees with one history of its source partition."""
 
     def __init__(self, log: SourceLog, history: History) -> None:
         self.log = log
@@ -62,31 +62,34 @@ class Match:
 
     def _take(self, header: BatchHeader) -> str | None:
         if self._next == len(self.history):
-            return f"{brief(header)} is beyond all that the source has committed"
+            return f"{describe_batch(header)} is beyond all that the source has committed"
         written = self.history[self._next]
         form = header._replace(leader_epoch=written.leader_epoch)
         if (records := self.log.forms[id_of(written)].get(form)) is None:
-            return f"it has {brief(header)}, and the source {brief(written)}"
+            return f"it has {describe_batch(header)}, and the source {describe_batch(written)}"
         self.copied.append((form, records))
         self._next += 1
         return None
 
     def _fill(self, filler: BatchHeader, is_first_copy: bool) -> str | None:
-        """What a compaction has removed may be missing, and so may what was deleted before the copy first caught up."""
+        """Skip the source batches that an empty filler batch covers. Return an error text if it hides required records.
+
+        It may cover compacted records, and those deleted before the copy first caught up.
+        """
         if filler.next_offset > (self.history[-1].next_offset if self.history else 0):
-            return f"the filler of {brief(filler)} is beyond all that the source has committed"
+            return f"the filler of {describe_batch(filler)} is beyond all that the source has committed"
         while self._next < len(self.history) and (written := self.history[self._next]).next_offset <= filler.next_offset:
             is_deleted = (is_first_copy or not self.copied) and written.next_offset <= self.log.start
             is_emptied = any(not form.record_count for form in self.log.forms[id_of(written)])
             if not (is_deleted or is_emptied or id_of(written) in self.log.removed):
-                return f"the filler of {brief(filler)} hides the source's {brief(written)}"
+                return f"the filler of {describe_batch(filler)} hides the source's {describe_batch(written)}"
             if is_deleted:
                 self._skipped.add(id_of(written))
             self._next += 1
         return None
 
     def lacks_a_deletion(self) -> bool:
-        """Whether the source has compacted a tombstone or a marker before it was copied."""
+        """Return whether the source has compacted away a tombstone or a marker before it was copied."""
         copied = {record.offset for _, records in self.copied for record in records}
         return any(
             (header.is_control or record.value is None) and record.offset < self.end and record.offset not in copied
@@ -95,12 +98,16 @@ class Match:
         )
 
     def readable(self) -> list[Record]:
-        """What a consumer of committed records gets of the copied batches. The source's markers decide, up to the end."""
+        """Return the copied records that a `read_committed` consumer should get, according to the transaction markers."""
         markers = [header for header in self.history if header.is_control and header.next_offset <= self.end]
-        markers = sorted([*self._aborts, *(one for one in markers if id_of(one) not in self._skipped)])
+        markers = sorted([*self._aborts, *(marker for marker in markers if id_of(marker) not in self._skipped)])
         readable: list[Record] = []
         for header, records in self.copied:
-            own = (one for one in markers if one.producer_id == header.producer_id and one.base_offset > header.base_offset)
+            own = (
+                marker
+                for marker in markers
+                if marker.producer_id == header.producer_id and marker.base_offset > header.base_offset
+            )
             if not header.is_control and (not header.is_transactional or self._commits(next(own, None))):
                 readable += records
         return readable
@@ -110,17 +117,17 @@ class Match:
 
 
 @dataclass(slots=True)
-class Mirrored:
-    """What is known of one partition of the mirror."""
+class ObservedMirrorPartition:
+    """The checker's state for one mirrored partition."""
 
     place: NamedPartition
     ledger: Ledger
-    matches: dict[int, Match] = field(default_factory=dict)  # by the identity of the history
+    matches: dict[int, HistoryMatch] = field(default_factory=dict)  # by the identity of the history
     judged: int = 0  # batches
     ended_at: int | None = None  # the offset of the batch that makes the replicas forget the producers
     is_ending: bool = False
     open_transactions: set[int] = field(default_factory=set)
-    local: dict[int, Local] = field(default_factory=dict)  # by offset
+    local: dict[int, LocalBatch] = field(default_factory=dict)  # by offset
     furthest: int = 0  # the greatest log end of any replica
     first_copy_end: int = 0  # what was committed before the controller learned that the copy has caught up
 
@@ -128,28 +135,31 @@ class Mirrored:
         return f"{self.place[0]}-{self.place[1]}"
 
     @property
-    def best(self) -> list[Match]:
-        """Those that explain the most."""
+    def best(self) -> list[HistoryMatch]:
+        """The matches with source histories that cover the most batches of the mirrored log."""
         most = max((match.count for match in self.matches.values()), default=0)
         return [match for match in self.matches.values() if match.count == most]
 
 
 class MirrorIsAPrefix(Invariant):
-    """Looks at the logs by itself; the world tells it what clients have done and seen."""
+    """Checks that each mirrored log is a prefix of its source's log, and that the mirror ends cleanly.
+
+    It reads the logs itself. The simulation reports what the clients have written and read.
+    """
 
     name = "mirror-is-a-prefix"
 
-    def __init__(self, model: Model, source: SourceLogs) -> None:
+    def __init__(self, model: ClusterModel, source: SourceLogs) -> None:
         self.may_end = False  # the operator has asked for it
         self._model = model
         self._source = source
-        self._mirrored: dict[TopicIdPartition, Mirrored] = {}
-        self._sent: set[tuple[NamedPartition, Local]] = set()
-        self._acknowledged: list[tuple[NamedPartition, Local, int]] = []
+        self._mirrored: dict[TopicIdPartition, ObservedMirrorPartition] = {}
+        self._sent: set[tuple[NamedPartition, LocalBatch]] = set()
+        self._acknowledged: list[tuple[NamedPartition, LocalBatch, int]] = []
 
     # --- the logs
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             if (mirrored := self._of_key(key)) is not None and mirrored.judged < len(mirrored.ledger.headers):
                 self._judge(mirrored)
@@ -158,19 +168,19 @@ class MirrorIsAPrefix(Invariant):
                 mirrored.furthest = max(mirrored.furthest, copy.stand.log_end)
                 self._check_replica(mirrored, copy)
 
-    def _of_key(self, key: TopicIdPartition) -> Mirrored | None:
+    def _of_key(self, key: TopicIdPartition) -> ObservedMirrorPartition | None:
         name = self._model.newest.topic_names.get(key[0], "_")
         if key not in self._mirrored and not name.startswith("_"):
-            self._mirrored[key] = Mirrored((name, key[1]), self._model.ledgers[key])
+            self._mirrored[key] = ObservedMirrorPartition((name, key[1]), self._model.ledgers[key])
         return self._mirrored.get(key)
 
-    def _follow(self, mirrored: Mirrored) -> list[Match]:
+    def _follow(self, mirrored: ObservedMirrorPartition) -> list[HistoryMatch]:
         if self._is_beginning(mirrored.place):
             mirrored.first_copy_end = mirrored.ledger.end
         if not mirrored.is_ending:
             for log in self._source.of(mirrored.place):
                 for history in log.histories:
-                    mirrored.matches.setdefault(id(history), Match(log, history)).follow(
+                    mirrored.matches.setdefault(id(history), HistoryMatch(log, history)).follow(
                         mirrored.ledger.headers, mirrored.first_copy_end
                     )
         return mirrored.best
@@ -179,23 +189,25 @@ class MirrorIsAPrefix(Invariant):
         recorded = self._model.newest.mirrored.get(place[0])
         return recorded is not None and place[1] in recorded.beginning
 
-    def _judge(self, mirrored: Mirrored) -> None:
+    def _judge(self, mirrored: ObservedMirrorPartition) -> None:
         best, headers = self._follow(mirrored), mirrored.ledger.headers
         for number, header in enumerate(headers[mirrored.judged :], mirrored.judged):
             if number >= best[0].count:
-                self._judge_own(mirrored, header, best[0].mismatch)
+                self._check_local_batch(mirrored, header, best[0].mismatch)
             if header.is_control:
                 mirrored.open_transactions.discard(header.producer_id)
             elif header.is_transactional and header.record_count:
                 mirrored.open_transactions.add(header.producer_id)
         mirrored.judged = len(headers)
-        siblings = [one for one in self._mirrored.values() if one.ledger.key[0] == mirrored.ledger.key[0] and one.best]
-        origins = [{match.log.key[0] for match in one.best} for one in siblings if one.best[0].count]
+        siblings = [
+            sibling for sibling in self._mirrored.values() if sibling.ledger.key[0] == mirrored.ledger.key[0] and sibling.best
+        ]
+        origins = [{match.log.key[0] for match in sibling.best} for sibling in siblings if sibling.best[0].count]
         if origins and not set.intersection(*origins):
             raise self.broken(f"the partitions of {mirrored.place[0]} are copies of different topics of that name")
 
-    def _judge_own(self, mirrored: Mirrored, header: BatchHeader, mismatch: str | None) -> None:
-        """A batch that is not the source's."""
+    def _check_local_batch(self, mirrored: ObservedMirrorPartition, header: BatchHeader, mismatch: str | None) -> None:
+        """Check that a batch that the source lacks either ends the mirror, or was written locally after its end."""
         if self.may_end and header.is_control and not mirrored.local:
             mirrored.is_ending = True
             if header.producer_id < 0:
@@ -205,12 +217,12 @@ class MirrorIsAPrefix(Invariant):
             return
         if mirrored.ended_at is None:
             raise self.broken(f"{mirrored}: {mismatch}")
-        batch = Local(header.producer_id, header.base_sequence, header.record_count)
+        batch = LocalBatch(header.producer_id, header.base_sequence, header.record_count)
         if (mirrored.place, batch) not in self._sent or (batch.producer_id >= 0 and batch in mirrored.local.values()):
-            raise Violation("mirror-ends-cleanly", f"{mirrored} has {brief(header)} after its end: {batch}")
+            raise Violation("mirror-ends-cleanly", f"{mirrored} has {describe_batch(header)} after its end: {batch}")
         mirrored.local[header.base_offset] = batch
 
-    def _check_replica(self, mirrored: Mirrored, copy: Copy) -> None:
+    def _check_replica(self, mirrored: ObservedMirrorPartition, copy: ObservedReplica) -> None:
         start = max((log.start for log in self._source.of(mirrored.place)), default=0)
         if copy.stand.log_start > start:
             raise self.broken(f"{copy} starts at {copy.stand.log_start}, and the source at {start}")
@@ -223,8 +235,8 @@ class MirrorIsAPrefix(Invariant):
         if copy.partition.last_stable_offset < copy.partition.high_watermark:
             raise Violation("mirror-ends-cleanly", f"{copy} has a transaction open at {copy.partition.last_stable_offset}")
 
-    def _is_reliable(self, mirrored: Mirrored) -> bool:
-        """Whether the ledger is what the replicas have: no loss is excused, and no replica is unreadable."""
+    def _is_reliable(self, mirrored: ObservedMirrorPartition) -> bool:
+        """Return whether the ledger reflects the replicas: no data loss was permitted, and no replica is unreadable."""
         copies = self._model.copies.get(mirrored.ledger.key, {}).values()
         return mirrored.ledger.excuse is None and not any(map(self._model.is_doubtful, copies))
 
@@ -236,13 +248,13 @@ class MirrorIsAPrefix(Invariant):
 
     # --- for the world
 
-    def _present(self) -> dict[NamedPartition, Mirrored]:
-        return {one.place: one for one in map(self._of_key, self._model.states) if one is not None}
+    def _present(self) -> dict[NamedPartition, ObservedMirrorPartition]:
+        return {mirrored.place: mirrored for mirrored in map(self._of_key, self._model.states) if mirrored is not None}
 
     def places(self) -> list[NamedPartition]:
         return sorted(self._present())
 
-    def _leader(self, mirrored: Mirrored) -> Copy | None:
+    def _leader(self, mirrored: ObservedMirrorPartition) -> ObservedReplica | None:
         key = mirrored.ledger.key
         return self._model.copies.get(key, {}).get(self._model.states[key].leader)
 
@@ -251,19 +263,24 @@ class MirrorIsAPrefix(Invariant):
         leader = self._leader(mirrored)
         return mirrored.ledger.end if self._is_reliable(mirrored) or leader is None else leader.stand.high_watermark
 
-    def colliding(self, place: NamedPartition) -> Local:
-        """The first batch of the last producer that the partition has copied, or any."""
-        written = [one for one in self._present()[place].ledger.headers if one.producer_id >= 0 and one.base_sequence == 0]
-        return Local(written[-1].producer_id, 0, max(1, written[-1].record_count)) if written else Local(0, 0, 1)
+    def colliding(self, place: NamedPartition) -> LocalBatch:
+        """Return a local batch that reuses the id and first sequence of the last copied producer, if there is one."""
+        written = [
+            header for header in self._present()[place].ledger.headers if header.producer_id >= 0 and header.base_sequence == 0
+        ]
+        return LocalBatch(written[-1].producer_id, 0, max(1, written[-1].record_count)) if written else LocalBatch(0, 0, 1)
 
-    def on_sent(self, place: NamedPartition, batch: Local) -> None:
+    def on_sent(self, place: NamedPartition, batch: LocalBatch) -> None:
         self._sent.add((place, batch))
 
-    def on_acknowledged(self, place: NamedPartition, batch: Local, offset: int) -> None:
+    def on_acknowledged(self, place: NamedPartition, batch: LocalBatch, offset: int) -> None:
         self._acknowledged.append((place, batch, offset))
 
     def check_stop(self, place: NamedPartition, reason: str) -> None:
-        """The source must have replaced the topic, lost a copied record, or deleted one that is not copied yet."""
+        """Raise Violation if a mirrored partition has stopped without a valid cause.
+
+        The source must have replaced the topic, lost a copied record, or deleted one that is not copied yet.
+        """
         logs, mirrored = self._source.of(place), self._present()[place]
         if len(logs) > 1 or logs[0].key not in self._source.model.states or mirrored.ledger.key in self._model.excused:
             return
@@ -274,13 +291,13 @@ class MirrorIsAPrefix(Invariant):
             raise Violation("stops-have-a-cause", f"{mirrored} ends at {end}, the source starts at {log.start}: {reason}")
 
     def check_group_offset(self, place: NamedPartition, offset: int, at_source: int) -> None:
-        copies = [one for one in self._mirrored.values() if one.place == place]  # a repair makes a second one
-        end = max((one.ledger.end if self._is_reliable(one) else one.furthest for one in copies), default=-1)
+        copies = [mirrored for mirrored in self._mirrored.values() if mirrored.place == place]  # a repair makes a second one
+        end = max((mirrored.ledger.end if self._is_reliable(mirrored) else mirrored.furthest for mirrored in copies), default=-1)
         if offset > min(end, at_source):
             raise Violation("offsets-are-copied", f"{place} ends at {end}; the group is at {offset}, at the source {at_source}")
 
     def behind(self, stopped: Collection[NamedPartition]) -> str | None:
-        """What is still missing, when the source is quiet."""
+        """Describe how the mirror still lags behind its idle source, or return None if it has caught up."""
         present = self._present()
         for place, source in self._source.leaders():
             if place in stopped:
@@ -299,11 +316,13 @@ class MirrorIsAPrefix(Invariant):
         return None
 
     def not_ended(self) -> str | None:
-        open_ones = [str(one) for one in self._present().values() if one.ended_at is None and self._is_reliable(one)]
+        open_ones = [
+            str(mirrored) for mirrored in self._present().values() if mirrored.ended_at is None and self._is_reliable(mirrored)
+        ]
         return f"{open_ones} have no batch that ends the mirror" if open_ones else None
 
     def check_read(self, place: NamedPartition, start: int, offsets: list[int], end: int) -> None:
-        """A consumer of committed records has read these, from `start` to `end`."""
+        """Check that a `read_committed` consumer got exactly the expected offsets between `start` and `end`."""
         mirrored = self._present()[place]
         if not self._is_reliable(mirrored):
             return
@@ -323,15 +342,19 @@ def _is_filler(header: BatchHeader) -> bool:
 
 
 class _KeepsLastOutsideTransactions(CompactionKeepsLast):
-    """The ledger does not know which records were aborted. `mirror-reads-the-same` covers the keys of transactions."""
+    """The compaction invariant, restricted to keys that are not written in transactions.
 
-    def _check_last(self, copy: Copy, key: bytes, last: Record, found: Record | None) -> None:
+    The ledger does not know which records were aborted. `mirror-reads-the-same` covers the keys of transactions.
+    """
+
+    def _check_last(self, copy: ObservedReplica, key: bytes, last: Record, found: Record | None) -> None:
         if not key.startswith((TRANSACTION_KEY, b"\0")) or copy.partition.tp.topic.startswith("_"):  # 0: a control record
             super()._check_last(copy, key, last, found)
 
 
-def spare_transactions(watch: Watch) -> None:
-    """For a cluster in which transactions write to a compacted topic."""
+def exempt_transactional_keys(watch: Watch) -> None:
+    """Exempt transactional keys from the compaction invariant, for runs with transactions on compacted topics."""
     watch.invariants[:] = [
-        _KeepsLastOutsideTransactions(watch.model) if isinstance(one, CompactionKeepsLast) else one for one in watch.invariants
+        _KeepsLastOutsideTransactions(watch.model) if isinstance(invariant, CompactionKeepsLast) else invariant
+        for invariant in watch.invariants
     ]

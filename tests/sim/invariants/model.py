@@ -1,4 +1,4 @@
-"""The cluster as the invariants see it: the newest committed image, what is committed of each partition, each replica's log."""
+"""The cluster state that the invariants check: the newest metadata, the committed logs, and each replica's log."""
 
 from uuid import UUID
 
@@ -10,22 +10,22 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.wire.ids import TopicIdPartition
 from tests.fakes.disk import SimDisk
 
-from .copies import Copy
+from .copies import ObservedReplica
 from .ledger import Ledger
-from .sight import Life, News, Sight
+from .sight import ClusterChanges, ClusterObservation, NodeIncarnation
 from .voters import VoterTrack, quorum_of
 
 
 class NodeTrack:
-    """One process of a node."""
+    """The last observed state of one node process: its image, controller term, voter and replicas."""
 
-    def __init__(self, life: Life, node: Node, disk: SimDisk, *, follows_failure: bool) -> None:
+    def __init__(self, life: NodeIncarnation, node: Node, disk: SimDisk, *, follows_failure: bool) -> None:
         self.life = life
         self.node = node
         self.disk = disk
         self.machine = node.machine
         self.by_id = node.replicas.by_id
-        self.copies: dict[Partition, Copy] = {}
+        self.copies: dict[Partition, ObservedReplica] = {}
         self.is_over = False
         self.image: Image | None = None  # as last seen
         self.controller = node.controller
@@ -34,14 +34,14 @@ class NodeTrack:
         self.voter = VoterTrack(quorum, follows_failure=follows_failure) if quorum is not None else None
 
 
-class Model:
-    """Owned by the `Watch`; the invariants read it."""
+class ClusterModel:
+    """The observed state of the cluster, which the invariants read: metadata, committed logs, replicas and faults."""
 
     def __init__(self) -> None:
         self.newest = Image(cluster_id="")
         self.states: dict[TopicIdPartition, PartitionState] = {}  # of the newest image
         self.ledgers: dict[TopicIdPartition, Ledger] = {}  # of deleted topics as well
-        self.copies: dict[TopicIdPartition, dict[int, Copy]] = {}  # the last known of each node that was not wiped
+        self.copies: dict[TopicIdPartition, dict[int, ObservedReplica]] = {}  # the last known of each node that was not wiped
         self.ids_of_topic: dict[str, list[UUID]] = {}  # a name may come back with another id
         self.wiped: dict[int, UUID | None] = {}  # node -> the storage id it had, until another is registered
         self.excused: dict[TopicIdPartition, str] = {}  # the first excuse of each partition that had one
@@ -50,41 +50,44 @@ class Model:
         self._rotten: dict[tuple[int, TopicIdPartition | None], list[str]] = {}  # the files, until the replica is repaired
         self._unclean_topics: dict[str, None] = {}
         self._lost_power: set[int] = set()
-        self._news = News()
+        self._news = ClusterChanges()
 
     # --- looking
 
-    def look(self, sight: Sight) -> News | None:
-        """What changed; None if nothing did."""
+    def look(self, sight: ClusterObservation) -> ClusterChanges | None:
+        """Update the model from the nodes that have run, and return the changes, or None if there are none."""
         for node_id in sight.moved:
             node = sight.nodes.get(node_id)
             if node is None:
                 continue
             track = self._tracks.get(node_id)
             if track is None or track.node is not node:
-                track = self._begin_life(node_id, node, sight.disks[node_id])
+                track = self._track_new_process(node_id, node, sight.disks[node_id])
             self._look_at(track, self._news)
-        return self._understood() if self._news else None
+        return self._apply_pending_changes() if self._news else None
 
-    def _understood(self) -> News:
-        news, self._news = self._news, News()
+    def _apply_pending_changes(self) -> ClusterChanges:
+        news, self._news = self._news, ClusterChanges()
         self._take_over(news)
         return news
 
     def acknowledged(self, topic: str, partition: int, offset: int) -> None:
         self._news.acknowledged.append((topic, partition, offset))
 
-    def _begin_life(self, node_id: int, node: Node, disk: SimDisk) -> NodeTrack:
+    def _track_new_process(self, node_id: int, node: Node, disk: SimDisk) -> NodeTrack:
         before = self._tracks.get(node_id)
         failed = before is not None and before.voter is not None and before.voter.has_failed
         if before is not None:
             self._freeze(before)
-        life = Life(node_id, before.life.number + 1 if before is not None else 1)
+        life = NodeIncarnation(node_id, before.life.number + 1 if before is not None else 1)
         track = self._tracks[node_id] = NodeTrack(life, node, disk, follows_failure=failed)
         return track
 
-    def _look_at(self, track: NodeTrack, news: News) -> None:
-        """The hot path: most of the time a node that ran has changed nothing that counts."""
+    def _look_at(self, track: NodeTrack, news: ClusterChanges) -> None:
+        """Add the changes of one node's metadata, voter and replicas to `news`.
+
+        This is the hot path: a node that has run has usually changed nothing relevant.
+        """
         image = track.machine.image
         if image is not track.image:
             news.images.append((track.life, track.image or image, image))
@@ -106,20 +109,20 @@ class Model:
             if copy.has_moved():
                 news.copies.append(copy)
 
-    def _new_copy(self, track: NodeTrack, partition: Partition) -> Copy:
+    def _new_copy(self, track: NodeTrack, partition: Partition) -> ObservedReplica:
         held = dict.fromkeys(track.by_id.values())
         for gone in [gone for gone in track.copies if gone not in held]:
             del track.copies[gone]
         key = (partition.topic_id, partition.tp.partition)
         ledger = self.ledgers.setdefault(key, Ledger(key))
-        copy = Copy(track.life.node_id, track.life.number, partition, track.disk, ledger)
+        copy = ObservedReplica(track.life.node_id, track.life.number, partition, track.disk, ledger)
         track.copies[partition] = copy
         self.copies.setdefault(key, {})[track.life.node_id] = copy
         return copy
 
     # --- understanding
 
-    def _take_over(self, news: News) -> None:
+    def _take_over(self, news: ClusterChanges) -> None:
         for _, _, image in news.images:
             if image.index > self.newest.index:
                 self._take_newest(image, news)
@@ -139,7 +142,7 @@ class Model:
                 self.ledgers[key].excuse = None
                 news.keys[key] = None
 
-    def _take_newest(self, image: Image, news: News) -> None:
+    def _take_newest(self, image: Image, news: ClusterChanges) -> None:
         old, self.newest = self.newest, image
         for node_id, storage_id in list(self.wiped.items()):
             broker = image.broker(node_id)
@@ -160,7 +163,7 @@ class Model:
                 self.copies.pop(key, None)
                 news.keys.pop(key, None)
 
-    def _take_state(self, name: str, state: PartitionState, news: News) -> None:
+    def _take_state(self, name: str, state: PartitionState, news: ClusterChanges) -> None:
         key = (state.topic_id, state.partition)
         before = self.states.get(key)
         if before == state:
@@ -185,8 +188,8 @@ class Model:
 
     # --- what the simulator does to nodes
 
-    def on_crash(self, node_id: int, *, power: bool) -> News | None:
-        """What was done up to this end of a process: what it said before may arrive yet."""
+    def on_crash(self, node_id: int, *, power: bool) -> ClusterChanges | None:
+        """Record the crash of a node, and return the changes up to it, because its last messages may still arrive."""
         if power:
             self._lost_power.add(node_id)
         dying = self._tracks.get(node_id)
@@ -195,18 +198,21 @@ class Model:
         for track in self._tracks.values():
             if not track.is_over:
                 self._look_at(track, self._news)
-        self._forgive_half_done(dying, self._news)
-        news = self._understood() if self._news else None
+        self._ignore_interrupted_truncations(dying, self._news)
+        news = self._apply_pending_changes() if self._news else None
         self._freeze(dying)
         for copy in dying.copies.values():
             state = self.states.get(copy.key)
-            if power and not copy.vouches_by_sync and state is not None and node_id in {*state.isr, *state.elr}:
+            if power and not copy.syncs_before_commit and state is not None and node_id in {*state.isr, *state.elr}:
                 self._excuse(copy.key, f"node {node_id} lost power, and flush.policy is os")
         return news
 
     @staticmethod
-    def _forgive_half_done(dying: NodeTrack, news: News) -> None:
-        """An error may have ended the process in the middle of a truncation, with files that do not fit what it remembers."""
+    def _ignore_interrupted_truncations(dying: NodeTrack, news: ClusterChanges) -> None:
+        """Ignore the replicas of a crashing node whose logs were being truncated or rewritten.
+
+        Their files may not match the state in memory.
+        """
         news.copies = [copy for copy in news.copies if copy.node_id != dying.life.node_id or not copy.is_cut]
 
     def _freeze(self, track: NodeTrack) -> None:
@@ -241,26 +247,26 @@ class Model:
         self._unclean_topics[topic] = None
 
     def is_rotten(self, node_id: int, key: TopicIdPartition) -> bool:
-        """Bytes of this replica may be other than what was written."""
+        """Return whether the simulator has corrupted the replica, and it is not yet repaired."""
         return (node_id, key) in self._rotten or (node_id, None) in self._rotten
 
-    def may_doubt(self, node_id: int) -> bool:
-        """A power failure may have left bytes of this node that look like rotten ones."""
+    def has_lost_power(self, node_id: int) -> bool:
+        """Return whether the node has had a power cut, which can leave bytes that look corrupt."""
         return node_id in self._lost_power
 
-    def is_doubtful(self, copy: Copy) -> bool:
-        """It was damaged from outside, and shows it: nothing can be asked of it until it is repaired."""
+    def is_doubtful(self, copy: ObservedReplica) -> bool:
+        """Return whether injected corruption has been detected in the replica, which exempts it from the checks."""
         return self.is_rotten(copy.node_id, copy.key) and (copy.stand.damage is not None or copy.fault is not None)
 
     def _excuse_lost(self) -> None:
-        """Where everybody who had to hold all that is committed has lost a disk, it may be lost: no fault of the cluster's."""
+        """Permit data loss in the partitions whose ISR and ELR members all have wiped or corrupted disks."""
         for key, state in self.states.items():
             holders = {*state.isr, *state.elr}
             if holders and all(node in self.wiped or self.is_rotten(node, key) for node in holders):
                 self._excuse(key, f"all complete replicas, {sorted(holders)}, lost a disk")
 
-    def _excuse_last(self, copy: Copy) -> None:
-        """A replica rotted while others were complete, too, and finds out when it alone is: what has rotted is lost."""
+    def _excuse_last(self, copy: ObservedReplica) -> None:
+        """Permit data loss in a partition if its only complete replica has detected injected corruption."""
         state = self.states.get(copy.key)
         if copy.stand.damage is None or state is None or {*state.isr, *state.elr} != {copy.node_id}:
             return
@@ -272,7 +278,7 @@ class Model:
         self.excused.setdefault(key, f"{self.newest.topic_names.get(key[0])}-{key[1]}: {reason}")
 
     def _is_whole(self, key: TopicIdPartition) -> bool:
-        """Whether every replica is in sync, sound, and has all that was committed. Records that were lost stay lost."""
+        """Return whether every replica of the partition is in sync, undamaged, and has all records ever committed."""
         state, copies = self.states[key], self.copies.get(key, {})
         for node_id in state.replicas:
             copy = copies.get(node_id)
@@ -284,8 +290,8 @@ class Model:
                 return False
         return True
 
-    def _end_rot(self, copy: Copy) -> None:
-        """A replica is repaired when it is in sync, and no rotten byte is left or can return with a power cut."""
+    def _end_rot(self, copy: ObservedReplica) -> None:
+        """Mark a corrupted replica as repaired if it is in sync, and no corrupt byte remains, even after a power cut."""
         paths = self._rotten.get((copy.node_id, copy.key))
         stand, before = copy.stand, copy.before
         if paths is None or stand.damage is not None or copy.fault is not None or copy.node_id not in stand.isr:
@@ -298,9 +304,9 @@ class Model:
 
     # --- the end
 
-    def everything(self, sight: Sight) -> News:
-        """As if all had changed, and with every log read again."""
-        news = News()
+    def everything(self, sight: ClusterObservation) -> ClusterChanges:
+        """Reread all logs, and return a change set that lists every replica, voter and partition, for the final checks."""
+        news = ClusterChanges()
         for node_id in sorted(sight.nodes):
             track = self._tracks.get(node_id)
             if track is None:

@@ -1,24 +1,24 @@
-"""What Raft promises of the metadata log."""
+"""The Raft safety invariants of the metadata log."""
 
 from itertools import pairwise
 
 from quorumlog.raft.journal import ADMITTED, Entry, RaftJournal
 from quorumlog.raft.voter_configuration import VoterConfiguration, parse_admitted
 
-from .model import Model
-from .sight import Invariant, Life, News
-from .voters import VoterStand, VoterTrack
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant, NodeIncarnation
+from .voters import VoterSnapshot, VoterTrack
 
 
-class OneLeaderATerm(Invariant):
-    """In a term one process of one voter leads, and no other ever does."""
+class OneLeaderPerTerm(Invariant):
+    """Checks that at most one process is the Raft leader in each term."""
 
     name = "one-raft-leader-a-term"
 
-    def __init__(self, model: Model) -> None:
-        self._leaders: dict[int, Life] = {}
+    def __init__(self, model: ClusterModel) -> None:
+        self._leaders: dict[int, NodeIncarnation] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, voter in news.voters:
             stand = voter.stand
             if stand is not None and stand.is_leader:
@@ -28,19 +28,20 @@ class OneLeaderATerm(Invariant):
 
 
 class CommittedEntriesStay(Invariant):
-    """An entry once committed anywhere is the same everywhere, for ever; who comes to lead has all of them; what a process has
-    committed and applied never falls.
+    """Checks that committed Raft entries never change, and that each new leader has all of them.
+
+    The commit index and the applied index of a process must never decrease.
     """
 
     name = "committed-entries-stay"
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self._entries: dict[int, Entry] = {}
-        self._compared: dict[int, tuple[Life, int]] = {}  # by node: up to which index, in which process
+        self._compared: dict[int, tuple[NodeIncarnation, int]] = {}  # by node: up to which index, in which process
         self._last = 0
         self._newest_term = 0
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, voter in news.voters:
             assert voter.stand is not None
             self._check_rising(life, voter.before, voter.stand)
@@ -52,14 +53,14 @@ class CommittedEntriesStay(Invariant):
         return parse_admitted(self._entries[max(named)].command[1:]) if named else None
 
     def finish(self) -> None:
-        """Committed changes of the voters have added or removed one voter each."""
+        """Check that each committed membership change has added or removed at most one voter."""
         named = [parse_admitted(entry.command[1:]) for _, entry in sorted(self._entries.items()) if entry.command[0] == ADMITTED]
         voter_ids = [set(admitted.voter_ids) for admitted in named if admitted.voter_ids]
         for before, after in pairwise(voter_ids):
             if len(before ^ after) > 1:
                 raise self.broken(f"the voters changed from {sorted(before)} to {sorted(after)} at once")
 
-    def _check_rising(self, life: Life, before: VoterStand | None, stand: VoterStand) -> None:
+    def _check_rising(self, life: NodeIncarnation, before: VoterSnapshot | None, stand: VoterSnapshot) -> None:
         if stand.applied_index > stand.commit_index:
             raise self.broken(f"{life} has applied up to {stand.applied_index}, committed up to {stand.commit_index}")
         if before is not None and (stand.commit_index < before.commit_index or stand.applied_index < before.applied_index):
@@ -68,7 +69,7 @@ class CommittedEntriesStay(Invariant):
                 f"back to {stand.commit_index}, {stand.applied_index}"
             )
 
-    def _compare(self, life: Life, journal: RaftJournal, stand: VoterStand) -> None:
+    def _compare(self, life: NodeIncarnation, journal: RaftJournal, stand: VoterSnapshot) -> None:
         seen_life, seen = self._compared.get(life.node_id, (life, 0))
         if seen_life != life:
             seen = 0
@@ -79,7 +80,7 @@ class CommittedEntriesStay(Invariant):
             self._compare_entry(life, journal, index)
         self._last = max(self._last, stand.commit_index)
 
-    def _compare_entry(self, life: Life, journal: RaftJournal, index: int) -> None:
+    def _compare_entry(self, life: NodeIncarnation, journal: RaftJournal, index: int) -> None:
         entry = journal.entry(index)
         if entry is None:
             raise self.broken(f"{life} counts entry {index} as committed and does not have it")
@@ -93,7 +94,7 @@ class CommittedEntriesStay(Invariant):
                 f"{life} has committed entry {index} of term {entry.term}, not the one of {expected.term} that was committed"
             )
 
-    def _check_leader(self, life: Life, voter: VoterTrack) -> None:
+    def _check_leader(self, life: NodeIncarnation, voter: VoterTrack) -> None:
         stand, before = voter.stand, voter.before
         assert stand is not None
         if not stand.is_leader or stand.term < self._newest_term:
@@ -114,15 +115,15 @@ class CommittedEntriesStay(Invariant):
         self._compared.pop(node_id, None)
 
 
-class PromisesSurvive(Invariant):
-    """What a voter had made durable (its term, its vote, the end of its log) is there when it comes back on the same disk."""
+class RaftStateSurvivesRestart(Invariant):
+    """Checks that a voter keeps its persisted term, vote and log when it restarts on the same disk."""
 
     name = "raft-promises-survive"
 
-    def __init__(self, model: Model) -> None:
-        self._promised: dict[int, VoterStand] = {}
+    def __init__(self, model: ClusterModel) -> None:
+        self._promised: dict[int, VoterSnapshot] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for life, voter in news.voters:
             stand = voter.stand
             assert stand is not None
@@ -136,14 +137,14 @@ class PromisesSurvive(Invariant):
             if not stand.has_pending and not voter.has_failed:
                 self._promised[life.node_id] = stand
 
-    def _check_vote(self, life: Life, promised: VoterStand, stand: VoterStand) -> None:
+    def _check_vote(self, life: NodeIncarnation, promised: VoterSnapshot, stand: VoterSnapshot) -> None:
         is_forgotten = stand.term == promised.term and promised.vote is not None and stand.vote != promised.vote
         if stand.term < promised.term or is_forgotten:
             raise self.broken(
                 f"{life} came back in term {stand.term} with vote {stand.vote}, it was in {promised.term} with {promised.vote}"
             )
 
-    def _check_log(self, life: Life, promised: VoterStand, journal: RaftJournal) -> None:
+    def _check_log(self, life: NodeIncarnation, promised: VoterSnapshot, journal: RaftJournal) -> None:
         last = promised.last
         if journal.last.term > last.term:  # a later leader has replaced or continued it, in the round in which the process ended
             return

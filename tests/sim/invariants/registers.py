@@ -1,8 +1,8 @@
-"""An offset that a group commits for a partition is a register: who asks later is answered with the last commit, or a later one.
+"""Checks that a group's committed offset of a partition behaves as a linearizable register.
 
-Every commit carries a token of its own in its metadata, so that an answer tells which commit it saw. A commit whose answer was
-lost may have taken effect at any time since, or never. Whether some order of all commits and answers explains what was seen
-within the times at which each was under way is then a question about intervals (Gibbons and Korach, "Testing Shared Memories").
+Each commit has a unique token in its metadata, so a response shows which commit it read. A commit whose response was lost may
+take effect at any later time, or never. The check then reduces to comparing time intervals (Gibbons and Korach, "Testing Shared
+Memories").
 """
 
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ NEVER = float("inf")
 
 @dataclass(slots=True, eq=False)
 class Write:
-    """A commit. `completed` is NEVER while no answer says that it is stored."""
+    """An offset commit and its timing. `completed` is NEVER until a response shows that the commit is stored."""
 
     token: str
     offset: int
@@ -28,7 +28,7 @@ class Write:
 
 @dataclass(slots=True)
 class Zone:
-    """When a value was seen: it was written before `first_end`, and still there at `last_start`."""
+    """The interval in which a commit was observed: written before `first_end`, and still current at `last_start`."""
 
     write: Write
     first_end: float
@@ -41,7 +41,7 @@ class Zone:
 
 @dataclass(slots=True)
 class Register:
-    """One group's offset of one partition. Methods return what is wrong, or None."""
+    """The commits and reads of one group's offset in one partition. Its checks return an error text, or None."""
 
     writes: dict[str, Write] = field(default_factory=dict)
     zones: dict[str, Zone] = field(default_factory=dict)  # of values that were seen, by token
@@ -63,11 +63,14 @@ class Register:
             self.last_acknowledged = write
 
     def refuse(self, token: str) -> None:
-        """The answer said that nothing was stored."""
+        """Record that the commit with `token` was rejected, so that no read may return it."""
         self.writes[token].is_refused = True
 
     def read(self, token: str, offset: int, invoked: float, now: float) -> str | None:
-        """An answer; the empty token where there is no commit."""
+        """Record a fetched offset, and return an error text if it is stale or was never committed.
+
+        The token is empty if the group has no commit.
+        """
         write = self.writes.get(token)
         if write is None or write.is_refused or write.invoked > now:
             return f"answered is offset {offset} with {token!r}, which nobody has stored"
@@ -88,14 +91,14 @@ class Register:
             zone.first_end, zone.last_start = min(zone.first_end, end), max(zone.last_start, start)
 
     def judge(self) -> str | None:
-        """Over everything that was seen: does any order explain it?"""
+        """Return an error text if the recorded commits and reads are not linearizable, or else None."""
         zones = sorted(self.zones.values(), key=lambda zone: min(zone.first_end, zone.last_start))
         forward = [zone for zone in zones if zone.is_forward]
-        for one, other in pairwise(forward):
-            if other.first_end < one.last_start:
-                return f"{_seen(one)} and {_seen(other)}: one came after the other, and both were there at once"
+        for forward_zone, other in pairwise(forward):
+            if other.first_end < forward_zone.last_start:
+                return f"{_seen(forward_zone)} and {_seen(other)}: one came after the other, and both were there at once"
         for zone in zones:
-            around = next((one for one in forward if _covers(one, zone)), None)
+            around = next((forward_zone for forward_zone in forward if _covers(forward_zone, zone)), None)
             if around is not None:
                 return f"{zone.write} was written while {_seen(around)} was there all the time"
         return None

@@ -1,9 +1,9 @@
-"""Requests to the controller take effect at most once, and on the topic that was meant."""
+"""Checks that requests to the controller take effect at most once, and on the intended topic."""
 
 from collections.abc import Callable
 from uuid import UUID
 
-from .sight import Invariant, News
+from .sight import ClusterChanges, Invariant
 
 TOPIC, GROUP = "contested", "contested"
 TOPIC_KEY, GROUP_KEY = "retention.ms", "consumer.session.timeout.ms"
@@ -11,7 +11,10 @@ CONCURRENT_S = 2.2  # the documented 2 s, on a slow clock
 
 
 class RequestsApplyOnce(Invariant):
-    """Each request sets a value of its own. It never returns after another one, nor reaches a much newer topic."""
+    """Checks that a configuration change is never applied twice, or to a topic created long after the request.
+
+    Each request sets a unique value.
+    """
 
     name = "requests-apply-once"
 
@@ -23,7 +26,7 @@ class RequestsApplyOnce(Invariant):
         self._current: set[str] = set()
         self._replaced: set[str] = set()
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for _, _, image in news.images:
             if image.index <= self._index:
                 continue

@@ -1,4 +1,4 @@
-"""Delayed records."""
+"""The invariant that delayed records are delivered once, and not early."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -8,15 +8,15 @@ from quorumlog.partitions.delays.table import WaitingTable
 from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.records.record import Record
 
-from .model import Model
+from .model import ClusterModel
 from .sight import Violation
 
 TOLERANCE_S = 0.045  # clocks that differ by less than 20 ms count as equal, at the parking and at the delivery
 NAME = "delayed-once"
 
 
-class Fate(Enum):
-    """What must become of a record, by what its producer has learned."""
+class ExpectedDelivery(Enum):
+    """The required outcome of a delayed record, given the responses that its producer received."""
 
     ONCE = "acknowledged"
     NEVER = "aborted or cancelled"
@@ -31,7 +31,7 @@ class Delayed:
     name: bytes
     due_at: float  # at the earliest, in the true time of the simulation
     is_far: bool  # it is not due in this run
-    fate: Fate = Fate.UNKNOWN
+    fate: ExpectedDelivery = ExpectedDelivery.UNKNOWN
     offset: int | None = None  # at which it is committed
 
     def is_early(self, now: float) -> bool:
@@ -39,11 +39,13 @@ class Delayed:
 
 
 class DelayedOnce:
-    """A delayed record is committed at most once, and not before its time. It is committed if its producer was acknowledged,
-    unless it was aborted or cancelled in time. At the end, each replica has exactly the records that are not due yet.
+    """Checks that a delayed record is committed at most once, and not before it is due.
+
+    An acknowledged record must be committed, unless it was aborted or cancelled in time. At the end, exactly the records that are
+    not yet due must be waiting on each replica.
     """
 
-    def __init__(self, model: Model, now: Callable[[], float]) -> None:
+    def __init__(self, model: ClusterModel, now: Callable[[], float]) -> None:
         self._model, self._now = model, now
         self.records: dict[bytes, Delayed] = {}
         self._read: dict[TopicIdPartition, int] = {}
@@ -55,26 +57,31 @@ class DelayedOnce:
         return any(topic_id in self._model.ids_of_topic.get(topic, ()) for topic_id, _ in self._model.excused)
 
     def on_read(self, records: list[Record]) -> None:
-        """A consumer has got these."""
+        """Check that the records that a consumer has read are not early and have no scheduling headers."""
         for record in records:
             self._checked(record)
 
     def look(self) -> None:
         for key, ledger in self._model.ledgers.items():
             for record in ledger.shown[self._read.get(key, 0) :]:
-                if (one := self._checked(record)) is not None:
-                    if one.offset is not None and not self.is_excused(one.topic):
-                        raise Violation(NAME, f"{one} is committed again, at offset {record.offset}")
-                    one.offset = record.offset
+                if (delayed := self._checked(record)) is not None:
+                    if delayed.offset is not None and not self.is_excused(delayed.topic):
+                        raise Violation(NAME, f"{delayed} is committed again, at offset {record.offset}")
+                    delayed.offset = record.offset
             self._read[key] = len(ledger.shown)
 
     def missing(self) -> str | None:
-        """What must still happen; None if nothing."""
-        for one in self.records.values():
-            if one.fate is Fate.ONCE and one.offset is None and not one.is_far and not self.is_excused(one.topic):
-                return f"{one} is not delivered"
+        """Describe an outstanding delivery or a replica with the wrong waiting records. Return None if there is neither."""
+        for delayed in self.records.values():
+            if (
+                delayed.fate is ExpectedDelivery.ONCE
+                and delayed.offset is None
+                and not delayed.is_far
+                and not self.is_excused(delayed.topic)
+            ):
+                return f"{delayed} is not delivered"
         for topic, number in sorted(
-            {(one.topic, one.partition) for one in self.records.values() if not self.is_excused(one.topic)}
+            {(delayed.topic, delayed.partition) for delayed in self.records.values() if not self.is_excused(delayed.topic)}
         ):
             key = (self._model.ids_of_topic[topic][0], number)
             for copy in self._model.copies[key].values():
@@ -88,21 +95,27 @@ class DelayedOnce:
         return None
 
     def finish(self) -> None:
-        for one in self.records.values():
-            if one.fate is Fate.NEVER and one.offset is not None and not self.is_excused(one.topic):
-                raise Violation(NAME, f"{one} is committed")
+        for delayed in self.records.values():
+            if delayed.fate is ExpectedDelivery.NEVER and delayed.offset is not None and not self.is_excused(delayed.topic):
+                raise Violation(NAME, f"{delayed} is committed")
 
     def _wrong(self, place: tuple[str, int], waiting: set[bytes]) -> Delayed | None:
-        for one in self.records.values():
-            allowed = (Fate.ONCE, Fate.UNKNOWN) if one.name in waiting else (Fate.NEVER, Fate.UNKNOWN)
-            if (one.topic, one.partition) == place and (one.fate not in allowed if one.is_far else one.name in waiting):
-                return one
+        for delayed in self.records.values():
+            allowed = (
+                (ExpectedDelivery.ONCE, ExpectedDelivery.UNKNOWN)
+                if delayed.name in waiting
+                else (ExpectedDelivery.NEVER, ExpectedDelivery.UNKNOWN)
+            )
+            if (delayed.topic, delayed.partition) == place and (
+                delayed.fate not in allowed if delayed.is_far else delayed.name in waiting
+            ):
+                return delayed
         return None
 
     def _checked(self, record: Record) -> Delayed | None:
-        headers, one = dict(record.headers), self.records.get((record.value or b"").strip())
+        headers, delayed = dict(record.headers), self.records.get((record.value or b"").strip())
         if headers.keys() & {"deliver-at", "deliver-after-ms", "deliver-cancel"}:
             raise Violation(NAME, f"{record} is shown as its producer sent it")
-        if one is not None and one.is_early(self._now()):
-            raise Violation(NAME, f"{one} is shown at {self._now():.3f} s")
-        return one
+        if delayed is not None and delayed.is_early(self._now()):
+            raise Violation(NAME, f"{delayed} is shown at {self._now():.3f} s")
+        return delayed

@@ -1,8 +1,8 @@
-"""What the coordinators of groups hold in memory, beside what their logs say.
+"""Checks the in-memory state of the group coordinators.
 
-A shard is what its log says: one that is replayed anew is the same, but for what is never logged (who waits, timers). And in a
-group of KIP-848 no partition is with two members, counting those that have not said yet that they gave it up. The same holds
-for the active tasks of a streams group, where also no process has a task twice.
+Replaying a shard's log must give the same state, except for waiters and timers. In a KIP-848 group, no partition has two owners,
+including members that are still revoking it. The same holds for the active tasks of a streams group, where no process may have a
+task twice.
 """
 
 from collections.abc import Iterator, Mapping
@@ -20,19 +20,19 @@ from quorumlog.node.coordination.shard_log import replay_batches
 from quorumlog.node.node import Node
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-from .sight import Sight, Violation
+from .sight import ClusterObservation, Violation
 
 READ_BYTES = 1 << 20
 
 
 class ShardWatch:
-    """Owned by one run."""
+    """Checks that group coordinator shards give each partition one owner, and that they match their logs."""
 
     def __init__(self) -> None:
         self._seen: dict[LedGroups, tuple[GroupShard, int]] = {}
 
-    def look(self, sight: Sight) -> None:
-        """At shards that have logged something since."""
+    def look(self, sight: ClusterObservation) -> None:
+        """Check the assignments in each shard that has logged records since the last call."""
         for node_id in sight.moved:
             node = sight.nodes.get(node_id)
             for led in () if node is None else served_by(node):
@@ -48,8 +48,8 @@ class ShardWatch:
             elif isinstance(group, StreamsGroup):
                 check_streams_group(f"node {node_id}, group {group.group_id}", group)
 
-    def finish(self, sight: Sight) -> int:
-        """All is quiet: every shard is that of its log. How many were looked at."""
+    def finish(self, sight: ClusterObservation) -> int:
+        """Check that each shard equals a replay of its log, and return the number of shards checked."""
         count = 0
         for node_id, node in sorted(sight.nodes.items()):
             for led in served_by(node):
@@ -58,7 +58,7 @@ class ShardWatch:
                 except ClusterError as error:
                     if error.code is not ErrorCode.kafka_storage_error:
                         raise
-                    continue  # a read error was planted, and it is this look that meets it
+                    continue  # this check has hit an injected read error
                 count += 1
         return count
 
@@ -70,7 +70,7 @@ def served_by(node: Node) -> Iterator[LedGroups]:
 
 
 def check_group(place: str, group: ConsumerGroup) -> None:
-    """Between any two steps."""
+    """Raise Violation if the group's epochs are out of order, or two members own the same partition."""
     owners: dict[tuple[Any, int], str] = {}
     for member_id, member in group.members.items():
         position = member.position
@@ -122,7 +122,7 @@ def check_replayed(place: str, led: LedGroups) -> None:
 
 
 def logged_state(shard: GroupShard) -> Mapping[str, object]:
-    """All that follows from the log, by name."""
+    """Return the parts of a shard's state that its log determines, keyed by a descriptive name."""
     state: dict[str, object] = {}
     for group_id, topics in shard._offsets._committed.items():
         state[f"offsets of {group_id}"] = {
@@ -141,7 +141,7 @@ def logged_state(shard: GroupShard) -> Mapping[str, object]:
 
 
 def _is_between_records(group: object) -> bool:
-    """A classic group that rebalances: only Empty and Stable are ever logged."""
+    """Return whether `group` is a classic group in a rebalance. Only the states Empty and Stable are logged."""
     return isinstance(group, ClassicGroup) and group.state not in (ClassicState.EMPTY, ClassicState.STABLE)
 
 

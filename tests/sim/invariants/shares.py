@@ -1,4 +1,4 @@
-"""What the members of a share group have seen, judged at the end of a run against the logs and the dead letters.
+"""Checks the deliveries of share groups against the logs and the dead-letter records at the end of a run.
 
 Times are those of the clients. A request that was sent after a response was received has come after it on every node.
 """
@@ -14,8 +14,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.markers import read_marker
 from quorumlog.wire.records.record import Record, iterate_records
 
-from .model import Model
-from .sight import Sight, Violation
+from .model import ClusterModel
+from .sight import ClusterObservation, Violation
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 CLOCK_MARGIN = 0.9  # the clocks of nodes drift
@@ -66,8 +66,8 @@ class Replay:
 
 
 @dataclass(slots=True)
-class Fate:
-    """Of one record, or of its replay."""
+class DeliveryHistory:
+    """The deliveries, acknowledgments and dead-letter records of one record, or of its replay."""
 
     name: str
     deliveries: list[Delivery] = field(default_factory=list)
@@ -75,11 +75,11 @@ class Fate:
     letters: list[Record] = field(default_factory=list)
 
     def sent(self, *kinds: int) -> list[Acknowledged]:
-        return [one for one in self.acknowledgments if one.kind in kinds]
+        return [acknowledgment for acknowledgment in self.acknowledgments if acknowledgment.kind in kinds]
 
 
 class ShareBook:
-    """Owned by the workload; its clients add what they have seen."""
+    """Collects the deliveries and acknowledgments of one share group's clients, and checks them."""
 
     def __init__(self, group: str, topics: tuple[str, ...], settings: Mapping[str, str]) -> None:
         self.group, self.topics = group, topics
@@ -96,7 +96,7 @@ class ShareBook:
         replay = self.replays.get((delivery.key, delivery.offset))
         return replay is not None and delivery is not replay.rejected and delivery.received_at >= replay.sent_at
 
-    def look(self, sight: Sight) -> None:
+    def look(self, sight: ClusterObservation) -> None:
         for node_id in sight.moved:
             if (node := sight.nodes.get(node_id)) is None:
                 continue
@@ -108,27 +108,29 @@ class ShareBook:
                         self._changes[key].append(sight.now)
 
     def judge(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
-        """Every record has been finished. Raises Violation."""
+        """Check all deliveries against the logs and dead-letter records, after the group has finished. Raises Violation."""
         fates, of_replays = self._fates(letters), self._fates(letters, of_replays=True)
         for (key, offset), replay in self.replays.items():
             if replay.is_confirmed and offset in logs[key].records.keys() - logs[key].compacted:
-                fate = of_replays.get((key, offset), Fate(f"the replay of {self._name(key, offset)}"))
+                fate = of_replays.get((key, offset), DeliveryHistory(f"the replay of {self._name(key, offset)}"))
                 _check_finished([(logs[key].records[offset], fate)])
         for (key, offset), fate in [*fates.items(), *of_replays.items()]:
             self._check_contents(fate, logs[key], offset)
             self._check_final(fate)
             self._check_holders(fate, key)
-            self._check_letters(fate, logs[key].records.get(offset), is_compacted=offset in logs[key].compacted)
+            self._check_dead_letters(fate, logs[key].records.get(offset), is_compacted=offset in logs[key].compacted)
         for key, log in logs.items():
             if key[0] in self.topics:
                 due = {at: record for at, record in log.records.items() if not self._hides(log, at) and at not in log.compacted}
-                of_records = [(record, fates.get((key, offset), Fate(self._name(key, offset)))) for offset, record in due.items()]
+                of_records = [
+                    (record, fates.get((key, offset), DeliveryHistory(self._name(key, offset)))) for offset, record in due.items()
+                ]
                 _check_finished(of_records)
                 if self._settings["share.ordering"] == "key":
                     _check_order(of_records)
 
-    def judge_deliveries(self) -> None:
-        """The part of `judge` that needs no logs, and holds before all records are finished."""
+    def check_deliveries(self) -> None:
+        """Check locks, delivery counts, and that finished records are not redelivered. The group may still be working."""
         for (key, _), fate in self._fates([]).items():
             self._check_final(fate)
             self._check_holders(fate, key)
@@ -136,18 +138,18 @@ class ShareBook:
     def _name(self, key: Key, offset: int) -> str:
         return f"group {self.group}, offset {offset} of {key[0]}-{key[1]}"
 
-    def _fates(self, letters: list[Record], *, of_replays: bool = False) -> dict[tuple[Key, int], Fate]:
-        fates: dict[tuple[Key, int], Fate] = {}
+    def _fates(self, letters: list[Record], *, of_replays: bool = False) -> dict[tuple[Key, int], DeliveryHistory]:
+        fates: dict[tuple[Key, int], DeliveryHistory] = {}
 
-        def fate(key: Key, offset: int) -> Fate:
-            return fates.setdefault((key, offset), Fate(self._name(key, offset)))
+        def fate(key: Key, offset: int) -> DeliveryHistory:
+            return fates.setdefault((key, offset), DeliveryHistory(self._name(key, offset)))
 
         for delivery in self.deliveries:
             if self.is_replayed(delivery) == of_replays:
                 fate(delivery.key, delivery.offset).deliveries.append(delivery)
-        for one in self.acknowledgments:
-            if self.is_replayed(one.delivery) == of_replays:
-                fate(one.delivery.key, one.delivery.offset).acknowledgments.append(one)
+        for acknowledgment in self.acknowledgments:
+            if self.is_replayed(acknowledgment.delivery) == of_replays:
+                fate(acknowledgment.delivery.key, acknowledgment.delivery.offset).acknowledgments.append(acknowledgment)
         for letter in letters:
             if (context := _context(letter))["group"] == self.group and ("replays" in context) == of_replays:
                 fate((context["topic"], int(context["partition"])), int(context["offset"])).letters.append(letter)
@@ -156,20 +158,22 @@ class ShareBook:
     def _hides(self, log: "Log", offset: int) -> bool:
         return offset in log.aborted and self._settings["share.isolation.level"] == "read_committed"
 
-    def _check_contents(self, fate: Fate, log: "Log", offset: int) -> None:
-        for one in fate.deliveries:
-            if self._hides(log, offset) or one.record is None or one.record != log.records.get(offset, one.record):
-                raise Violation("delivers-the-log", f"{fate.name}: {one} has {one.record}, which the group must not get")
+    def _check_contents(self, fate: DeliveryHistory, log: "Log", offset: int) -> None:
+        for delivery in fate.deliveries:
+            if self._hides(log, offset) or delivery.record is None or delivery.record != log.records.get(offset, delivery.record):
+                raise Violation(
+                    "delivers-the-log", f"{fate.name}: {delivery} has {delivery.record}, which the group must not get"
+                )
 
-    def _check_final(self, fate: Fate) -> None:
+    def _check_final(self, fate: DeliveryHistory) -> None:
         for ended in fate.sent(ACCEPT, REJECT):
-            for one in fate.deliveries:
-                if ended.confirmed_at is not None and one.asked_at >= ended.confirmed_at:
+            for delivery in fate.deliveries:
+                if ended.confirmed_at is not None and delivery.asked_at >= ended.confirmed_at:
                     raise Violation(
-                        "finished-stays-finished", f"{fate.name} was finished at {ended.confirmed_at:.4f} s; then {one}"
+                        "finished-stays-finished", f"{fate.name} was finished at {ended.confirmed_at:.4f} s; then {delivery}"
                     )
 
-    def _check_holders(self, fate: Fate, key: Key) -> None:
+    def _check_holders(self, fate: DeliveryHistory, key: Key) -> None:
         lock_s = int(self._settings["share.record.lock.duration.ms"]) / 1000 * CLOCK_MARGIN
         for first, second in pairwise(sorted(fate.deliveries, key=lambda one: (one.count, one.received_at))):
             is_undisturbed = not any(first.asked_at <= at <= second.received_at for at in self._changes[key])
@@ -192,14 +196,17 @@ class ShareBook:
                     raise Violation("released-backs-off", f"{fate.name} was released at {one.sent_at:.4f} s; then {second}")
 
     def _may_be_expelled(self, first: Delivery, second: Delivery) -> bool:
-        """In a queue, the locks of a member end with its heartbeats."""
+        """Return whether the holder of `first` may have lost its locks before `second` by missing heartbeats.
+
+        This applies only to job queues.
+        """
         beats = [(0.0, 0.0), *self.heartbeats[first.member], (second.received_at, second.received_at)]
         return self._settings["share.member.max.record.locks"] != "-1" and any(
             first.asked_at <= confirmed and sent + SESSION_MIN_S * CLOCK_MARGIN <= min(confirmed, second.received_at)
             for (sent, _), (_, confirmed) in pairwise(beats)
         )
 
-    def _check_letters(self, fate: Fate, record: Record | None, *, is_compacted: bool) -> None:
+    def _check_dead_letters(self, fate: DeliveryHistory, record: Record | None, *, is_compacted: bool) -> None:
         for letter in fate.letters:
             context = _context(letter)
             count, message = int(context["delivery.count"]), context["message"]
@@ -210,10 +217,12 @@ class ShareBook:
             )
             if (
                 not has_cause
-                or any(one.count > count for one in fate.deliveries)
+                or any(delivery.count > count for delivery in fate.deliveries)
                 or context["id"] != _context(fate.letters[0])["id"]
             ):
-                raise Violation("letters-have-a-cause", f"{fate.name}: {context}, after {[str(one) for one in fate.deliveries]}")
+                raise Violation(
+                    "letters-have-a-cause", f"{fate.name}: {context}, after {[str(delivery) for delivery in fate.deliveries]}"
+                )
             needs_reason = "rejected" in message and all(sent.has_reason for sent in fate.sent(REJECT))
             if needs_reason and context.get("reason") != f"offset {context['offset']}":
                 raise Violation("letters-have-a-cause", f"{fate.name} has lost the reason of its rejection: {context}")
@@ -222,41 +231,50 @@ class ShareBook:
                 raise Violation("letters-have-a-cause", f"{fate.name} is {record}, and its letter {letter}")
 
 
-def judge_shares(books: list[ShareBook], sight: Sight, model: Model) -> str:
-    """Says what was judged. Raises Violation."""
+def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model: ClusterModel) -> str:
+    """Check all share groups against the final logs, and return a summary line. Raises Violation."""
     if model.excused:
         return "share groups are not judged: a partition was excused"
-    led = [one for node in sight.nodes.values() for one in node.replicas.partitions.values() if one.role is ReplicaRole.LEADER]
+    led = [
+        partition
+        for node in sight.nodes.values()
+        for partition in node.replicas.partitions.values()
+        if partition.role is ReplicaRole.LEADER
+    ]
     try:
-        logs = {(one.tp.topic, one.tp.partition): Log(one, model) for one in led if not one.tp.topic.startswith("_")}
+        logs = {
+            (partition.tp.topic, partition.tp.partition): Log(partition, model)
+            for partition in led
+            if not partition.tp.topic.startswith("_")
+        }
     except ClusterError as error:
         if error.code is not ErrorCode.kafka_storage_error:
             raise
         return "share groups are not judged: this look has met planted damage"
-    letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
+    dead_letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
     for book in books:
-        book.judge(logs, letters)
-    return f"share groups are judged: {sum(len(book.deliveries) for book in books)} deliveries, {len(letters)} letters"
+        book.judge(logs, dead_letters)
+    return f"share groups are judged: {sum(len(book.deliveries) for book in books)} deliveries, {len(dead_letters)} letters"
 
 
-def _check_finished(of_records: list[tuple[Record, Fate]]) -> None:
+def _check_finished(of_records: list[tuple[Record, DeliveryHistory]]) -> None:
     for _, fate in of_records:
         if not fate.letters and not fate.sent(ACCEPT):
-            raise Violation("accepted-or-dead", f"{fate.name} is lost, after {[str(one) for one in fate.deliveries]}")
+            raise Violation("accepted-or-dead", f"{fate.name} is lost, after {[str(delivery) for delivery in fate.deliveries]}")
 
 
-def _check_order(of_records: list[tuple[Record, Fate]]) -> None:
-    earlier: defaultdict[bytes | None, list[Fate]] = defaultdict(list)
+def _check_order(of_records: list[tuple[Record, DeliveryHistory]]) -> None:
+    earlier: defaultdict[bytes | None, list[DeliveryHistory]] = defaultdict(list)
     for record, fate in of_records:
         if record.key is not None and fate.deliveries:
-            first = min(fate.deliveries, key=lambda one: one.received_at)
+            first = min(fate.deliveries, key=lambda delivery: delivery.received_at)
             for before in earlier[record.key]:
                 if (problem := _overtaken(before, first)) is not None:
                     raise Violation("keys-stay-in-order", f"{fate.name} had {first}, and the earlier {before.name} {problem}")
         earlier[record.key].append(fate)
 
 
-def _overtaken(before: Fate, first: Delivery) -> str | None:
+def _overtaken(before: DeliveryHistory, first: Delivery) -> str | None:
     for one in before.deliveries:
         if one.asked_at >= first.received_at or (one.session is first.session and one.asked_at >= first.asked_at):
             return f"had {one}"
@@ -272,7 +290,7 @@ def _context(letter: Record) -> dict[str, str]:
 class Log:
     """The committed records of a leader, which of them are aborted, and which another replica has compacted away."""
 
-    def __init__(self, partition: Partition, model: Model) -> None:
+    def __init__(self, partition: Partition, model: ClusterModel) -> None:
         self.records: dict[int, Record] = {}
         self.aborted: set[int] = set()
         in_transactions: defaultdict[int, list[int]] = defaultdict(list)
@@ -281,9 +299,9 @@ class Log:
                 marker, offsets = read_marker(batch, header), in_transactions.pop(header.producer_id, [])
                 self.aborted.update(() if marker is None or marker.is_commit else offsets)
                 continue
-            found = {record.offset: record for record in iterate_records(batch, header, decompressed_bytes_max=1 << 26)}
-            self.records |= found
-            in_transactions[header.producer_id] += found if header.is_transactional else ()
+            records = {record.offset: record for record in iterate_records(batch, header, decompressed_bytes_max=1 << 26)}
+            self.records |= records
+            in_transactions[header.producer_id] += records if header.is_transactional else ()
         # Each replica compacts its own log, so an earlier leader may have had nothing to deliver at these offsets.
         self.compacted: set[int] = set()
         last_of_keys = {record.key: offset for offset, record in self.records.items()}

@@ -1,4 +1,4 @@
-"""What the simulator shows at a moment, what it means for a promise to be broken, and the shape of an invariant."""
+"""The basic types of the invariants: the view of the cluster, its changes, the base class and the violation."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,13 +9,13 @@ from quorumlog.node.node import Node
 from quorumlog.wire.ids import TopicIdPartition
 from tests.fakes.disk import SimDisk
 
-from .copies import Copy
+from .copies import ObservedReplica
 from .voters import VoterTrack
 
 
 @dataclass(slots=True)
-class Sight:
-    """The cluster between two instants of virtual time. Only looked at, never changed."""
+class ClusterObservation:
+    """A read-only view of the nodes and disks between two instants of virtual time."""
 
     now: float  # seconds of the simulation
     nodes: Mapping[int, Node]  # those whose process lives
@@ -24,7 +24,7 @@ class Sight:
 
 
 class Violation(AssertionError):
-    """A promise was broken."""
+    """Raised when an invariant does not hold. `name` identifies the invariant."""
 
     def __init__(self, name: str, message: str) -> None:
         super().__init__(f"{name}: {message}")
@@ -32,8 +32,8 @@ class Violation(AssertionError):
         self.message = message
 
 
-class Life(NamedTuple):
-    """One process of a node: a restarted node has another."""
+class NodeIncarnation(NamedTuple):
+    """Identifies one process of a node. Each restart increments `number`."""
 
     node_id: int
     number: int
@@ -43,15 +43,17 @@ class Life(NamedTuple):
 
 
 @dataclass(slots=True)
-class News:
-    """What changed since the last look."""
+class ClusterChanges:
+    """The changes of replicas, metadata and voters since the invariants were last checked."""
 
-    copies: list[Copy] = field(default_factory=list)  # whose replica moved
-    keys: dict[TopicIdPartition, None] = field(default_factory=dict)  # where who is complete may be another question now
+    copies: list[ObservedReplica] = field(default_factory=list)  # whose replica moved
+    keys: dict[TopicIdPartition, None] = field(default_factory=dict)  # partitions whose replicas must be checked again
     states: list[tuple[PartitionState | None, PartitionState]] = field(default_factory=list)  # committed, before and after
-    images: list[tuple[Life, Image, Image]] = field(default_factory=list)  # that a node applied: its last one, its new one
-    controllers: list[tuple[Life, int]] = field(default_factory=list)  # who is active, in which term
-    voters: list[tuple[Life, VoterTrack]] = field(default_factory=list)
+    images: list[tuple[NodeIncarnation, Image, Image]] = field(
+        default_factory=list
+    )  # that a node applied: its last one, its new one
+    controllers: list[tuple[NodeIncarnation, int]] = field(default_factory=list)  # who is active, in which term
+    voters: list[tuple[NodeIncarnation, VoterTrack]] = field(default_factory=list)
     acknowledged: list[tuple[str, int, int]] = field(default_factory=list)  # to clients: topic, partition, last offset
 
     def __bool__(self) -> bool:
@@ -59,18 +61,18 @@ class News:
 
 
 class Invariant:
-    """Watches one promise. Owned by the `Watch`, which calls `look` whenever something changed."""
+    """The base class of the simulator's safety checks. `look` is called whenever the cluster has changed."""
 
     name = "unnamed"
 
-    def look(self, news: News) -> None:
-        """Raises Violation."""
+    def look(self, news: ClusterChanges) -> None:
+        """Check the invariant against the latest changes, and raise Violation if it does not hold."""
 
     def on_quorum_wiped(self, node_id: int) -> None:
-        """Nothing is left of what the node's voter had made durable."""
+        """Forget the node's persisted Raft state, because it has been erased."""
 
     def finish(self) -> None:
-        """All faults are over and all work is done. Raises Violation."""
+        """Run the final check, after all faults and clients have ended. Raises Violation."""
 
     def broken(self, message: str) -> Violation:
         return Violation(self.name, message)

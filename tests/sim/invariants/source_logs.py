@@ -1,4 +1,4 @@
-"""All that the source of a mirror has ever committed, read from its disks: also what it has lost, compacted or deleted since."""
+"""Records every batch that a mirror's source has committed, including those later lost, compacted or deleted."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -7,9 +7,9 @@ from quorumlog.wire.batches import BatchHeader
 from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.records.record import Record
 
-from .copies import Copy
-from .model import Model
-from .sight import Invariant, News
+from .copies import ObservedReplica
+from .model import ClusterModel
+from .sight import ClusterChanges, Invariant
 
 NamedPartition = tuple[str, int]  # a name may stand for several topics, one after the other
 BatchId = tuple[int, int]  # base offset and leader epoch: a compaction changes neither
@@ -22,7 +22,7 @@ def id_of(header: BatchHeader) -> BatchId:
 
 @dataclass(slots=True)
 class SourceLog:
-    """One partition of one topic. It has several histories if a leader has lacked committed records."""
+    """All batches ever committed in one source partition. Its history forks if a leader lacks committed records."""
 
     key: TopicIdPartition
     histories: list[History] = field(default_factory=lambda: [[]])
@@ -31,7 +31,7 @@ class SourceLog:
     start: int = 0  # the greatest that any replica has had
     epoch_starts: dict[int, int] = field(default_factory=dict)
 
-    def learn(self, copy: Copy, *, is_compacted: bool) -> None:
+    def learn(self, copy: ObservedReplica, *, is_compacted: bool) -> None:
         stand, headers = copy.stand, copy.headers
         self.start = max(self.start, stand.log_start)
         if copy.is_leading and stand.leader_epoch not in self.epoch_starts:
@@ -47,7 +47,11 @@ class SourceLog:
                 forms[header] = copy.records_of(number)
         if is_compacted:
             held = {id_of(header) for header in headers}
-            self.removed |= {one for one in self.forms if stand.log_start <= one[0] < stand.high_watermark and one not in held}
+            self.removed |= {
+                batch_id
+                for batch_id in self.forms
+                if stand.log_start <= batch_id[0] < stand.high_watermark and batch_id not in held
+            }
 
     def _append(self, header: BatchHeader, previous: BatchHeader | None) -> None:
         fitting = [one for one in self.histories if previous is None or id_of(previous) in map(id_of, one)]
@@ -58,7 +62,7 @@ class SourceLog:
         history.append(header)
 
     def has_lost(self, below: int) -> bool:
-        """Whether a leader has lacked a committed record below this offset."""
+        """Return whether a leader has lacked a committed record below the offset `below`."""
         return any(
             header.leader_epoch < epoch and start < min(header.next_offset, below)
             for epoch, start in self.epoch_starts.items()
@@ -68,14 +72,14 @@ class SourceLog:
 
 
 class SourceLogs(Invariant):
-    """Watches the source, and judges nothing."""
+    """An observer that records the committed batches of a mirror's source cluster. It checks nothing itself."""
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: ClusterModel) -> None:
         self.model = model
         self._logs: dict[TopicIdPartition, SourceLog] = {}
-        self._seen: dict[Copy, tuple[int, ...]] = {}
+        self._seen: dict[ObservedReplica, tuple[int, ...]] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         # The replicas of a deleted topic are not in the news, but they go on until their nodes learn of it.
         deleted = [copy for copy in self._seen if copy.key not in self.model.states]
         for copy in (*news.copies, *deleted):
@@ -90,11 +94,11 @@ class SourceLogs(Invariant):
         return self._logs.setdefault(key, SourceLog(key))
 
     def of(self, place: NamedPartition) -> list[SourceLog]:
-        """One for each topic that has had this name."""
+        """Return the logs of the partition, one for each topic that has had this name."""
         return [self._log((topic_id, place[1])) for topic_id in self.model.ids_of_topic.get(place[0], ())]
 
-    def leaders(self) -> Iterator[tuple[NamedPartition, Copy | None]]:
-        """Of each partition that exists now."""
+    def leaders(self) -> Iterator[tuple[NamedPartition, ObservedReplica | None]]:
+        """Yield each existing non-internal partition with its leader replica, or with None if it has no leader."""
         for key, state in self.model.states.items():
             if not (name := self.model.newest.topic_names[key[0]]).startswith("_"):
                 copy = self.model.copies.get(key, {}).get(state.leader)

@@ -1,4 +1,4 @@
-"""What the tests of the invariants stand on: production partitions and voters in the shape of nodes, moved by hand."""
+"""Harnesses for testing the invariants: real partitions and voters inside stub nodes, which a test steps by hand."""
 
 import random
 from dataclasses import dataclass, field, replace
@@ -14,9 +14,9 @@ from quorumlog.raft.quorum import Quorum
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import TOPIC_ID, TP, Host, batch_of, joined, state_of
 from tests.partitions.trio import NODES, Trio
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
-from .sight import Sight
+from .sight import ClusterObservation
 from .watch import Watch
 
 KEY = (TOPIC_ID, TP.partition)
@@ -24,7 +24,7 @@ NOWHERE = Endpoint("nowhere", 1)
 
 
 def image_of(index: int, *states: PartitionState, unclean: bool = False, storage: dict[int, int] | None = None) -> Image:
-    """The cluster with one topic."""
+    """Return a metadata image with one topic that has the given partition states."""
     topic = Topic(TP.topic, TOPIC_ID, PersistentMap({state.partition: state for state in states}))
     configs = PersistentMap({TP.topic: PersistentMap({"unclean.leader.election.enable": "true"})}) if unclean else PersistentMap()
     brokers = {
@@ -42,7 +42,7 @@ def image_of(index: int, *states: PartitionState, unclean: bool = False, storage
 
 
 def node_of(image: Image, partition: Partition | None = None, *, quorum: Quorum | None = None) -> Any:
-    """As much of a node as is looked at."""
+    """Return a stub node with only the attributes that the invariants read."""
     return SimpleNamespace(
         machine=SimpleNamespace(image=image),
         replicas=SimpleNamespace(by_id={KEY: partition} if partition is not None else {}),
@@ -53,15 +53,15 @@ def node_of(image: Image, partition: Partition | None = None, *, quorum: Quorum 
 
 
 @dataclass(slots=True)
-class Shown:
-    """A watch, and the nodes it is shown."""
+class WatchedNodes:
+    """A set of stub nodes and disks, with the invariant checker that observes them."""
 
     watch: Watch = field(default_factory=Watch)
     nodes: dict[int, Any] = field(default_factory=dict)
     disks: dict[int, Any] = field(default_factory=dict)
 
-    def sight(self, *moved: int) -> Sight:
-        return Sight(0.0, cast("dict[int, Node]", self.nodes), self.disks, moved or tuple(self.nodes))
+    def sight(self, *moved: int) -> ClusterObservation:
+        return ClusterObservation(0.0, cast("dict[int, Node]", self.nodes), self.disks, moved or tuple(self.nodes))
 
     def look(self, *moved: int) -> None:
         self.watch.look(self.sight(*moved))
@@ -70,8 +70,8 @@ class Shown:
         self.watch.finish(self.sight())
 
 
-class ReplicaSetHarness(Shown):
-    """Three replicas of one partition, led by node 1 in epoch 1 and all in sync; nothing happens unless told."""
+class ReplicaSetHarness(WatchedNodes):
+    """Three in-sync replicas of one partition, led by node 1 in epoch 1. The test performs each step by hand."""
 
     def __init__(self, **settings: Any) -> None:
         super().__init__()
@@ -107,7 +107,7 @@ class ReplicaSetHarness(Shown):
         return image_of(self.index, self.state, unclean=self.unclean, storage=self.storage)
 
     def decide(self, **changes: Any) -> None:
-        """The controller logs a change, and every node has applied it; no partition was told yet."""
+        """Change the partition state in the metadata image of every node, without applying it to the replicas."""
         self.index += 1
         self.state = replace(self.state, **{"partition_epoch": self.state.partition_epoch + 1, **changes})
         self.show(self.image())
@@ -121,7 +121,7 @@ class ReplicaSetHarness(Shown):
             self.partitions[n].apply_state(self.state, 0.0)
 
     def produce(self, n: int = 1, text: str = "a", *, followers: tuple[int, ...] = (), **producer: int) -> None:
-        """One batch at a leader, synced there and at some of its followers, which acknowledge it."""
+        """Append and sync one batch on leader `n`, and let `followers` fetch, sync and acknowledge it."""
         inspect_and_append(self.partitions[n], batch_of([text.encode()], **producer), acks=1, now=0.0, wall_ms=1000)
         self.hosts[n].flush(self.partitions[n])
         for follower in followers:
@@ -146,15 +146,15 @@ class ReplicaSetHarness(Shown):
         self.partitions[leader].leader.on_acknowledged(follower, copy.leader_epoch, copy.flushed_offset, 0.0)
 
     def commit(self, text: str = "a", **producer: int) -> None:
-        """One batch on all three."""
+        """Append one batch on node 1, and commit it on all three replicas."""
         self.produce(1, text, followers=(2, 3), **producer)
 
 
 class WatchedTrio(Trio):
-    """The fuzzed trio of the partitions' tests, watched after each step."""
+    """The three-replica partition fuzzer, with the simulator's invariants checked after each step."""
 
     def __init__(self, seed: int, **options: Any) -> None:
-        self.shown = Shown()
+        self.shown = WatchedNodes()
         self._nodes: dict[int, tuple[Partition, Any]] = {}
         super().__init__(seed, **options)
 
@@ -172,7 +172,7 @@ class WatchedTrio(Trio):
         self.shown.look()
 
     def check_readers(self) -> None:
-        """It compares with what the trio's own check has seen committed, and that is not asked here."""
+        """Skip the fuzzer's check of readers, which needs the results of the overridden `check`."""
 
     def _node(self, n: int, partition: Partition, image: Image) -> Any:
         known = self._nodes.get(n)
@@ -183,11 +183,11 @@ class WatchedTrio(Trio):
         return known[1]
 
 
-class WatchedVoters(Cluster):
-    """Raft voters, watched after each step."""
+class WatchedVoters(RaftCluster):
+    """A cluster of Raft voters, with the simulator's invariants checked after each step."""
 
     def __init__(self, **options: Any) -> None:
-        self.shown = Shown()
+        self.shown = WatchedNodes()
         self.rng = random.Random(options.get("seed", 1))
         super().__init__(**options)
         self.shown.disks.update(self.disks)

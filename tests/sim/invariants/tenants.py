@@ -1,4 +1,4 @@
-"""Tenants keep their limits in every image, and a node confines a user by the tenants of its own image at that time."""
+"""Checks that tenants stay within their limits, and that each node isolates them according to its current metadata."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -11,13 +11,13 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.sim.clients.tenant_plan import PREFIXES
 
-from .sight import Sight, Violation
+from .sight import ClusterObservation, Violation
 
 Settings = Mapping[str, Mapping[str, str]]  # by tenant
 
 
-class Answered(NamedTuple):
-    """What a node said to a user."""
+class TenantResponse(NamedTuple):
+    """A node's response to a user's request: its timing, and the error code of each topic."""
 
     user: str
     action: str
@@ -28,16 +28,16 @@ class Answered(NamedTuple):
 
 
 class TenantWatch:
-    """Owned by one run. It reads the settings of tenants as text, and not through the code that enforces them."""
+    """Checks the isolation and limits of tenants. It parses their settings independently of the product code."""
 
     def __init__(self) -> None:
-        self._sight = Sight(0.0, {}, {}, ())
+        self._sight = ClusterObservation(0.0, {}, {}, ())
         self._images: dict[int, Image] = {}
         self._tenants: dict[int, list[tuple[float, Settings]]] = {}  # that each node had, and since when
         self._accepted = Counter[Partition]()  # bytes, by the replica that was the leader
         self._pseudonym_keys = set[bytes]()
 
-    def look(self, sight: Sight) -> None:
+    def look(self, sight: ClusterObservation) -> None:
         self._sight = sight
         for node_id in sight.moved:
             node = sight.nodes.get(node_id)
@@ -53,12 +53,14 @@ class TenantWatch:
             if len(self._pseudonym_keys) > 1:
                 raise Violation("tenants-survive", f"node {node_id} has another key of pseudonyms at index {image.index}")
 
-    def on_answer(self, answered: Answered) -> None:
-        """Raises Violation if no image that the node had meanwhile explains the answer."""
-        held = self._tenants[answered.node_id]
-        ends = [since for since, _ in held[1:]] + [float("inf")]
+    def on_answer(self, answered: TenantResponse) -> None:
+        """Raise Violation if the response fits none of the tenant settings that the node had during the request."""
+        history = self._tenants[answered.node_id]
+        ends = [since for since, _ in history[1:]] + [float("inf")]
         meanwhile = [
-            one for (since, one), end in zip(held, ends, strict=True) if since <= answered.answered_at and end >= answered.sent_at
+            settings
+            for (since, settings), end in zip(history, ends, strict=True)
+            if since <= answered.answered_at and end >= answered.sent_at
         ]
         for topic, code in answered.codes.items():
             is_refused = code == ErrorCode.topic_authorization_failed
@@ -66,14 +68,18 @@ class TenantWatch:
                 raise Violation("tenants-stay-apart", f"{topic} was {'refused' if is_refused else 'served'}: {answered}")
 
     def on_stored(self, node_id: int, topic: str, partition: int, size: int) -> None:
-        """Whatever the faults, no node by itself accepts more than the limit and one batch."""
+        """Count an accepted batch, and check that the node exceeds no tenant's storage limit by more than one batch."""
         node = self._sight.nodes.get(node_id)
         if node is None or (replica := node.replicas.partitions.get(TopicPartition(topic, partition))) is None:
             return
         self._accepted[replica] += size
         for tenant, settings in node.cluster.image.access.tenants.items():
-            replicas = (one for tp, one in node.replicas.partitions.items() if tp.topic.startswith(settings["prefix"]))
-            accepted = sum(min(self._accepted[one], one.size) for one in replicas)
+            replicas = (
+                tenant_replica
+                for tp, tenant_replica in node.replicas.partitions.items()
+                if tp.topic.startswith(settings["prefix"])
+            )
+            accepted = sum(min(self._accepted[tenant_replica], tenant_replica.size) for tenant_replica in replicas)
             if accepted > int(settings["stored.bytes.max"]) + size:
                 raise Violation("tenants-keep-limits", f"node {node_id} has accepted {accepted} bytes of {tenant}: {settings}")
 
@@ -85,8 +91,8 @@ class TenantWatch:
     # --- for the workload
 
     def stored(self, tenant: str) -> int:
-        replicas = (one for node in self._sight.nodes.values() for one in node.replicas.partitions.values())
-        return sum(one.size for one in replicas if one.tp.topic.startswith(PREFIXES[tenant]))
+        replicas = (replica for node in self._sight.nodes.values() for replica in node.replicas.partitions.values())
+        return sum(replica.size for replica in replicas if replica.tp.topic.startswith(PREFIXES[tenant]))
 
     def topics_of(self, tenant: str) -> list[str]:
         return sorted(topic for topic in self._newest().topics if topic.startswith(PREFIXES[tenant]))
@@ -104,7 +110,7 @@ class TenantWatch:
 
 
 def permits(tenants: Settings, user: str, topic: str) -> bool:
-    """There are no ACLs, and everything without one is allowed."""
+    """Return whether the user and the topic belong to the same tenant, or both to none. ACLs are not considered."""
     member_of = {name for name, settings in tenants.items() if f"user.{user}" in settings}
     return member_of == {name for name, settings in tenants.items() if topic.startswith(settings["prefix"])}
 

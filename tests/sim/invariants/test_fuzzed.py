@@ -1,4 +1,4 @@
-"""The production partition under the fuzzer of its own tests: silent as it is, and found out with a bug planted."""
+"""Tests that the invariants pass on fuzzed partitions, and fail if a bug is planted."""
 
 from contextlib import AbstractContextManager
 from typing import Any
@@ -23,8 +23,8 @@ def watched_run(seed: int, **options: Any) -> WatchedTrio:
 
 
 @pytest.mark.parametrize("options", [{}, {"power": False}, {"power": False, "fsync": False}])
-def test_silence(options: dict[str, bool]) -> None:
-    """Crashes, power cuts, elections, deleted records and a bad network break nothing, and need no excuse."""
+def test_fuzzed_partitions_violate_no_invariant(options: dict[str, bool]) -> None:
+    """Crashes, power cuts, elections, deletions and network faults cause no violation and no data loss."""
     runs = [watched_run(seed, **options) for seed in range(6)]
     assert sum(run.shown.watch.model.ledgers[KEY].end for run in runs) > 40
     assert not any(run.shown.watch.excuses for run in runs)
@@ -62,7 +62,7 @@ BUGS: dict[str, tuple[AbstractContextManager[object], set[str]]] = {
 
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug: str) -> None:
-    """Within 60 seeds, by the invariant that it breaks."""
+    """The expected invariant detects each planted replication bug within 60 seeds."""
     planted, expected = BUGS[bug]
     with planted:
         assert first_violation(60) in expected

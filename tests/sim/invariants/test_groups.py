@@ -1,4 +1,4 @@
-"""What the book of a group makes of what members were told."""
+"""Tests of the simulator's checks of consumer group assignments, epochs and commits."""
 
 import pytest
 
@@ -9,61 +9,67 @@ KEY = ("t", 0)
 OTHER = ("t", 1)
 
 
-def told(book: GroupBook, member: str, at: float, *, node_id: int = 1, asked_at: float | None = None) -> None:
-    book.on_told(member, [KEY], node_id=node_id, asked_at=at - 0.1 if asked_at is None else asked_at, now=at)
+def assign(book: GroupBook, member: str, at: float, *, node_id: int = 1, asked_at: float | None = None) -> None:
+    book.on_partitions_granted(member, [KEY], node_id=node_id, asked_at=at - 0.1 if asked_at is None else asked_at, now=at)
 
 
-def test_who_was_shown_to_own_after_another_was_told_is_a_second_owner() -> None:
-    """Seen when the answer comes."""
+def test_confirming_the_old_owner_after_a_reassignment_is_a_violation() -> None:
+    """A response that confirms the old owner after its partition was reassigned is a violation."""
     book = GroupBook("g")
-    told(book, "a", 1.0)
-    told(book, "b", 2.0)
-    book.on_shown("a", node_id=1, asked_at=1.5)
+    assign(book, "a", 1.0)
+    assign(book, "b", 2.0)
+    book.on_ownership_confirmed("a", node_id=1, asked_at=1.5)
     assert book.owners(KEY) == ["a", "b"]
     with pytest.raises(Violation, match=r"one-owner-at-a-time: group g: b was told at 2.000 s that it has t-0; a has it since"):
-        book.on_shown("a", node_id=1, asked_at=2.5)
+        book.on_ownership_confirmed("a", node_id=1, asked_at=2.5)
 
 
-def test_who_was_silent_may_have_been_thrown_out() -> None:
-    """Nothing was shown since the other was told."""
+def test_the_partition_of_a_silent_member_may_be_reassigned() -> None:
+    """A partition may get a new owner if no later response confirms the old one, which may have been expelled."""
     book = GroupBook("g")
-    told(book, "a", 1.0)
-    book.on_shown("a", node_id=1, asked_at=1.9)
-    told(book, "b", 2.0)
-    book.on_shown("b", node_id=1, asked_at=3.0)
+    assign(book, "a", 1.0)
+    book.on_ownership_confirmed("a", node_id=1, asked_at=1.9)
+    assign(book, "b", 2.0)
+    book.on_ownership_confirmed("b", node_id=1, asked_at=3.0)
 
 
-def test_who_has_given_up_owns_no_more() -> None:
+def test_a_member_no_longer_owns_a_revoked_partition() -> None:
     book = GroupBook("g")
-    told(book, "a", 1.0)
+    assign(book, "a", 1.0)
     book.on_given_up("a", [KEY])
-    told(book, "b", 2.0)
-    book.on_shown("a", node_id=1, asked_at=2.5)
+    assign(book, "b", 2.0)
+    book.on_ownership_confirmed("a", node_id=1, asked_at=2.5)
     assert book.owners(KEY) == ["b"]
 
 
-def test_a_coordinator_of_the_past_proves_nothing_by_heartbeats() -> None:
-    """But by a commit, which is in the log."""
+def test_a_heartbeat_at_a_deposed_coordinator_does_not_prove_ownership() -> None:
+    """A heartbeat at a deposed coordinator does not prove double ownership, but a logged commit does."""
     book = GroupBook("g")
-    told(book, "a", 1.0, node_id=1)
-    told(book, "b", 2.0, node_id=2)
-    book.on_shown("a", node_id=1, asked_at=2.5)
+    assign(book, "a", 1.0, node_id=1)
+    assign(book, "b", 2.0, node_id=2)
+    book.on_ownership_confirmed("a", node_id=1, asked_at=2.5)
     with pytest.raises(Violation, match="one-owner-at-a-time"):
-        book.on_shown("a", node_id=EVERYBODY, asked_at=2.5)
+        book.on_ownership_confirmed("a", node_id=EVERYBODY, asked_at=2.5)
 
 
-def test_answers_that_cross_prove_nothing_until_both_are_shown() -> None:
-    """Either may have been given the partition first, and have lost it since."""
+def test_concurrent_assignments_conflict_only_when_both_are_confirmed() -> None:
+    """Two concurrent assignments of a partition are a violation only when both owners are confirmed later.
+
+    Either member may have received the partition first, and lost it since.
+    """
     book = GroupBook("g")
-    told(book, "a", 1.0, asked_at=0.5)
-    told(book, "b", 1.1, asked_at=0.6)
-    book.on_shown("a", node_id=EVERYBODY, asked_at=1.5)
+    assign(book, "a", 1.0, asked_at=0.5)
+    assign(book, "b", 1.1, asked_at=0.6)
+    book.on_ownership_confirmed("a", node_id=EVERYBODY, asked_at=1.5)
     with pytest.raises(Violation, match="one-owner-at-a-time"):
-        book.on_shown("b", node_id=EVERYBODY, asked_at=1.5)
+        book.on_ownership_confirmed("b", node_id=EVERYBODY, asked_at=1.5)
 
 
 def test_assignments_of_a_generation_are_disjoint() -> None:
-    """Of another generation they need not be; a static member's next process is told the same."""
+    """Assigning a partition to two members is a violation within one generation, but not across generations.
+
+    Repeating an assignment, as for a restarted static member, is allowed.
+    """
     book = GroupBook("g")
     book.on_assigned("a", 1, [KEY], node_id=1, asked_at=1.0, now=1.1)
     book.on_assigned("a", 1, [KEY], node_id=1, asked_at=2.0, now=2.1)
@@ -73,15 +79,15 @@ def test_assignments_of_a_generation_are_disjoint() -> None:
 
 
 def test_a_member_has_one_assignment_in_a_generation() -> None:
-    """The next process of a static member inherits it."""
+    """Changing a member's assignment within a generation is a violation, even if a static member has restarted."""
     book = GroupBook("g")
     book.on_assigned("a", 1, [KEY], node_id=1, asked_at=1.0, now=1.1)
     with pytest.raises(Violation, match=r"one-assignment-a-generation: .* a was assigned t-0, and later nothing"):
         book.on_assigned("a", 1, [], node_id=1, asked_at=2.0, now=2.1)
 
 
-def test_a_generation_never_comes_back() -> None:
-    """Where the same node said more before; another may not know."""
+def test_a_decreasing_generation_at_one_node_is_a_violation() -> None:
+    """A lower generation is a violation only if the same node had returned a higher one before the request."""
     book = GroupBook("g")
     book.on_assigned("a", 5, [], node_id=1, asked_at=1.0, now=1.1)
     book.on_assigned("b", 4, [], node_id=1, asked_at=1.0, now=1.2)
@@ -90,8 +96,11 @@ def test_a_generation_never_comes_back() -> None:
         book.on_assigned("b", 4, [], node_id=1, asked_at=2.0, now=2.2)
 
 
-def test_an_epoch_never_comes_back() -> None:
-    """Neither a member's, nor that of one who joins, which is logged: no coordinator of the past can tell it."""
+def test_a_decreasing_member_epoch_is_a_violation() -> None:
+    """A decreasing member epoch is a violation, and so is a join with an outdated epoch at any node.
+
+    A join is logged, so a deposed coordinator cannot complete it.
+    """
     book = GroupBook("g")
     book.on_joined("a", 3, node_id=1, asked_at=1.0, now=1.1)
     book.on_epoch("a", 4, node_id=1, now=2.0)
@@ -113,8 +122,8 @@ def test_a_commit_of_an_old_generation_is_refused() -> None:
         book.on_committed(KEY, "y", generation=4, asked_at=1.5, now=2.0)
 
 
-def test_what_was_skipped_is_told_before_it_is_committed() -> None:
-    """By whomever in the group the rest was processed."""
+def test_a_commit_beyond_unprocessed_records_is_a_violation() -> None:
+    """Committing an offset is a violation until the members of the group have processed all earlier records."""
     book = GroupBook("g")
     book.on_processed(KEY, [2, 3])
     book.on_processed(KEY, [0])
@@ -124,8 +133,8 @@ def test_what_was_skipped_is_told_before_it_is_committed() -> None:
     book.on_commit(KEY, "x", 4, is_of_member=True, now=1.0)
 
 
-def test_a_forgotten_commit_is_told() -> None:
-    """At once, or when all is over."""
+def test_a_lost_commit_is_a_violation() -> None:
+    """A lost offset commit is reported both at the fetch and by the final check."""
     book = GroupBook("g")
     book.on_commit(KEY, "x", 4, is_of_member=False, now=1.0)
     book.on_committed(KEY, "x", generation=-1, asked_at=1.0, now=1.1)

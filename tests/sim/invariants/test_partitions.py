@@ -1,4 +1,4 @@
-"""Each invariant of partitions: silent while the promise holds, and named when it is broken."""
+"""Tests that the simulator's partition invariants accept correct behaviour and report each violation by name."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,16 +17,16 @@ from .sight import Violation
 from .stage import KEY, ReplicaSetHarness, image_of
 
 
-def fires(name: str, scene: ReplicaSetHarness, act: Callable[[], object] | None = None) -> str:
-    """The message with which exactly this invariant is found broken, at the next look or by what is done."""
+def expect_violation(name: str, scene: ReplicaSetHarness, act: Callable[[], object] | None = None) -> str:
+    """Assert that `act`, or by default the next check, violates the invariant `name`, and return the message."""
     with pytest.raises(Violation) as caught:
         (act or scene.look)()
     assert caught.value.name == name, caught.value
     return caught.value.message
 
 
-def test_a_healthy_partition_is_silent() -> None:
-    """Records committed, replicas lagging, a crash, an election, a restart: nothing is broken, and all of it was seen."""
+def test_a_healthy_partition_violates_no_invariant() -> None:
+    """Commits, a crash, an election and a restart cause no violation, and the checker sees every commit."""
     scene = ReplicaSetHarness()
     for text in "abc":
         scene.commit(text)
@@ -53,8 +53,8 @@ def test_a_healthy_partition_is_silent() -> None:
     assert scene.watch.excuses == []
 
 
-def test_looking_changes_nothing() -> None:
-    """Neither bytes are read through the disk, nor does any replica stand elsewhere afterwards."""
+def test_checking_invariants_has_no_side_effects() -> None:
+    """Checking the invariants changes neither the disk counters nor the positions of the replicas."""
     scene = ReplicaSetHarness()
     scene.commit()
     before = [(disk.read_bytes, disk.sync_count, disk.appended_bytes) for disk in scene.disks.values()]
@@ -65,8 +65,8 @@ def test_looking_changes_nothing() -> None:
     assert [partition.follower.position() for partition in scene.partitions.values()] == positions
 
 
-def test_where_nothing_changed_no_invariant_is_asked() -> None:
-    """The simulator looks thousands of times a second: a look at an unchanged cluster ends before the invariants."""
+def test_the_model_reports_only_changed_replicas() -> None:
+    """The model reports no changes for an unchanged cluster, which keeps the frequent checks cheap."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
@@ -80,25 +80,25 @@ def test_where_nothing_changed_no_invariant_is_asked() -> None:
 # --- leaders
 
 
-def test_two_leaders_in_one_epoch() -> None:
-    """Another node acts as the leader of an epoch that has one."""
+def test_two_leaders_in_one_epoch_are_a_violation() -> None:
+    """A second node that acts as the leader in the same epoch violates `one-leader-an-epoch`."""
     scene = ReplicaSetHarness()
     scene.partitions[2].replica.lead(leader_epoch=1, replicas=(1, 2, 3), isr=(1, 2, 3), now=0.0)
     scene.partitions[2].status.role = scene.partitions[1].role
-    assert "node 1 (process 1)" in fires("one-leader-an-epoch", scene)
+    assert "node 1 (process 1)" in expect_violation("one-leader-an-epoch", scene)
 
 
-def test_a_leader_that_goes_on_after_a_restart() -> None:
-    """The same node, started anew, takes up the epoch that its dead process led."""
+def test_leading_the_same_epoch_after_a_restart_is_a_violation() -> None:
+    """A restarted node that resumes leading in its old epoch violates `one-leader-an-epoch`."""
     scene = ReplicaSetHarness()
     scene.crash(1)
     scene.start(1)
     scene.learn(1)
-    assert "node 1 (process 2)" in fires("one-leader-an-epoch", scene)
+    assert "node 1 (process 2)" in expect_violation("one-leader-an-epoch", scene)
 
 
 def test_a_new_leader_without_a_committed_record() -> None:
-    """Node 3 never had the record, and leads the next epoch."""
+    """Electing a replica that lacks a committed record violates `leader-is-complete`."""
     scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
@@ -106,11 +106,11 @@ def test_a_new_leader_without_a_committed_record() -> None:
     scene.look()
     scene.decide(leader=3, leader_epoch=2, isr=(3,))
     scene.learn(3)
-    assert "up to 0 of 1" in fires("leader-is-complete", scene)
+    assert "up to 0 of 1" in expect_violation("leader-is-complete", scene)
 
 
 def test_a_leader_that_was_replaced_may_lack_records() -> None:
-    """Node 1 does not know that node 2 leads and commits."""
+    """No invariant fails when a deposed leader lacks the records that its successor has committed."""
     scene = ReplicaSetHarness()
     scene.decide(leader=2, leader_epoch=2, isr=(2, 3))
     scene.learn(2, 3)
@@ -121,33 +121,33 @@ def test_a_leader_that_was_replaced_may_lack_records() -> None:
     assert scene.watch.model.ledgers[KEY].end == 1
 
 
-def test_a_high_watermark_that_falls() -> None:
-    """A leader takes back what it said."""
+def test_a_falling_high_watermark_is_a_violation() -> None:
+    """A leader that lowers its high watermark violates `high-watermark-rises`."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.partitions[1].replica.high_watermark = 0
-    fires("high-watermark-rises", scene)
+    expect_violation("high-watermark-rises", scene)
 
 
 def test_a_high_watermark_beyond_what_the_leader_has_flushed() -> None:
-    """It counts what it merely appended."""
+    """A leader that commits a record before it has synced it violates `high-watermark-rises`."""
     scene = ReplicaSetHarness()
     inspect_and_append(scene.partitions[1], batch_of([b"a"]), acks=1, now=0.0, wall_ms=1000)
     scene.partitions[1].replica.high_watermark = 1
-    fires("high-watermark-rises", scene)
+    expect_violation("high-watermark-rises", scene)
 
 
 def test_a_log_that_starts_beyond_what_is_committed() -> None:
-    """Retention must not take what may still be cut off."""
+    """Deleting uncommitted records from the start of a log violates `high-watermark-rises`."""
     scene = ReplicaSetHarness()
     scene.produce(1)
     scene.partitions[1].log.raise_start(1)
-    fires("high-watermark-rises", scene)
+    expect_violation("high-watermark-rises", scene)
 
 
 def test_records_deleted_below_the_high_watermark_are_allowed() -> None:
-    """Deleted records, and replicas that follow the new start, miss nothing."""
+    """Deleting committed records causes no violation, even after a failover and a restart."""
     scene = ReplicaSetHarness()
     for text in ("a" * 400, "b" * 400, "c" * 400, "d" * 400):
         scene.commit(text)
@@ -163,8 +163,8 @@ def test_records_deleted_below_the_high_watermark_are_allowed() -> None:
     scene.finish()
 
 
-def test_segments_that_go_in_the_instant_in_which_they_are_committed() -> None:
-    """A paused node comes back and does much at once: what was read before it was committed still counts."""
+def test_batches_deleted_right_after_their_commit_count_as_committed() -> None:
+    """The checker counts batches that are committed and deleted between two checks, as after a node's pause."""
     scene = ReplicaSetHarness()
     scene.produce(1, "a" * 900)
     scene.produce(1, "b" * 900)
@@ -191,7 +191,7 @@ def test_segments_that_go_in_the_instant_in_which_they_are_committed() -> None:
 
 
 def test_a_follower_with_other_content_below_its_high_watermark() -> None:
-    """Node 2 holds another record at the committed offset."""
+    """A follower with a different record below its high watermark violates `committed-stays`."""
     scene = ReplicaSetHarness()
     scene.produce(1, "a")
     twin = ReplicaSetHarness()
@@ -205,37 +205,37 @@ def test_a_follower_with_other_content_below_its_high_watermark() -> None:
     scene.acknowledge(3)
     scene.look()  # it is out of sync, and claims nothing
     scene.partitions[2].replica.high_watermark = 1
-    fires("committed-stays", scene)
+    expect_violation("committed-stays", scene)
 
 
-def test_a_committed_record_that_is_cut_off() -> None:
-    """A follower truncates below its high watermark, and goes on claiming it."""
+def test_truncating_a_committed_record_is_a_violation() -> None:
+    """A follower that truncates its log below its high watermark violates `committed-stays`."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.fetch(2)
     scene.look()
     scene.decide(isr=(1, 3))
     scene.partitions[2].log.truncate(0)
-    assert "its log ends at 0" in fires("committed-stays", scene)
+    assert "its log ends at 0" in expect_violation("committed-stays", scene)
 
 
-def test_stored_bytes_that_do_not_fit() -> None:
-    """A byte of a batch changes on the disk: broken, unless the simulator says that it did it."""
-    for is_told in (False, True):
+def test_corruption_is_a_violation_unless_it_was_injected() -> None:
+    """A corrupt batch on disk is a violation, unless the simulator has injected the corruption."""
+    for is_injected in (False, True):
         scene = ReplicaSetHarness()
         scene.commit()
         scene.look()
         path = scene.partitions[3].log.active.path
         scene.hosts[3].disk.corrupt(path, 65)
-        if is_told:
+        if is_injected:
             scene.watch.on_rot(3, path)
             scene.finish()
         else:
-            assert "CRC" in fires("stored-is-sound", scene, scene.finish)
+            assert "CRC" in expect_violation("stored-is-sound", scene, scene.finish)
 
 
-def test_what_was_committed_is_not_learned_from_rotten_bytes() -> None:
-    """A leader's batch rots between its append and its commit: its records are those that the followers have."""
+def test_committed_records_are_not_taken_from_a_corrupt_batch() -> None:
+    """If a leader's batch is corrupted before its commit, the checker takes the records from a follower."""
     scene = ReplicaSetHarness(config=replace(TINY, quorumlog_dedup_window_ms=1000))
     scene.produce(1)
     scene.fetch(2)
@@ -255,8 +255,8 @@ def test_what_was_committed_is_not_learned_from_rotten_bytes() -> None:
     assert scene.watch.model.ledgers[KEY].end == 1
 
 
-def test_a_rotten_base_offset_in_a_log_with_gaps() -> None:
-    """The simulator did it: the replica is not asked for what is committed, though the batch could follow a gap."""
+def test_a_corrupt_base_offset_is_not_mistaken_for_a_gap() -> None:
+    """The checker recognizes a corrupted base offset as damage, even in a log that allows offset gaps."""
     scene = ReplicaSetHarness()
     scene.partitions[1].log.allow_gaps()
     scene.look()
@@ -268,9 +268,9 @@ def test_a_rotten_base_offset_in_a_log_with_gaps() -> None:
     assert "the log ends at 1" in str(scene.watch.model.copies[KEY][1].fault)
 
 
-def test_damage_without_a_cause() -> None:
-    """A log that ends before its recovery point lost synced bytes; only a damaged disk excuses that."""
-    for is_told in (False, True):
+def test_lost_synced_bytes_are_a_violation_unless_injected() -> None:
+    """An in-sync replica that has lost synced bytes is a violation, unless the simulator damaged its disk."""
+    for is_injected in (False, True):
         scene = ReplicaSetHarness()
         scene.commit("a" * 100)
         scene.commit("b" * 100)
@@ -279,27 +279,27 @@ def test_damage_without_a_cause() -> None:
         scene.crash(3, power=False)
         content = scene.disks[3]._files[path]
         del content.live[100:]
-        if is_told:
+        if is_injected:
             scene.watch.on_rot(3, path)
         scene.start(3)
         assert scene.partitions[3].damage is not None
-        if is_told:
+        if is_injected:
             scene.look()
         else:
-            fires("in-sync-is-complete", scene)
+            expect_violation("in-sync-is-complete", scene)
 
 
 def test_a_replica_that_declares_itself_damaged() -> None:
-    """Nobody touched its disk, and its log is whole."""
+    """A replica that reports damage although its disk is intact violates `damage-has-a-cause`."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
     scene.partitions[3].status.damage = Damage(0, "the leader ends below the high watermark")
-    fires("damage-has-a-cause", scene)
+    expect_violation("damage-has-a-cause", scene)
 
 
-def test_the_only_complete_replica_is_in_doubt_and_leads() -> None:
-    """Nobody else can know more. Without a damaged disk this would be a loss."""
+def test_the_last_isr_member_may_lose_records_only_to_injected_corruption() -> None:
+    """The last ISR member may lead without a committed record only if the simulator corrupted its disk."""
     for is_rotten in (False, True):
         scene = ReplicaSetHarness()
         scene.commit("a")
@@ -319,11 +319,11 @@ def test_the_only_complete_replica_is_in_doubt_and_leads() -> None:
         if is_rotten:
             scene.look()
         else:
-            fires("leader-is-complete", scene)
+            expect_violation("leader-is-complete", scene)
 
 
-def test_sequences() -> None:
-    """In order, with a new epoch, by several producers: fine. A gap, a repeat or an older epoch is not."""
+def test_committed_sequences_must_be_contiguous() -> None:
+    """Consecutive producer sequences pass, but a gap, a duplicate or an older producer epoch is a violation."""
     scene = ReplicaSetHarness()
     for sequence, epoch, producer in ((0, 0, 5), (1, 0, 5), (0, 0, 6), (0, 1, 5)):
         scene.commit(producer_id=producer, base_sequence=sequence, producer_epoch=epoch)
@@ -337,11 +337,11 @@ def test_sequences() -> None:
             # The bug: the producer is forgotten far too early, and of one that was forgotten anything is taken.
             partition.log.producers.expire(1 << 50)
         broken.commit(producer_id=5, base_sequence=sequence, producer_epoch=epoch)
-        fires("sequences-go-on", broken)
+        expect_violation("sequences-go-on", broken)
 
 
-def test_a_producer_begins_behind_what_it_gave_up() -> None:
-    """Only if that is everything before its first batch: else one that it still sends was overtaken."""
+def test_a_producer_may_start_after_the_batches_that_it_gave_up() -> None:
+    """A producer's first committed sequence may be above 0 only if it has given up all earlier batches."""
     for given_up, is_fine in (((range(2), range(2, 3)), True), ((range(2),), False), ((range(1, 3),), False), ((), False)):
         scene = ReplicaSetHarness()
         for sequences in given_up:
@@ -354,41 +354,41 @@ def test_a_producer_begins_behind_what_it_gave_up() -> None:
         if is_fine:
             scene.look()
         else:
-            assert "has sequence 3" in fires("sequences-go-on", scene)
+            assert "has sequence 3" in expect_violation("sequences-go-on", scene)
 
 
-def test_a_header_without_the_time_of_its_records() -> None:
-    """The leader believes what a careless producer wrote there."""
+def test_a_wrong_max_timestamp_is_a_violation() -> None:
+    """A committed batch whose maximum timestamp is below that of its first record is a violation."""
     scene = ReplicaSetHarness()
     batch = changed(batch_of([b"a"]), max_timestamp=-1)
     inspect_and_append(scene.partitions[1], batch, acks=1, now=0.0, wall_ms=1000, by_coordinator=True)
     scene.commit("b")
-    assert "the greatest timestamp is -1" in fires("headers-tell-the-time", scene)
+    assert "the greatest timestamp is -1" in expect_violation("headers-tell-the-time", scene)
 
 
 # --- ISRs
 
 
 def test_an_in_sync_member_without_a_committed_record() -> None:
-    """The leader counts an acknowledgment that node 3 never made."""
+    """Committing a record that an ISR member has not received violates `in-sync-is-complete`."""
     scene = ReplicaSetHarness()
     scene.produce(1, "a", followers=(2,))
     scene.partitions[1].leader.on_position(3, scene.partitions[3].follower.position(), 0.0)
     scene.partitions[1].leader.on_acknowledged(3, 1, 1, 0.0)
-    assert "node 3" in fires("in-sync-is-complete", scene)
+    assert "node 3" in expect_violation("in-sync-is-complete", scene)
 
 
 def test_an_in_sync_member_that_has_not_synced() -> None:
-    """Node 3 acknowledges what a power cut would take."""
+    """A follower that acknowledges a record before its fsync violates `in-sync-is-complete`."""
     scene = ReplicaSetHarness()
     scene.produce(1, "a", followers=(2,))
     scene.fetch(3)
     scene.partitions[1].leader.on_acknowledged(3, 1, 1, 0.0)
-    assert "on its disk up to 0" in fires("in-sync-is-complete", scene)
+    assert "on its disk up to 0" in expect_violation("in-sync-is-complete", scene)
 
 
-def test_without_fsync_having_it_is_enough() -> None:
-    """With flush.policy=os the operating system's memory counts, and a power cut may cost records."""
+def test_unsynced_commits_are_allowed_without_fsync() -> None:
+    """With `flush.policy=os`, unsynced records may be committed, and a power cut may lose them."""
     scene = ReplicaSetHarness(settings=PartitionSettings(fsync=False))
     scene.produce(1, "a")
     for follower in (2, 3):
@@ -415,7 +415,7 @@ def test_an_excuse_ends_when_every_replica_has_all_records_again():
     scene.look()
     assert (scene.watch.excuses, len(scene.watch.model.excused)) == ([], 1)
     scene.partitions[3].status.damage = Damage(0, "the leader ends below the high watermark")
-    fires("damage-has-a-cause", scene)
+    expect_violation("damage-has-a-cause", scene)
 
 
 @pytest.mark.parametrize("is_repaired", [True, False])
@@ -438,8 +438,8 @@ def test_a_replica_counts_as_rotten_until_its_files_are_sound_and_it_is_in_sync(
     assert scene.watch.model.is_rotten(3, KEY) is not is_repaired
 
 
-def test_a_member_that_is_down_counts_by_its_disk() -> None:
-    """Node 3 dies; it stays in the set, and the others commit without it."""
+def test_the_disk_of_a_crashed_isr_member_must_be_complete() -> None:
+    """Adding a crashed node to the ISR is a violation if its disk lacks a committed record."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
@@ -451,22 +451,22 @@ def test_a_member_that_is_down_counts_by_its_disk() -> None:
     scene.look()  # it has left the set
     scene.decide(isr=(1, 2, 3))
     scene.partitions[1].replica.isr_proposed((1, 2, 3), 0.0)
-    fires("in-sync-is-complete", scene)
+    expect_violation("in-sync-is-complete", scene)
 
 
 def test_an_eligible_member_must_be_complete() -> None:
-    """The ELR promises the same as the ISR."""
+    """An ELR member that lacks a committed record violates `in-sync-is-complete`, as an ISR member does."""
     scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.produce(1, "a", followers=(2,))
     scene.look()
     scene.decide(isr=(1, 2), elr=(3,))
-    fires("in-sync-is-complete", scene)
+    expect_violation("in-sync-is-complete", scene)
 
 
-def test_a_replaced_disk() -> None:
-    """An empty disk is excused until the node has registered with it; if it is in the set then, that is broken."""
+def test_an_empty_disk_in_the_isr_is_a_violation_after_registration() -> None:
+    """A node with a replaced, empty disk may be in the ISR only until it has registered that disk."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
@@ -479,11 +479,11 @@ def test_a_replaced_disk() -> None:
     scene.look()
     scene.decide(isr=(1, 2, 3))
     scene.learn(1, 2)
-    assert "without a log" in fires("in-sync-is-complete", scene)
+    assert "without a log" in expect_violation("in-sync-is-complete", scene)
 
 
 def test_all_complete_replicas_lose_their_disks() -> None:
-    """Nobody can have what is committed: that is no fault of the cluster's, and it is said."""
+    """If all complete replicas lose their disks, the checker permits data loss and records the reason."""
     scene = ReplicaSetHarness()
     scene.decide(isr=(1,))
     scene.learn()
@@ -501,8 +501,8 @@ def test_all_complete_replicas_lose_their_disks() -> None:
 
 
 @pytest.mark.parametrize(("allowed", "asked"), [(True, False), (False, True), (False, False)])
-def test_unclean_elections(allowed: bool, asked: bool) -> None:
-    """A leader that was not complete is excused where the topic allows it, or somebody asked for it."""
+def test_an_unclean_election_must_be_enabled_or_requested(allowed: bool, asked: bool) -> None:
+    """An incomplete leader is a violation, unless the topic allows unclean elections or an operator requested one."""
     scene = ReplicaSetHarness()
     scene.unclean = allowed
     scene.decide(isr=(1, 2))
@@ -517,19 +517,19 @@ def test_unclean_elections(allowed: bool, asked: bool) -> None:
         scene.look()
         assert scene.watch.excuses == ["orders-0: node 3 was elected uncleanly in epoch 2"]
     else:
-        fires("leader-is-complete", scene)
+        expect_violation("leader-is-complete", scene)
 
 
 @pytest.mark.parametrize("changes", [{"isr": (2, 3)}, {"isr": ()}, {"isr": (1, 4)}, {"isr": (1, 2), "elr": (2,)}])
-def test_an_in_sync_set_that_cannot_be(changes: dict[str, tuple[int, ...]]) -> None:
-    """Without the leader, empty, with a stranger, with somebody twice."""
+def test_an_invalid_isr_is_a_violation(changes: dict[str, tuple[int, ...]]) -> None:
+    """An ISR is invalid if it lacks the leader, is empty, contains a non-replica, or overlaps the ELR."""
     scene = ReplicaSetHarness()
     scene.decide(**changes)
-    fires("in-sync-is-valid", scene)
+    expect_violation("in-sync-is-valid", scene)
 
 
-def test_a_leader_that_counts_too_few() -> None:
-    """The controller put node 3 in, and the leader has not asked for it, or has forgotten that it did."""
+def test_a_leader_that_ignores_an_isr_member_is_a_violation() -> None:
+    """A leader that forgets an ISR expansion that the controller has accepted violates `leader-counts-all`."""
     scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
@@ -538,24 +538,24 @@ def test_a_leader_that_counts_too_few() -> None:
     scene.decide(isr=(1, 2, 3))
     scene.look()
     scene.partitions[1].replica._forget_proposals()
-    assert "counts [1, 2]" in fires("leader-counts-all", scene)
+    assert "counts [1, 2]" in expect_violation("leader-counts-all", scene)
 
 
-# --- what clients hear, and topics that go
+# --- acknowledgments and deleted topics
 
 
-def test_acknowledgments() -> None:
-    """An acknowledged offset is committed at the next look."""
+def test_an_acknowledged_offset_must_be_committed() -> None:
+    """An acknowledged offset that is not committed at the next check is a violation."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.watch.on_acknowledged("orders", 0, 0)
     scene.look()
     scene.watch.on_acknowledged("orders", 0, 1)
-    assert "offset 1" in fires("acknowledged-is-committed", scene)
+    assert "offset 1" in expect_violation("acknowledged-is-committed", scene)
 
 
 def test_a_leader_that_dies_right_after_it_committed() -> None:
-    """What it did in its last instant counts: the answer to the client is on its way already."""
+    """The checker sees a commit that a leader makes just before it crashes, so the acknowledgment is valid."""
     scene = ReplicaSetHarness()
     scene.look()
     scene.commit()
@@ -565,8 +565,8 @@ def test_a_leader_that_dies_right_after_it_committed() -> None:
     assert scene.watch.model.ledgers[KEY].end == 1
 
 
-def test_a_deleted_topic_proves_nothing() -> None:
-    """Replicas of it may linger and do as they like; an answer may speak of it."""
+def test_a_deleted_topic_is_not_checked() -> None:
+    """The invariants ignore leftover replicas and late acknowledgments of a deleted topic."""
     scene = ReplicaSetHarness()
     scene.commit()
     scene.look()
@@ -581,10 +581,10 @@ def test_a_deleted_topic_proves_nothing() -> None:
 
 
 def test_replicas_that_lack_records_at_the_end() -> None:
-    """Healed, every replica that runs has everything."""
+    """The final check fails if a running replica lacks a committed record."""
     scene = ReplicaSetHarness()
     scene.decide(isr=(1, 2))
     scene.learn()
     scene.produce(1, "a", followers=(2,))
     scene.look()
-    assert "node 3" in fires("committed-stays", scene, scene.finish)
+    assert "node 3" in expect_violation("committed-stays", scene, scene.finish)

@@ -1,4 +1,4 @@
-"""The judge of committed offsets is compared with a search through all orders; and what it says."""
+"""Tests of the linearizability checker for committed offsets."""
 
 import random
 from itertools import permutations
@@ -10,12 +10,12 @@ from .registers import Register
 Seen = tuple[str, int, float, float, bool]  # kind, number of the write, when it began and ended, was it answered
 
 
-def _explained(operations: list[Seen]) -> bool:
-    """By trying every order in which what was answered, and any of the rest, can have happened."""
-    answered = [one for one in operations if one[4]]
-    doubtful = [one for one in operations if not one[4]]
+def _is_linearizable_by_search(operations: list[Seen]) -> bool:
+    """Return whether the operations are linearizable, by trying every order and every subset of unanswered writes."""
+    answered = [operation for operation in operations if operation[4]]
+    doubtful = [operation for operation in operations if not operation[4]]
     for chosen in range(1 << len(doubtful)):
-        some = answered + [one for place, one in enumerate(doubtful) if chosen >> place & 1]
+        some = answered + [operation for place, operation in enumerate(doubtful) if chosen >> place & 1]
         if any(_is_history(order) for order in permutations(some)):
             return True
     return False
@@ -33,8 +33,8 @@ def _is_history(order: tuple[Seen, ...]) -> bool:
     return True
 
 
-def _judged(operations: list[Seen]) -> bool:
-    """By the register."""
+def _is_accepted_by_register(operations: list[Seen]) -> bool:
+    """Return whether `Register` accepts the operations as linearizable."""
     register, complaints = Register(), []
     for kind, number, begin, _, _ in operations:
         if kind == "write":
@@ -48,8 +48,8 @@ def _judged(operations: list[Seen]) -> bool:
 
 
 @pytest.mark.slow
-def test_it_agrees_with_a_search_through_all_orders() -> None:
-    """Over small random histories, of which both kinds come up often."""
+def test_the_checker_agrees_with_a_brute_force_search() -> None:
+    """The checker agrees with a brute-force search on 1,000 small random histories, both valid and invalid."""
     verdicts = []
     for seed in range(1000):
         rng = random.Random(seed)
@@ -62,13 +62,13 @@ def test_it_agrees_with_a_search_through_all_orders() -> None:
                 operations.append(("write", place + 1, begin, end, rng.random() < 0.7))
             else:
                 operations.append(("read", rng.choice([0, *writes]), begin, end, True))
-        expected = _explained(operations)
-        assert _judged(operations) == expected, (seed, operations)
+        expected = _is_linearizable_by_search(operations)
+        assert _is_accepted_by_register(operations) == expected, (seed, operations)
         verdicts.append(expected)
     assert 200 < sum(verdicts) < 800
 
 
-def test_a_forgotten_commit_is_told_at_once() -> None:
+def test_a_lost_commit_is_reported_at_the_read() -> None:
     register = Register()
     register.write("a", 5, 1.0)
     register.acknowledge("a", 2.0)
@@ -77,7 +77,7 @@ def test_a_forgotten_commit_is_told_at_once() -> None:
 
 
 def test_an_unanswered_commit_may_show_or_not() -> None:
-    """Once it was seen, it stays."""
+    """An unacknowledged commit may or may not be visible, but it must not disappear after it has been read."""
     register = Register()
     register.write("a", 5, 1.0)
     register.acknowledge("a", 2.0)
@@ -89,8 +89,8 @@ def test_an_unanswered_commit_may_show_or_not() -> None:
     assert "was there all the time" in (register.judge() or "")
 
 
-def test_what_nobody_stored_is_told() -> None:
-    """A token from nowhere, a refused one, another offset than was committed."""
+def test_reading_an_offset_that_was_never_stored_is_reported() -> None:
+    """Reading an unknown commit, a rejected commit or the wrong offset is reported."""
     register = Register()
     register.write("a", 5, 1.0)
     register.refuse("a")

@@ -1,4 +1,4 @@
-"""What is wrong with a coordinator's memory is told, and nothing else."""
+"""Tests of the simulator's checks of group coordinator state."""
 
 from dataclasses import dataclass
 from types import SimpleNamespace
@@ -44,24 +44,24 @@ def having(*partitions: int, epoch: int = 5) -> MemberAssignment:
     return MemberAssignment(epoch, assigned={TOPIC: dict.fromkeys(partitions, epoch)})
 
 
-def test_partitions_of_one_owner_each_are_well() -> None:
+def test_partitions_with_one_owner_each_are_accepted() -> None:
     check_group("g", group_of(a=having(0, 1), b=having(2, epoch=4)))
 
 
-def test_two_owners_are_told() -> None:
-    """Also one that has it and one that is giving it up."""
+def test_two_owners_are_a_violation() -> None:
+    """A partition with two owners is a violation, even if one of them is revoking it."""
     giving_up = MemberAssignment(4, revoking={TOPIC: {1: 4}})
     for other in (having(1, 2), giving_up):
         with pytest.raises(Violation, match="one-owner-at-a-time: g: a and b both have"):
             check_group("g", group_of(a=having(0, 1), b=other))
 
 
-def test_a_member_ahead_of_its_group_is_told() -> None:
+def test_a_member_epoch_above_the_group_epoch_is_a_violation() -> None:
     with pytest.raises(Violation, match="epochs-follow: g: epoch 5, that of the targets 5, of a 6"):
         check_group("g", group_of(a=having(0, epoch=6)))
 
 
-def test_targets_ahead_of_their_group_are_told() -> None:
+def test_a_target_epoch_above_the_group_epoch_is_a_violation() -> None:
     group = group_of(a=having(0))
     group.replay(TargetEpoch("g", 6))
     with pytest.raises(Violation, match="epochs-follow"):
@@ -73,7 +73,7 @@ def test_targets_ahead_of_their_group_are_told() -> None:
 
 @dataclass
 class FakeLog:
-    """A partition that holds these records, a batch each."""
+    """A fake partition that serves each of `records` as one batch."""
 
     records: list[Any]
     log_start_offset: int = 0
@@ -96,7 +96,7 @@ def new_shard() -> GroupShard:
 
 
 def check(held: list[Any], logged: list[Any]) -> None:
-    """A shard that holds what these records say, beside a log of those."""
+    """Compare a shard built from the records `held` with a log of the records `logged`. Raise Violation if they differ."""
     shard = new_shard()
     for record in held:
         encoded = encode_record(record)
@@ -123,8 +123,8 @@ RECORDS = [
 
 
 @pytest.mark.parametrize(("one", "other"), RECORDS)
-def test_a_shard_that_is_not_its_log_is_told(one: Any, other: Any) -> None:
-    """It holds something else, more, or less."""
+def test_a_shard_that_differs_from_its_log_is_a_violation(one: Any, other: Any) -> None:
+    """A shard with different, extra or missing state compared with its log is a violation."""
     check([one], [one])
     check([other, one], [other, one])
     for held, logged in (([one], [other]), ([one], []), ([], [one])):
@@ -133,7 +133,10 @@ def test_a_shard_that_is_not_its_log_is_told(one: Any, other: Any) -> None:
 
 
 def test_offsets_are_the_same_however_they_are_kept() -> None:
-    """Without metadata the second one of a topic is kept in short."""
+    """Committed offsets compare equal whether the shard stores them in the full or the compact form.
+
+    The compact form is used from a topic's second commit on, if it has no metadata.
+    """
     check([commit(1), commit(2)], [commit(1), commit(2)])
     check([commit(1, "x"), commit(2)], [commit(2)])
     with pytest.raises(Violation, match="shards-are-their-logs"):

@@ -1,4 +1,4 @@
-"""Tiered storage: the objects in the simulated store, compared with what the cluster has committed."""
+"""Checks the objects of tiered storage against the records that the cluster has committed."""
 
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
@@ -25,16 +25,16 @@ from quorumlog.wire.records.markers import read_marker
 from tests.sim.clients.plan import WorkloadPlan
 
 from .ledger import Ledger
-from .model import Model
+from .model import ClusterModel
 from .sight import Violation
 
 DAY_MS, OBJECTS_SLACK = 86_400_000, 12
 
 
 class TierWatch:
-    """Owned by one run. `look` follows each look of the `Watch`, whose model it reads."""
+    """Checks uploads, manifests and retention in the object store. Call `look` after each update of the model."""
 
-    def __init__(self, model: Model, store: MemoryObjects, plan: WorkloadPlan, settings: dict) -> None:
+    def __init__(self, model: ClusterModel, store: MemoryObjects, plan: WorkloadPlan, settings: dict) -> None:
         self._model, self._store, self._settings = model, store, settings
         self._trimmed = {op.topic for op in plan.ops if op.action == "delete-records"}
         self._switched = {op.topic for op in plan.ops if op.action == "alter-topic"}
@@ -58,14 +58,14 @@ class TierWatch:
                     self._check_recorded(key, remote)
                 if remote is not None and remote.start_offset > (0 if before is None else before.start_offset):
                     self._check_retention(key, remote.start_offset)
-                if remote is not None and before is not None and _goes_back(before, remote) and self._is_steady(key):
+                if remote is not None and before is not None and _goes_back(before, remote) and self._was_always_tiered(key):
                     raise Violation("remote-offsets-rise", f"{self._name(key)}: {remote} came after {before}")
             self._check_bucket_alone()
             self._image, self._keys = image, dict(objects)
         self._check_no_gap()
 
     def lose_manifest(self, choice: int) -> None:
-        """A fault: a recorded manifest or one of its pages disappears."""
+        """Inject a fault: remove a recorded manifest, or one of its pages, from the object store."""
         remotes = {key: self._model.newest.remote(*key) or RemoteLog() for key in self._partitions()}
         heads = (partition_directory(*key) + manifest_name(Stamp(*remote.manifest)) for key, remote in remotes.items())
         if paths := sorted(
@@ -83,8 +83,8 @@ class TierWatch:
     def _config(self, key: TopicIdPartition) -> TopicConfig:
         return effective_topic_config(self._model.newest, self._model.newest.topic_names[key[0]], {})
 
-    def _is_steady(self, key: TopicIdPartition) -> bool:
-        """Whether it has been tiered since its creation."""
+    def _was_always_tiered(self, key: TopicIdPartition) -> bool:
+        """Return whether the partition has been tiered ever since its creation."""
         image = self._model.newest
         topic = image.topic_names[key[0]]
         return topic not in self._switched and "remote.storage.enable" in image.topic_configs.get(topic, {})
@@ -116,7 +116,7 @@ class TierWatch:
                 raise Violation("objects-are-written-once", f"{key} was replaced")
 
     def _check_recorded(self, key: TopicIdPartition, remote: RemoteLog) -> None:
-        """The objects of the recorded manifest exist, and have the committed batches. No transaction in them is open."""
+        """Check that the recorded manifest's objects exist, match the committed batches, and have no open transaction."""
         ledger, manifest = self._model.ledgers[key], self._manifest(key, remote.manifest, "remote-is-committed")
         if remote is self._image.remote(*key):
             return
@@ -132,7 +132,7 @@ class TierWatch:
             headers = [header for _, header in iterate_headers(data)]
             for position, header in iterate_headers(data):
                 check_crc(data[position : position + header.size], header)
-                if header.is_control and self._is_steady(key):
+                if header.is_control and self._was_always_tiered(key):
                     self._check_watermarks(key, data[position : position + header.size], header)
             if headers != _between(ledger, segment.base_offset, segment.end_offset):
                 raise Violation("remote-is-committed", f"{path} has other batches than {self._name(key)} has committed")
@@ -142,16 +142,24 @@ class TierWatch:
 
     def _check_aborted(self, key: TopicIdPartition, segment: RemoteSegment, path: str) -> None:
         known, own = self._aborted.setdefault(key, set()), unpack(self._store.objects[path], segment).aborted
-        overlapping = (one for one in known if one.first_offset < segment.end_offset and one.last_offset >= segment.base_offset)
-        if missing := {one.last_offset for one in overlapping} - {one.last_offset for one in own}:
+        overlapping = (
+            transaction
+            for transaction in known
+            if transaction.first_offset < segment.end_offset and transaction.last_offset >= segment.base_offset
+        )
+        if missing := {transaction.last_offset for transaction in overlapping} - {transaction.last_offset for transaction in own}:
             raise Violation("remote-keeps-aborts", f"{path} lacks the transaction that was aborted at {min(missing)}")
         known.update(own)
 
     def _check_watermarks(self, key: TopicIdPartition, batch: bytes, header: BatchHeader) -> None:
-        """No watermark has covered a transaction before this upload of its marker. A repeated marker ends no transaction."""
+        """Check that no upload watermark covered a transaction before its marker was uploaded. Ignore repeated markers."""
         marker, bucket, before = read_marker(batch, header), self._model.newest.bucket, self._image.remote(*key) or RemoteLog()
         note = decode_note(marker.note, bucket.bucket_id) if marker and bucket else None
-        own = [one for one in _between(self._model.ledgers[key], 0, header.base_offset) if one.producer_id == header.producer_id]
+        own = [
+            earlier
+            for earlier in _between(self._model.ledgers[key], 0, header.base_offset)
+            if earlier.producer_id == header.producer_id
+        ]
         if note is None or not own or own[-1].is_control or header.base_offset < before.end_offset:
             return
         for path, data in self._keys.items():
@@ -165,7 +173,7 @@ class TierWatch:
                 )
 
     def _check_bucket_alone(self) -> None:
-        """After a disaster at this instant, the newest sound manifest of each partition would be complete."""
+        """Check that all objects of each partition's newest valid manifest exist, as a restore would need."""
         sound = [key for key, data in self._store.objects.items() if MANIFESTS in key and _is_sound(data)]
         for key, stamp in newest_manifests([*sound, *self._lost]).items():
             remote = self._model.newest.remote(*key)
@@ -173,11 +181,11 @@ class TierWatch:
                 self._manifest(key, stamp, "newest-manifest-is-complete")
 
     def _check_no_gap(self) -> None:
-        """A replica deletes only what is recorded as uploaded or deleted."""
+        """Check that no replica has deleted records that the metadata does not list as uploaded or deleted."""
         for key, copies in self._model.copies.items():
             start = max((copy.stand.log_start for copy in copies.values()), default=0)
             remote = self._model.newest.remote(*key) or RemoteLog()
-            if start > remote.end_offset and key in self._partitions() and self._is_steady(key):
+            if start > remote.end_offset and key in self._partitions() and self._was_always_tiered(key):
                 raise Violation("retained-is-somewhere", f"{self._name(key)}: a replica starts at {start}, recorded is {remote}")
 
     def _note_uncommitted(self) -> None:
@@ -188,9 +196,16 @@ class TierWatch:
                     self._uncommitted_max[key] = max(size, self._uncommitted_max.get(key, 0))
 
     def _check_retention(self, key: TopicIdPartition, start: int) -> None:
-        """At least `retention.bytes` stay, and everything if there is no limit. Wall clocks differ too much to check ages."""
+        """Check that retention leaves at least `retention.bytes`, or everything if there is no limit.
+
+        Wall clocks differ too much to check ages.
+        """
         topic, ledger = self._model.newest.topic_names[key[0]], self._model.ledgers[key]
-        if topic in self._trimmed or not self._is_steady(key) or "retention.ms" in self._model.newest.topic_configs[topic]:
+        if (
+            topic in self._trimmed
+            or not self._was_always_tiered(key)
+            or "retention.ms" in self._model.newest.topic_configs[topic]
+        ):
             return
         limit = self._config(key).retention_bytes
         left = sum(header.size for header in _between(ledger, start, ledger.end)) + self._uncommitted_max.get(key, 0)
@@ -200,15 +215,15 @@ class TierWatch:
     # --- at the end
 
     def unfinished(self, *, trusts_clocks: bool, outvoted: set[int]) -> str | None:
-        """What tiering has still to do now that no record is written any more: upload, expire, delete orphans."""
+        """Describe a pending upload, expiry or orphan deletion in the idle cluster, or return None if there is none."""
         expected: set[str] = set()
         for key in self._model.states:
             remote = self._model.newest.remote(*key) or RemoteLog()
             manifest = self._manifest(key, remote.manifest, "remote-is-committed") if remote.manifest_epoch >= 0 else None
             expected |= self._listed[partition_directory(*key) + manifest_name(manifest.stamp)] if manifest else set()
-            is_checked = key in self._partitions() and self._is_steady(key)
+            is_checked = key in self._partitions() and self._was_always_tiered(key)
             expires = trusts_clocks and self._model.states[key].leader not in outvoted
-            if is_checked and (lack := self._lack(key, remote, manifest, expires)) is not None:
+            if is_checked and (lack := self._pending_work(key, remote, manifest, expires)) is not None:
                 return f"{self._name(key)}: {lack}"
         if lost := expected & self._lost.keys():
             return f"{min(lost)} was not rebuilt"
@@ -216,7 +231,10 @@ class TierWatch:
         return f"{orphans[0]} is an orphan" if orphans else None
 
     def _is_swept(self, path: str) -> bool:
-        """What a leader has written in vain stays until it records a later manifest, or its epoch ends."""
+        """Return whether the unreferenced object at `path` should have been deleted by now.
+
+        It may stay until its leader records a later manifest, or the epoch ends.
+        """
         key = parse_key(path)
         if key is None or (state := self._model.states.get(key[:2])) is None:
             return True
@@ -224,7 +242,9 @@ class TierWatch:
         is_older = key.stamp < (remote.manifest if remote.manifest_epoch >= 0 else (state.leader_epoch, 0))
         return is_older and self._model.ledgers[key[:2]].excuse is None
 
-    def _lack(self, key: TopicIdPartition, remote: RemoteLog, manifest: Manifest | None, trusts_clocks: bool) -> str | None:
+    def _pending_work(
+        self, key: TopicIdPartition, remote: RemoteLog, manifest: Manifest | None, trusts_clocks: bool
+    ) -> str | None:
         config, copies = self._config(key), self._model.copies.get(key, {})
         leader = copies.get(self._model.states[key].leader)
         if leader is None or remote.end_offset < leader.partition.last_stable_offset:
@@ -247,20 +267,23 @@ class TierWatch:
         return None
 
     def _is_unmerged(self, manifest: Manifest, config: TopicConfig) -> bool:
-        """Without a retention, the number of objects follows the bytes. Kept plans have the default, and merge nothing."""
+        """Return whether a partition without retention has too many objects for its size.
+
+        Saved plans use the default setting, and merge nothing.
+        """
         if "remote_merge_objects" not in self._settings or config.retention_bytes >= 0 or 0 <= config.retention_ms < DAY_MS:
             return False
         return len(manifest.segments) > OBJECTS_SLACK + 8 * manifest.size // self._settings["remote_object_bytes"]
 
     def retained(self) -> list[tuple[TopicIdPartition, str, int]]:
-        """The partitions that must be readable, each with its topic and its end."""
+        """Return the key, topic name and end offset of each partition that must be readable."""
         names, ledgers = self._model.newest.topic_names, self._model.ledgers
         return [(key, names[key[0]], ledgers[key].end) for key in self._partitions() if not names[key[0]].startswith("__")]
 
     def check_read(self, key: TopicIdPartition, start: int, headers: list[BatchHeader]) -> None:
-        """A consumer has read these batches, each with a valid CRC, from the earliest offset on."""
+        """Check that the batches that a consumer read from the earliest offset are the retained, committed batches."""
         ledger, remote = self._model.ledgers[key], self._model.newest.remote(*key) or RemoteLog()
-        if self._is_steady(key) and start > remote.start_offset:
+        if self._was_always_tiered(key) and start > remote.start_offset:
             raise Violation("retained-reads-back", f"{self._name(key)} is read from offset {start}, recorded is {remote}")
         if headers != _between(ledger, start, headers[-1].next_offset if headers else start):
             raise Violation("retained-reads-back", f"{self._name(key)} has other batches from offset {start} than were committed")
@@ -283,7 +306,7 @@ def _goes_back(before: RemoteLog, after: RemoteLog) -> bool:
 
 
 def outvoted_nodes(wall_ms: dict[int, int]) -> set[int]:
-    """The nodes whose clocks are more than a minute from those of half of the nodes, or more. They must expire nothing."""
+    """Return the nodes whose clocks differ by over a minute from at least half of the nodes. They must expire nothing."""
     return {
         node_id
         for node_id, own_ms in wall_ms.items()

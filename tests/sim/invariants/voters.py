@@ -1,4 +1,4 @@
-"""Where a node's Raft voter stands, as far as promises depend on it."""
+"""Observes the state of a node's Raft voter for the invariants."""
 
 from typing import Any, NamedTuple
 
@@ -7,7 +7,7 @@ from quorumlog.raft.journal import Entry, RaftJournal
 from quorumlog.raft.quorum import Quorum
 
 
-class VoterStand(NamedTuple):
+class VoterSnapshot(NamedTuple):
     term: int
     is_leader: bool
     commit_index: int
@@ -19,15 +19,15 @@ class VoterStand(NamedTuple):
 
 
 class VoterTrack:
-    """One voter in one process."""
+    """The current and the previous observed state of a Raft voter in one process."""
 
     def __init__(self, quorum: Quorum, *, follows_failure: bool) -> None:
         self.quorum = quorum
         self.follows_failure = follows_failure  # the process before this one stopped by itself
         self.journal: RaftJournal = quorum._engine._journal
         self._core = quorum._engine.core
-        self.before: VoterStand | None = None  # None: this process was not seen before
-        self.stand: VoterStand | None = None
+        self.before: VoterSnapshot | None = None  # None: this process was not seen before
+        self.stand: VoterSnapshot | None = None
         self._seen: tuple[Any, ...] = ()
 
     def has_moved(self) -> bool:
@@ -52,7 +52,7 @@ class VoterTrack:
     def follow(self) -> None:
         core, journal = self._core, self.journal
         self.before = self.stand
-        self.stand = VoterStand(
+        self.stand = VoterSnapshot(
             term=core.term,
             is_leader=core.is_leader,
             commit_index=core.commit_index,
@@ -65,10 +65,10 @@ class VoterTrack:
 
     @property
     def has_failed(self) -> bool:
-        """It stopped by itself: what of its last changes is durable is unknown."""
+        """Whether the voter stopped because of an error, so that its last changes may not be durable."""
         return self.quorum._stopped_by not in (None, "it was closed")
 
 
 def quorum_of(node: Node) -> Quorum | None:
-    """The node's voter; None of a node that only observes."""
+    """Return the node's Raft instance, or None if the node is only an observer."""
     return node.quorum._quorum if node.controller is not None else None

@@ -1,4 +1,4 @@
-"""All invariants, watched together: the simulator's door to this folder.
+"""The entry point through which the simulator reports events and checks all invariants.
 
 after each instant of virtual time          Watch.look(Sight(now, nodes, disks, moved))
 a process ended (crash, fatal, clean stop)  Watch.on_crash
@@ -19,25 +19,25 @@ from .compacted import CompactionKeepsLast
 from .deletions import DeletedStaysDeleted
 from .events import EventsOnce
 from .in_sync import InSyncIsComplete, InSyncIsValid, LeaderCountsAll
-from .leaders import HighWatermarkRises, LeaderIsComplete, OneLeaderAnEpoch
-from .logs import CommittedStays, DamageHasACause, HeadersTellTheTime, SequencesGoOn, StoredIsSound
-from .metadata import EpochsRise, ImagesAgree, ImagesGoForward, OneControllerATerm, ReplicasStay
-from .model import Model
-from .quorum import CommittedEntriesStay, OneLeaderATerm, PromisesSurvive
-from .sight import Invariant, News, Sight
+from .leaders import HighWatermarkRises, LeaderIsComplete, OneLeaderPerEpoch
+from .logs import CommittedStays, DamageHasACause, MaxTimestampIsValid, SequencesAreContiguous, StoredIsSound
+from .metadata import EpochsRise, ImagesAgree, ImagesGoForward, OneControllerPerTerm, ReplicasStay
+from .model import ClusterModel
+from .quorum import CommittedEntriesStay, OneLeaderPerTerm, RaftStateSurvivesRestart
+from .sight import ClusterChanges, ClusterObservation, Invariant
 
 # The most telling first: one fault often breaks several.
-ALL: tuple[Callable[[Model], Invariant], ...] = (
-    OneLeaderATerm,
+ALL: tuple[Callable[[ClusterModel], Invariant], ...] = (
+    OneLeaderPerTerm,
     CommittedEntriesStay,
-    PromisesSurvive,
-    OneControllerATerm,
+    RaftStateSurvivesRestart,
+    OneControllerPerTerm,
     ImagesAgree,
     ImagesGoForward,
     EpochsRise,
     ReplicasStay,
     InSyncIsValid,
-    OneLeaderAnEpoch,
+    OneLeaderPerEpoch,
     LeaderCountsAll,
     HighWatermarkRises,
     StoredIsSound,
@@ -47,44 +47,47 @@ ALL: tuple[Callable[[Model], Invariant], ...] = (
     LeaderIsComplete,
     InSyncIsComplete,
     DeletedStaysDeleted,
-    SequencesGoOn,
-    HeadersTellTheTime,
+    SequencesAreContiguous,
+    MaxTimestampIsValid,
     DamageHasACause,
     AcknowledgedIsCommitted,
 )
 
 
 class Watch:
-    """Owned by one run of the simulator. Every method may raise Violation."""
+    """Checks all invariants of one simulated cluster as events occur. Every method may raise Violation."""
 
     def __init__(self) -> None:
-        self.model = Model()
+        self.model = ClusterModel()
         self.invariants = [make(self.model) for make in ALL]
 
-    def look(self, sight: Sight) -> None:
+    def look(self, sight: ClusterObservation) -> None:
         news = self.model.look(sight)
         if news is not None:
-            self._show(news)
+            self._check_invariants(news)
 
-    def _show(self, news: News) -> None:
+    def _check_invariants(self, news: ClusterChanges) -> None:
         for invariant in self.invariants:
             invariant.look(news)
 
     def committed_voters(self) -> VoterConfiguration | None:
-        """Which voters count, with which disks, by the newest committed entry that says so."""
+        """Return the newest committed voter configuration, or None if there is none."""
         (quorum,) = (invariant for invariant in self.invariants if isinstance(invariant, CommittedEntriesStay))
         return quorum.committed_voters()
 
     def on_crash(self, node_id: int, *, power: bool = True) -> None:
-        """The node's process ends now, however it does; called before its disk suffers. `power`: what was not synced may go."""
+        """Record the end of a node's process, and check its last changes. Call this before crashing its disk.
+
+        With `power`, unsynced writes may be lost.
+        """
         news = self.model.on_crash(node_id, power=power)
         if news is not None:
-            self._show(news)
+            self._check_invariants(news)
 
     def on_wipe(self, node_id: int, *, keeps_quorum: bool = False) -> None:
-        """The node's disk and store are gone, its process as well; what comes next has another storage id.
+        """Record that a node's disk and store were replaced with empty ones, under a new storage id.
 
-        `keeps_quorum`: what Raft had in them was carried over, as a voter needs.
+        With `keeps_quorum`, the Raft state was carried over.
         """
         self.model.on_wipe(node_id)
         if not keeps_quorum:
@@ -92,45 +95,45 @@ class Watch:
                 invariant.on_quorum_wiped(node_id)
 
     def on_rot(self, node_id: int, path: str | None = None) -> None:
-        """The simulator flipped or cut bytes of a file, or let a read of it fail or lie; None: of any."""
+        """Record that the simulator injected corruption or a read error in a file, or in any file if `path` is None."""
         self.model.on_rot(node_id, path)
 
     def on_unclean_election(self, topic: str) -> None:
-        """Somebody asks for an unclean election: from here on an incomplete leader is none of the cluster's faults."""
+        """Record a request for an unclean election, after which the topic may have an incomplete leader."""
         self.model.on_unclean_election(topic)
 
     def on_acknowledged(self, topic: str, partition: int, last_offset: int) -> None:
-        """A client was told that acks=all is met for records up to `last_offset`. Judged at the next look."""
+        """Record an acks=all acknowledgment of the records up to `last_offset`, for the next check."""
         self.model.acknowledged(topic, partition, last_offset)
 
     def on_deleted(self, topic: str, partition: int, low_watermark: int) -> None:
-        """A client was told that the records below are deleted. Judged at the next look."""
+        """Record a response that the records below `low_watermark` are deleted, for the next check."""
         for invariant in self.invariants:
             if isinstance(invariant, DeletedStaysDeleted):
                 invariant.deleted(topic, partition, low_watermark)
 
     def on_given_up(self, topic: str, partition: int, producer_id: int, sequences: range) -> None:
-        """An idempotent producer never sends these again, though it goes on: what follows may be its first there."""
+        """Record that an idempotent producer has abandoned `sequences`, so its first stored batch may follow them."""
         for invariant in self.invariants:
-            if isinstance(invariant, SequencesGoOn):
+            if isinstance(invariant, SequencesAreContiguous):
                 invariant.given_up(topic, partition, producer_id, sequences)
 
     def on_event_acknowledged(self, topic: str, partition: int, event: str, offset: int | None) -> None:
-        """A client was told that an event is stored; `offset` None where it was not told where."""
+        """Record the acknowledgment of an event. `offset` is None if the response did not give its offset."""
         for invariant in self.invariants:
             if isinstance(invariant, EventsOnce):
                 invariant.acknowledged(topic, partition, event.encode(), offset)
 
-    def finish(self, sight: Sight) -> None:
-        """The last look: `sight.moved` should name every node. All logs are read again, and must hold all that was committed."""
+    def finish(self, sight: ClusterObservation) -> None:
+        """Reread all logs, and run the final check of every invariant. `sight.moved` should name every node."""
         self.look(sight)
-        self._show(self.model.everything(sight))
+        self._check_invariants(self.model.everything(sight))
         for invariant in self.invariants:
             invariant.finish()
 
     @property
     def excuses(self) -> list[str]:
-        """Partitions that are excused now: they may have lost records by no fault of the cluster's, for this reason."""
+        """A line for each partition in which injected faults currently permit data loss, with the reason."""
         return [
             f"{self.model.newest.topic_names.get(key[0], key[0])}-{key[1]}: {ledger.excuse}"
             for key, ledger in sorted(self.model.ledgers.items(), key=lambda item: (item[0][0].int, item[0][1]))

@@ -1,4 +1,4 @@
-"""The clients of a mirror: its operator, who also reads the group's offsets, and a producer that waits for the mirror to end."""
+"""The simulated clients of a mirror's cluster: an operator and a local producer."""
 
 import asyncio
 import json
@@ -13,7 +13,7 @@ from tests.sim.clients.connection import DESCRIBE_CONFIGS, is_retriable
 from tests.sim.clients.coordinator import Coordinator
 from tests.sim.clients.producer import STORE_TIMEOUT_MS, WALL_START_MS
 from tests.sim.clients.workload import Hang
-from tests.sim.invariants.mirrors import Local
+from tests.sim.invariants.mirrors import LocalBatch
 from tests.sim.invariants.sight import Violation
 from tests.sim.mirror.source import GROUP
 
@@ -21,7 +21,7 @@ MIRROR, NAME, STATE = 100, "east", "quorumlog.mirror.state"
 
 
 class MirrorOperator:
-    """Changes the mirror in the order of the calls."""
+    """A client that changes a mirror's settings, one call at a time, and reads its status and group offsets."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -36,13 +36,13 @@ class MirrorOperator:
             raise Hang(f"the mirror does not take {settings}: {answer.last}")
 
     async def status(self, node_id: int) -> dict[str, Any] | None:
-        """What one node says of the mirror; None if it says nothing."""
+        """Return the mirror's status as reported by one node, or None if the node is unreachable or has none."""
         body = {"resources": [{"resource_type": MIRROR, "resource_name": NAME, "configuration_keys": [STATE]}]}
         try:
             (result,) = (await (await self.client.reach(node_id)).ask(DESCRIBE_CONFIGS, body)).results
         except ConnectionError:
             return None
-        text = "".join(one.value or "" for one in result.configs if one.name.startswith(STATE))
+        text = "".join(config.value or "" for config in result.configs if config.name.startswith(STATE))
         return json.loads(text) if text else None
 
     async def group_offsets(self, topics: dict[str, list[int]]) -> dict[tuple[str, int], int] | None:
@@ -50,12 +50,16 @@ class MirrorOperator:
             answer = await self._coordinator.fetch_offsets(topics)
         except ConnectionError:
             return None
-        found = answer.body.groups[0].topics
-        return {(topic.name, one.partition_index): one.committed_offset for topic in found for one in topic.partitions}
+        response_topics = answer.body.groups[0].topics
+        return {
+            (topic.name, partition.partition_index): partition.committed_offset
+            for topic in response_topics
+            for partition in topic.partitions
+        }
 
 
-async def produce(client: Client, topic: str, partition: int, batch: Local) -> int | None:
-    """One attempt. The offset; None if it may be repeated. Raises Violation if a client would have to give up."""
+async def produce(client: Client, topic: str, partition: int, batch: LocalBatch) -> int | None:
+    """Send the batch once. Return its offset, or None if it can be retried. Raise Violation on a fatal error."""
     records = [Record(index, WALL_START_MS, b"local %d" % (batch.sequence + index), b"local") for index in range(batch.count)]
     data = build_batch(records, producer_id=batch.producer_id, producer_epoch=0, base_sequence=batch.sequence)
     body = {

@@ -1,4 +1,4 @@
-"""What a seed decides for two clusters: the source's topics and traffic, the faults of both, and those between them."""
+"""Generates random plans for the mirror simulation: the source's topics and traffic, and all faults."""
 
 import random
 from dataclasses import replace
@@ -29,13 +29,13 @@ NOT_AT_THE_SOURCE = ("rot", "read error", "wall clock")  # its disks tell what i
 
 
 def draw_mirror_plan(seed: int) -> Plan:
-    """A cluster with the usual faults, which has no clients but those of the mirror, and its source."""
+    """Return the seed's random plan for a mirror's cluster and its source, with faults in both."""
     rng = random.Random(f"{seed} plan with mirror")
     lasts_s = rng.uniform(*FAULTS_LAST_S)
     options = _draw_options(rng, nodes=3, voters=3)
     faults = draw_faults(rng, options, lasts_s)
     faults += (*draw_lost_disks(rng, faults, lasts_s), *draw_handovers(rng, lasts_s))
-    faults += _draw_some(rng, (CUT_OFF, CUT_OFF, CUT_OFF, RESET_LINES, PAUSE_MIRROR), lasts_s)
+    faults += _random_faults(rng, (CUT_OFF, CUT_OFF, CUT_OFF, RESET_LINES, PAUSE_MIRROR), lasts_s)
     settings = {
         "topics.pattern": ".*",
         "groups.pattern": ".*",
@@ -67,7 +67,10 @@ def _draw_options(rng: random.Random, *, nodes: int, voters: int) -> Options:
 
 
 def _draw_source(rng: random.Random, seed: int, lasts_s: float) -> Plan:
-    """One node, which is quick to simulate, or three. In some runs a topic is created again, or loses committed records."""
+    """Return a random plan for a source cluster of one or three nodes.
+
+    In some plans, a topic is recreated or loses committed records.
+    """
     rewriting = rng.choice((None, None, None, "again", UNCLEAN_ELECTION))
     nodes = 3 if rewriting == UNCLEAN_ELECTION or rng.random() < 0.3 else 1
     options = replace(_draw_options(rng, nodes=nodes, voters=nodes), wall_offsets_ms=())
@@ -77,13 +80,13 @@ def _draw_source(rng: random.Random, seed: int, lasts_s: float) -> Plan:
         at_s = round(rng.uniform(0.5, lasts_s - UNCLEAN_ELECTION_S), 4)
         faults = (Fault(at_s, UNCLEAN_ELECTION, "leader", UNCLEAN_ELECTION_S, round(rng.random(), 6)),)
     elif nodes == 1:
-        faults = _draw_some(rng, ALONE, lasts_s)
+        faults = _random_faults(rng, ALONE, lasts_s)
     else:
         faults = tuple(fault for fault in draw_faults(rng, options, lasts_s) if fault.kind not in NOT_AT_THE_SOURCE)
     return Plan(-1 - seed, options, _by_time(faults), lasts_s, _draw_traffic(rng, nodes, lasts_s, rewriting))
 
 
-def _draw_some(rng: random.Random, kinds: tuple[str, ...], lasts_s: float) -> tuple[Fault, ...]:
+def _random_faults(rng: random.Random, kinds: tuple[str, ...], lasts_s: float) -> tuple[Fault, ...]:
     faults = []
     for _ in range(rng.randint(0, 4)):
         at_s = round(rng.uniform(FAULTS_BEGIN_S / 2, lasts_s - 0.3), 4)

@@ -8,8 +8,8 @@ from tests.sim.wire import ClientStream, SimWire
 CONNECT_TIMEOUT_S = 120.0  # the node sets a shorter one
 
 
-class Lines:
-    """Serves `Host.dial` for one node. While it is cut off, requests and responses wait, and arrive afterwards."""
+class SourceLinks:
+    """The connections of one mirror node to its source (`Host.dial`). While they are cut, messages are held back."""
 
     def __init__(self, wire: SimWire, node_id: int) -> None:
         self._cuts = 0
@@ -18,9 +18,9 @@ class Lines:
         self.wire = wire
         self._name = f"mirror-{node_id}"
 
-    async def dial(self, host: str, _port: int, _tls: object) -> "Line":
+    async def dial(self, host: str, _port: int, _tls: object) -> "SourceLink":
         await self.passable()
-        return Line(self, self.wire, await self.wire.connect(self._name, int(host.rpartition("-")[2]), CONNECT_TIMEOUT_S))
+        return SourceLink(self, self.wire, await self.wire.connect(self._name, int(host.rpartition("-")[2]), CONNECT_TIMEOUT_S))
 
     async def passable(self) -> None:
         await self._is_passable.wait()
@@ -30,20 +30,20 @@ class Lines:
         self._is_passable.clear()
 
     def redirect(self, wire: SimWire) -> None:
-        """Another cluster has the source's addresses, and can be reached. The old connections are reset."""
+        """Connect to the cluster on `wire` from now on, end all cuts, and reset the old connections."""
         self.wire = wire
         self._cuts = 0
         self._is_passable.set()
 
     def heal(self) -> None:
-        """One of the cuts."""
+        """Undo one call of `cut`. Traffic resumes when no cut remains."""
         self._cuts -= 1
         if not self._cuts:
             self._is_passable.set()
 
 
-class Line:
-    def __init__(self, lines: Lines, wire: SimWire, stream: ClientStream) -> None:
+class SourceLink:
+    def __init__(self, lines: SourceLinks, wire: SimWire, stream: ClientStream) -> None:
         self._lines = lines
         self._wire = wire
         self._stream = stream

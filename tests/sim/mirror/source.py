@@ -1,4 +1,4 @@
-"""The cluster that is mirrored: a world on the loop of the mirror's, with transactions and a group beside its workload."""
+"""The simulated source cluster of a mirror, which shares the mirror's event loop."""
 
 import asyncio
 import random
@@ -10,14 +10,14 @@ from tests.sim.clients.client import Client
 from tests.sim.clients.connection import OFFSET_COMMIT
 from tests.sim.clients.coordinator import Coordinator, Unanswered
 from tests.sim.clients.member import commit_body
-from tests.sim.clients.transactor import Over, Seats, Transactor
+from tests.sim.clients.transactor import TransactionalIdUsers, TransactionFailed, Transactor
 from tests.sim.clients.workload import Workload
 from tests.sim.faults import End
-from tests.sim.invariants.mirrors import TRANSACTION_KEY, spare_transactions
+from tests.sim.invariants.mirrors import TRANSACTION_KEY, exempt_transactional_keys
 from tests.sim.invariants.source_logs import SourceLogs
 from tests.sim.mirror.drawing import KEYED, PLAIN, REWRITTEN, UNCLEAN_ELECTION
 from tests.sim.plan import Fault, Plan
-from tests.sim.world import FINISH_WITHIN_S, IN_SYNC_WITHIN_S, START_WITHIN_S, World
+from tests.sim.world import FINISH_WITHIN_S, IN_SYNC_WITHIN_S, START_WITHIN_S, SimulatedCluster
 
 GROUP = "readers"
 WRITERS = 2
@@ -29,19 +29,22 @@ class KeyedTransactor(Transactor):
         return TRANSACTION_KEY + b"%d" % (crc32(value.encode()) % 3)
 
 
-class SourceWorld(World):
-    """`serve` ends when its faults and its traffic have ended. Its nodes go on, and some transactions may be open."""
+class SourceWorld(SimulatedCluster):
+    """A mirror's simulated source cluster, with transactions and offset commits in addition to its workload.
+
+    `serve` returns when the faults and the traffic have ended. The nodes keep running, and transactions may remain open.
+    """
 
     cluster_id = "source"
     node_title = "source node"
 
-    def __init__(self, plan: Plan, mirror: World) -> None:
+    def __init__(self, plan: Plan, mirror: SimulatedCluster) -> None:
         super().__init__(plan, mirror.loop)
         self._mirror = mirror
         self._graveyard, self._digest, self.struck = mirror._graveyard, mirror._digest, mirror.struck
         self.logs = SourceLogs(self.watch.model)
         self.watch.invariants.append(self.logs)
-        spare_transactions(self.watch)
+        exempt_transactional_keys(self.watch)
         self.group_offsets: dict[tuple[str, int], int] = {}  # the last that were sent; they only rise
         self._beside: list[asyncio.Task[None]] = []
 
@@ -61,10 +64,10 @@ class SourceWorld(World):
         return Client(name, self.wire, sorted(self.machines), random.Random(f"{self.plan.seed} {name}"))
 
     async def _transact(self, name: str, until: float) -> None:
-        """The last transaction may stay open."""
+        """Run random transactions until the time `until`. The last one may stay open."""
         client = self._client(name)
         rng = client.rng
-        writer = KeyedTransactor(client, name, rng.choice((1, 2)), 600_000, Seats())
+        writer = KeyedTransactor(client, name, rng.choice((1, 2)), 600_000, TransactionalIdUsers())
         while self.loop.now < until:
             await asyncio.sleep(rng.uniform(0.0, 0.6))
             await writer.begin()
@@ -72,7 +75,7 @@ class SourceWorld(World):
                 for topic in rng.sample((PLAIN, KEYED), rng.randint(1, 2)):
                     await writer.write(topic, 0, tuple(f"{name}.{rng.getrandbits(32)}" for _ in range(rng.randint(1, 2))))
                     await asyncio.sleep(rng.uniform(0.0, 0.4))
-            except Over:
+            except TransactionFailed:
                 writer.forget()
                 continue
             if self.loop.now < until:
@@ -80,7 +83,10 @@ class SourceWorld(World):
         await client.close()
 
     async def _commit_offsets(self, until: float) -> None:
-        """The group is always at the end, and therefore often ahead of the mirror. Its last commit is acknowledged."""
+        """Commit the log end offsets for a group repeatedly, until `until` has passed and a commit is acknowledged.
+
+        The group is therefore often ahead of the mirror.
+        """
         client = self._client("group")
         coordinator, is_stored = Coordinator(client, GROUP), False
         while self.loop.now < until or not is_stored:
@@ -93,7 +99,9 @@ class SourceWorld(World):
                 answer = await coordinator.ask(
                     OFFSET_COMMIT,
                     body | {"generation_id_or_member_epoch": -1, "member_id": "", "group_instance_id": None},
-                    code_of=lambda got: max((one.error_code for topic in got.topics for one in topic.partitions), default=0),
+                    code_of=lambda got: max(
+                        (partition.error_code for topic in got.topics for partition in topic.partitions), default=0
+                    ),
                 )
                 is_stored = answer.code == 0
         await client.close()
@@ -102,7 +110,7 @@ class SourceWorld(World):
         return self._elect_uncleanly(fault) if fault.kind == UNCLEAN_ELECTION else super()._make_fault(fault)
 
     def _elect_uncleanly(self, fault: Fault) -> tuple[str, End]:
-        """The leader of a partition with two replicas loses its follower, commits alone, and falls when the follower returns."""
+        """Force an unclean election: kill the only follower, let the leader commit alone, then swap which one is down."""
         image = self.image()
         state = None if image is None else image.partition(REWRITTEN, 0)
         if state is None or state.leader < 0:

@@ -1,4 +1,4 @@
-"""A cluster that mirrors another one. Both have their faults, and so have the connections between them.
+"""Simulates a cluster that mirrors another, with faults in both clusters and in the connections between them.
 
 create the mirror -> faults -> healing -> it catches up or has stopped -> (repair) -> promote -> local producers -> read all
                      or: fail over among the faults, and local producers begin at once
@@ -15,17 +15,17 @@ from tests.sim.clients.byte_reader import read_committed
 from tests.sim.clients.client import Client
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import End, find_victim
-from tests.sim.invariants.logs import SequencesGoOn
-from tests.sim.invariants.mirrors import Local, MirrorIsAPrefix, spare_transactions
+from tests.sim.invariants.logs import SequencesAreContiguous
+from tests.sim.invariants.mirrors import LocalBatch, MirrorIsAPrefix, exempt_transactional_keys
 from tests.sim.invariants.sight import Violation
 from tests.sim.invariants.source_logs import NamedPartition
 from tests.sim.mirror.clients import MirrorOperator, produce
 from tests.sim.mirror.drawing import CUT_OFF, KEYED, PAUSE_MIRROR, PLAIN, RESET_LINES
-from tests.sim.mirror.lines import Lines
+from tests.sim.mirror.lines import SourceLinks
 from tests.sim.mirror.source import SourceWorld
 from tests.sim.plan import Fault, Plan
 from tests.sim.wire import Factory, SimServer
-from tests.sim.world import FINISH_WITHIN_S, World
+from tests.sim.world import FINISH_WITHIN_S, SimulatedCluster
 
 CAUGHT_UP_WITHIN_S = 60.0  # a request that a dead source never answers has to time out first
 LOOK_EVERY_S = 0.25
@@ -33,19 +33,22 @@ LOCAL_BATCHES = 2
 RETENTION = "delete.retention.ms"
 
 
-class MirrorWorld(World):
-    """One run of a plan that has a `mirror`."""
+class MirrorWorld(SimulatedCluster):
+    """A simulation of a mirror, from its creation through faults to its promotion or failover."""
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
         assert plan.mirror is not None
         self._mirror = plan.mirror
         self.source = SourceWorld(plan.mirror.source, self)
-        self._lines = {node_id: Lines(self.source.wire, node_id) for node_id in self.machines}
+        self._lines = {node_id: SourceLinks(self.source.wire, node_id) for node_id in self.machines}
         self.copied = MirrorIsAPrefix(self.watch.model, self.source.logs)
         # The source's sequences have gaps here, where it has compacted or deleted; those of local producers begin again.
-        self.watch.invariants[:] = [self.copied, *(one for one in self.watch.invariants if not isinstance(one, SequencesGoOn))]
-        spare_transactions(self.watch)
+        self.watch.invariants[:] = [
+            self.copied,
+            *(invariant for invariant in self.watch.invariants if not isinstance(invariant, SequencesAreContiguous)),
+        ]
+        exempt_transactional_keys(self.watch)
         self._changes: list[asyncio.Task[None]] = []
         self._is_created = False
         self._wall_starts = {machine.clock.wall_start_ms for machine in self.machines.values()}  # also after jumps
@@ -74,7 +77,7 @@ class MirrorWorld(World):
         await super()._run()
 
     def _spawn(self, work: Coroutine[Any, Any, None], process: Process | None = None) -> "asyncio.Task[None]":
-        """If it fails, the run ends."""
+        """Run `work` as a background task whose failure ends the simulation."""
         task = self.loop.create_task(work, context=None if process is None else process.main.context.copy())
         self._background[task] = None
         task.add_done_callback(self._on_background_done)
@@ -101,7 +104,7 @@ class MirrorWorld(World):
             await self._produce_locally()
 
     async def _observe(self) -> None:
-        """Now and then: look for false stops and for offsets beyond the end, and try to produce."""
+        """Check periodically for unjustified stops, group offsets beyond the log end, and accepted local writes."""
         rng = self._mirror_operator.client.rng
         while True:
             await asyncio.sleep(rng.uniform(0.0, 2 * LOOK_EVERY_S))
@@ -110,13 +113,16 @@ class MirrorWorld(World):
                 self._check_stop(place, reason)
             await self._group_offsets()
             if not self.copied.may_end and (places := self.copied.places()):
-                place, batch = rng.choice(places), Local(-1, -1, 1)
+                place, batch = rng.choice(places), LocalBatch(-1, -1, 1)
                 self.copied.on_sent(place, batch)
                 if await produce(self._producer, *place, batch) is not None and not self.copied.may_end:
                     raise Violation("mirror-takes-no-producer", f"{place} has acknowledged a record")
 
     def _check_stop(self, place: NamedPartition, reason: str) -> None:
-        """A leader cannot tell a long lag from a wall clock that is so far ahead of an earlier leader's. It must stop then."""
+        """Raise Violation if a mirrored partition has stopped without a cause, allowing for clock skew.
+
+        A leader cannot distinguish a long lag from a clock that is far ahead of an earlier leader's, and must stop in both cases.
+        """
         if place[0] == KEYED and RETENTION in reason:
             retention_ms = int(self.source.plan.workload.topic(KEYED).configs[RETENTION])
             if max(self._wall_starts) - min(self._wall_starts) + 1000 * self.loop.now > max(retention_ms, ABSENCE_MS_MIN):
@@ -239,13 +245,13 @@ class MirrorWorld(World):
         await asyncio.gather(*(self._produce_to(place) for place in self.copied.places()))
 
     async def _produce_to(self, place: NamedPartition) -> None:
-        """With the id of one of the source's producers, and a first batch that looks like a repeat of that one's."""
+        """Produce to a promoted partition with a producer id from the source, so the first batch resembles a duplicate."""
         first = self.copied.colliding(place)
         for number in range(LOCAL_BATCHES):
             batch = first._replace(sequence=number * first.count)
             self.copied.on_sent(place, batch)
 
-            async def unacknowledged(batch: Local = batch) -> str | None:
+            async def unacknowledged(batch: LocalBatch = batch) -> str | None:
                 if (offset := await produce(self._producer, *place, batch)) is None:
                     return f"{place}"
                 self.copied.on_acknowledged(place, batch, offset)
@@ -263,4 +269,8 @@ class MirrorWorld(World):
 
 def _stops(status: dict[str, Any] | None) -> dict[NamedPartition, str]:
     partitions = [] if status is None else status["partitions"]
-    return {(one["topic"], one["partition"]): one["reason"] for one in partitions if one["state"] == "stopped"}
+    return {
+        (partition["topic"], partition["partition"]): partition["reason"]
+        for partition in partitions
+        if partition["state"] == "stopped"
+    }

@@ -1,4 +1,4 @@
-"""Bugs on purpose: what the simulator must find (`python -m tests.sim.mutants`)."""
+"""Deliberately planted bugs that the simulator or a unit test must detect (`python -m tests.sim.mutants`)."""
 
 from .catalogue import CATALOGUE, find
 from .mutant import Moved, Mutant

@@ -33,7 +33,7 @@ def main() -> int:
     if arguments.list:
         _print_catalogue(mutants)
         return 0
-    if moved := _moved(mutants):
+    if moved := _planting_errors(mutants):
         print("\n".join(moved), file=sys.stderr)
         return 2
     outcomes, broken = _hunt(mutants, arguments)
@@ -59,8 +59,8 @@ def _parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def _moved(mutants: list[Mutant]) -> list[str]:
-    """What cannot be planted, and why: better known before the hunt than in the middle of it."""
+def _planting_errors(mutants: list[Mutant]) -> list[str]:
+    """Try to plant each mutant, and return an error message for each that no longer matches the product code."""
     reasons = []
     for mutant in mutants:
         try:
@@ -72,7 +72,7 @@ def _moved(mutants: list[Mutant]) -> list[str]:
 
 
 def _hunt(mutants: list[Mutant], arguments: argparse.Namespace) -> tuple[list[Outcome], list[str]]:
-    """The outcomes, and the cases that fail without a bug."""
+    """Search for a failing case for each mutant. Return the outcomes, and the cases that fail even without a bug."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     outcomes = []
     with (

@@ -1,4 +1,4 @@
-"""Bugs of permissions: rules that are forgotten, or remembered for too long."""
+"""Planted bugs in authorization, such as lost ACLs and stale cached decisions."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""What is tried against a planted bug, and in which order.
+"""Chooses the seeds or unit tests to run against a planted bug, and their order.
 
 The seed that found each bug last is cached in `build/`. It is not committed, because most changes of the nodes
 change what a seed does.
@@ -18,7 +18,10 @@ KNOWN_SEEDS = Path(__file__).resolve().parents[3] / "build" / "planted-bugs" / "
 
 
 def cases_of(mutant: Mutant, *, judge: str | None = None, first: int = 0, count: int | None = None) -> list[Case]:
-    """The known seed comes first, unless the caller chooses the judge or the seeds. A change of the nodes can make it miss."""
+    """Return the seeds or unit tests to run against the mutant.
+
+    The seed that last found it comes first, unless the caller sets `judge` or the seeds. That seed can miss after a code change.
+    """
     if (judge or mutant.judge) == "unit":
         return [UNIT_TESTS[mutant.name]] if mutant.name in UNIT_TESTS else list(dict.fromkeys(UNIT_TESTS.values()))
     seeds = range(first, first + (mutant.seeds if count is None else count))

@@ -1,5 +1,6 @@
-"""All planted bugs. Each breaks one promise in a way that a tired author could have written, and none shows in a healthy run of
-a few seconds; `needs` says what has to happen for it to show.
+"""The catalogue of all planted bugs.
+
+Each is a plausible mistake that breaks one guarantee, and does not show in a short, healthy run. `needs` says what exposes it.
 
 Some guards stand behind one another: with one of them missing nothing can be seen, so they have no mutant of their own:
 - the epoch in `Partition.on_diverging` and `apply_fetched`: a stream's handles are fresh for each epoch;
@@ -76,7 +77,7 @@ CATALOGUE: tuple[Mutant, ...] = (
 
 
 def find(name: str) -> Mutant:
-    """Raises KeyError with what there is."""
+    """Return the mutant called `name`, or raise a KeyError that lists the valid names."""
     by_name = {mutant.name: mutant for mutant in CATALOGUE}
     if name not in by_name:
         raise KeyError(f"there is no mutant {name!r}; there are {', '.join(by_name)}")

@@ -1,4 +1,4 @@
-"""Bugs in the comparison of the nodes' clocks."""
+"""Planted bugs in the comparison of the nodes' clocks."""
 
 from .mutant import Mutant, edit
 

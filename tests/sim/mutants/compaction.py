@@ -1,4 +1,4 @@
-"""Bugs in compaction: what it may not touch, what has to stay, and in which order a new segment replaces old ones."""
+"""Planted bugs in log compaction and in the replacement of compacted segments."""
 
 from .mutant import Mutant, edit
 

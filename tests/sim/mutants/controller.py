@@ -1,4 +1,4 @@
-"""Bugs of the controller and of the image: who may lead, who is in sync, what is remembered."""
+"""Planted bugs in the controller: elections, ISR changes, metadata snapshots and balancing."""
 
 from .mutant import Mutant, edit
 

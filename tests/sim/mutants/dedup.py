@@ -1,4 +1,4 @@
-"""Bugs in dropping events that come again: what is remembered of them, and when an answer may go out."""
+"""Planted bugs in the deduplication of events."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in delayed records: what a failover separates, what a transaction decides, what retention may delete, and the time."""
+"""Planted bugs in delayed records, involving failovers, transactions, retention and clocks."""
 
 from .mutant import Mutant, edit
 

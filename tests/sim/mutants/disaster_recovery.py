@@ -1,4 +1,4 @@
-"""Bugs in promotions and restores: each loses one kind of state that travels with the records."""
+"""Planted bugs in mirror promotions and restores, which lose state such as timers, offsets or ACLs."""
 
 from .mutant import Mutant, edit
 

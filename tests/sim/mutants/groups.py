@@ -1,8 +1,8 @@
-"""Bugs in the coordinator of groups: answers too early, shards that outlive their leadership, partitions with two owners.
+"""Planted bugs in the group coordinator, such as early responses, stale shards and partitions with two owners.
 
-Two guards have no mutant, since another stands behind each. The epoch of a commit of KIP-848: who was thrown out is no member
-any more, and a member with an old epoch still owns what it commits. The fencing of an instance's last process: its member id is
-not in the group any more.
+Two checks have no mutant, because others back them up. One is the epoch check of a KIP-848 commit: an expelled member is unknown,
+and a member with an old epoch still owns what it commits. The other is the fencing of a static member's previous process: its
+member id has left the group.
 """
 
 from .mutant import Mutant, edit

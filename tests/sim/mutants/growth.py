@@ -1,4 +1,4 @@
-"""Bugs in a growth in order: who waits, for what, where a new partition begins, and what a new coordinator knows."""
+"""Planted bugs in how groups get the new partitions of a topic that grows while keeping key order."""
 
 from .mutant import Mutant, edit
 

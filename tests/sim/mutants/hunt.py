@@ -21,7 +21,7 @@ HASH_SEED = "0"
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How the hunt for one mutant ended; `case` is None if it survived."""
+    """The result of testing one mutant. `case` is the seed or test that detected it, or None if it survived."""
 
     name: str
     case: Case | None
@@ -30,8 +30,8 @@ class Outcome:
     seconds: float
 
 
-class Hunt:
-    """Owned by `hunting`, which also ends its processes."""
+class MutantSearch:
+    """Searches in a process pool for a seed or unit test that detects a mutant. Create it with `hunting`."""
 
     def __init__(self, pool: Executor, *, judge: str | None, workers: int, seconds_max: float) -> None:
         self._pool = pool
@@ -46,30 +46,30 @@ class Hunt:
         return [f"{judge} {case}: {failure}" for (judge, case), failure in self._without_bug.items() if failure is not None]
 
     def run(self, mutant: Mutant, cases: Sequence[Case], on_case: Callable[[], None] = lambda: None) -> Outcome:
-        """Raises Moved if it cannot be planted."""
+        """Find the first of `cases` that fails with the mutant and passes without it. Raise Moved if planting fails."""
         began, judge = time.monotonic(), self._judge or mutant.judge
         failures: dict[int, str] = {}  # by the index of the case, as `running`
         running: dict[Future[str | None], int] = {}
         waiting, cases_run = enumerate(cases), 0
         while True:
             # What fails without the bug says nothing about it.
-            found = next((index for index in sorted(failures) if self._is_healthy(judge, cases[index])), None)
-            failures = {index: failure for index, failure in failures.items() if index == found}
-            if found is None:
+            first_failing = next((index for index in sorted(failures) if self._is_healthy(judge, cases[index])), None)
+            failures = {index: failure for index, failure in failures.items() if index == first_failing}
+            if first_failing is None:
                 for index, case in islice(waiting, self._workers - len(running)):
                     running[self._pool.submit(run_planted, judge, mutant.name, case, self._seconds_max)] = index
-            if not any(found is None or index < found for index in running.values()):
+            if not any(first_failing is None or index < first_failing for index in running.values()):
                 break
             done, _ = wait(running, return_when=FIRST_COMPLETED)
             for future in done:
                 index = running.pop(future)
                 cases_run += 1
                 on_case()
-                if (failure := future.result()) is not None and (found is None or index < found):
+                if (failure := future.result()) is not None and (first_failing is None or index < first_failing):
                     failures[index] = failure
         for future in running:
             future.cancel()
-        case, failure = (None, "") if found is None else (cases[found], failures[found])
+        case, failure = (None, "") if first_failing is None else (cases[first_failing], failures[first_failing])
         return Outcome(mutant.name, case, failure, cases_run, time.monotonic() - began)
 
     def _is_healthy(self, judge: str, case: Case) -> bool:
@@ -79,13 +79,16 @@ class Hunt:
 
 
 @contextmanager
-def hunting(*, judge: str | None, workers: int, seconds_max: float) -> Iterator[Hunt]:
-    """`workers` processes, in which a seed may take `seconds_max` of real time; with `judge`, it judges all mutants."""
+def hunting(*, judge: str | None, workers: int, seconds_max: float) -> Iterator[MutantSearch]:
+    """Yield a mutant search with `workers` processes, in which each case may take `seconds_max` of real time.
+
+    If `judge` is given, that runner is used for all mutants.
+    """
     before = os.environ.get("PYTHONHASHSEED")
     os.environ["PYTHONHASHSEED"] = HASH_SEED
-    pool = ProcessPoolExecutor(workers, get_context("spawn"), initializer=_be_quiet)
+    pool = ProcessPoolExecutor(workers, get_context("spawn"), initializer=_disable_logging)
     try:
-        yield Hunt(pool, judge=judge, workers=workers, seconds_max=seconds_max)
+        yield MutantSearch(pool, judge=judge, workers=workers, seconds_max=seconds_max)
     finally:
         pool.shutdown(cancel_futures=True)
         if before is None:
@@ -94,5 +97,5 @@ def hunting(*, judge: str | None, workers: int, seconds_max: float) -> Iterator[
             os.environ["PYTHONHASHSEED"] = before
 
 
-def _be_quiet() -> None:
+def _disable_logging() -> None:
     logging.disable(logging.CRITICAL)

@@ -1,4 +1,4 @@
-"""Bugs in the journal of small batches: its replay, its revocations, its format, its write-back, and the life of its file."""
+"""Planted bugs in the journal of small batches: replay, revocations, format, write-back and file handling."""
 
 from .mutant import Mutant, edit
 

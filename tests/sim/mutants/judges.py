@@ -1,11 +1,8 @@
-"""Who may find a mutant: each judge runs one case, a seed or a unit test, and says what broke, or None.
+"""The runners ("judges") that detect mutants. Each runs one seed or unit test, and returns the failure or None.
 
-`sim`, the other workloads, `balance`, `schemas`, `levels`, `requests` and `journal` are the judges that count: they run
-whole clusters.
-
-`trio` and `raft` search one part each. They judge what the whole cluster cannot reach with the sizes that a node has (entries of
-the quorum that are split over several messages, followers behind a thousand entries), or reaches in hundreds of seeds only. Where
-even they hardly do, a unit test creates the situation. On the other bugs (`--judge`) they show which need a whole cluster.
+Most simulate a full cluster. `trio` and `raft` fuzz one component each. They cover states that a cluster reaches rarely, or never
+with real sizes: Raft entries split over several messages, or followers a thousand entries behind. Unit tests cover still rarer
+states. With `--judge`, the fuzzers show which bugs need a full cluster.
 """
 
 import gc
@@ -32,76 +29,79 @@ Judge = Callable[[Any], str | None]
 
 
 def simulated(workload: str, seed: int) -> str | None:
-    """The whole cluster."""
+    """Simulate a cluster with the workload and seed, and return the failure or None."""
     return run_seed(seed, workload).failure
 
 
 def wiped_disks(seed: int) -> str | None:
-    """The whole cluster. Only one plan in ten wipes a disk, and the others are not run."""
+    """Simulate the seed only if its plan wipes a disk (one in ten does), and return the failure or None."""
     return simulated("records", seed) if any(fault.kind == WIPE for fault in draw_plan(seed).faults) else None
 
 
 def balance(seed: int) -> str | None:
-    """The whole cluster, in racks, whose replicas move by themselves."""
+    """Simulate automatic replica balancing across racks, and return the failure or None."""
     from tests.sim.scenarios.balance import plan_of
-    from tests.sim.world import World
+    from tests.sim.world import SimulatedCluster
 
-    return _raised(World(plan_of(seed)).run)
+    return _failure_of(SimulatedCluster(plan_of(seed)).run)
 
 
 def schemas(seed: int) -> str | None:
-    """The whole cluster with clients of the schema registry."""
+    """Simulate a cluster with schema registry clients, and return the failure or None."""
     from tests.sim.scenarios.schemas import RegistryWorld
 
-    return _raised(RegistryWorld(draw_plan(seed)).run)
+    return _failure_of(RegistryWorld(draw_plan(seed)).run)
 
 
 def levels(seed: int) -> str | None:
-    """The whole cluster, whose nodes get a new version one by one."""
+    """Simulate a rolling upgrade, and return the failure or None."""
     from tests.sim.scenarios.levels import world_of
 
-    return _raised(world_of(seed).run)
+    return _failure_of(world_of(seed).run)
 
 
 def requests(seed: int) -> str | None:
-    """The whole cluster, with administrators at all nodes who change the same things."""
+    """Simulate conflicting admin requests at all nodes, and return the failure or None."""
     from tests.sim.scenarios.admin_requests import world_of
 
-    return _raised(world_of(seed).run)
+    return _failure_of(world_of(seed).run)
 
 
 def journal(seed: int) -> str | None:
-    """The whole cluster, with many faults of the journals."""
+    """Simulate a cluster with many journal faults, and return the failure or None."""
     from tests.sim.scenarios.journal import plan_of
-    from tests.sim.world import World
+    from tests.sim.world import SimulatedCluster
 
-    return _raised(World(plan_of(seed)).run)
+    return _failure_of(SimulatedCluster(plan_of(seed)).run)
 
 
 def dead_machines(seed: int) -> str | None:
-    """The whole cluster, whose leaders fall silent while producers pipeline batches."""
+    """Simulate leaders that fail silently while producers pipeline batches, and return the failure or None."""
     from tests.sim.scenarios.dead_machines import run
 
-    return _raised(lambda: run(seed))
+    return _failure_of(lambda: run(seed))
 
 
 def trio(seed: int) -> str | None:
-    """Three replicas of one partition."""
+    """Fuzz three replicas of one partition, and return the failure or None."""
     from tests.partitions.trio import run
 
-    return _raised(lambda: run(seed, steps=500, min_insync_replicas=1 + seed % 2))
+    return _failure_of(lambda: run(seed, steps=500, min_insync_replicas=1 + seed % 2))
 
 
 def raft(seed: int) -> str | None:
-    """The quorum alone."""
+    """Fuzz the Raft quorum alone, and return the failure or None."""
     from tests.raft import fuzz
 
-    return _raised(lambda: fuzz.run_seed(seed, nodes=3 if seed % 3 else 5, duplicate=True, crash_points=True))
+    return _failure_of(lambda: fuzz.run_seed(seed, nodes=3 if seed % 3 else 5, duplicate=True, crash_points=True))
 
 
 def unit(test: str) -> str | None:
-    """One unit test. One that does not exist also fails without the bug, and so finds nothing."""
-    # The timer of the plugin that limits times is the one that limits ours.
+    """Run one pytest test, and return the failure or None.
+
+    A missing test also fails without the bug, so it detects nothing.
+    """
+    # pytest-timeout is disabled, because it uses the same timer as our own time limit.
     options = ["-q", "-p", "no:cacheprovider", "-p", "no:timeout", "--rootdir", str(TESTS.parent)]
     with redirect_stdout(io.StringIO()):
         verdict = pytest.main([*options, "-c", str(TESTS.parent / "pyproject.toml"), str(TESTS / test)])
@@ -124,21 +124,24 @@ JUDGES: dict[str, Judge] = {
 
 
 class Stuck(KeyboardInterrupt):
-    """Real time ran out. A KeyboardInterrupt, since event loops let nothing else pass."""
+    """Raised when a case exceeds its real-time limit. It is a KeyboardInterrupt so that event loops do not catch it."""
 
 
 def run_planted(judge: str, mutant: str | None, case: Case, seconds_max: float) -> str | None:
-    """What the judge finds with the mutant planted, or without any. Raises Moved if it cannot be planted."""
+    """Run one case with the named mutant planted, if any, and return the failure or None.
+
+    Raises Moved if the mutant cannot be planted.
+    """
     gc.unfreeze()  # a world freezes itself when it starts; otherwise the process would keep all earlier ones
     gc.collect()  # now, so that their finalizers cannot disturb the case
-    with find(mutant).planted() if mutant else nullcontext(), _at_most(seconds_max):
+    with find(mutant).planted() if mutant else nullcontext(), _time_limit(seconds_max):
         try:
             return JUDGES[judge](case)
         except Stuck:
             return f"stuck: no end within {seconds_max:.0f} s of real time"
 
 
-def _raised(run: Callable[[], object]) -> str | None:
+def _failure_of(run: Callable[[], object]) -> str | None:
     try:
         run()
     except Exception as error:
@@ -147,13 +150,13 @@ def _raised(run: Callable[[], object]) -> str | None:
 
 
 @contextmanager
-def _at_most(seconds: float) -> Iterator[None]:
-    """Raise Stuck after so long, and again and again, in case the bug catches it."""
+def _time_limit(seconds: float) -> Iterator[None]:
+    """Raise Stuck in the `with` block after `seconds`, and again each second in case the bug catches it."""
 
-    def ring(_: int, __: FrameType | None) -> NoReturn:
+    def on_alarm(_: int, __: FrameType | None) -> NoReturn:
         raise Stuck
 
-    before = signal.signal(signal.SIGALRM, ring)
+    before = signal.signal(signal.SIGALRM, on_alarm)
     timer_before = signal.setitimer(signal.ITIMER_REAL, seconds, 1.0)
     try:
         yield

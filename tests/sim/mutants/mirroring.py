@@ -1,4 +1,4 @@
-"""Bugs in the mirror: what it takes for the source's log, and what it leaves when it ends."""
+"""Planted bugs in how a mirror copies its source, detects divergence, and ends."""
 
 from .mutant import Mutant, edit
 

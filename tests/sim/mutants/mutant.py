@@ -1,9 +1,7 @@
-"""A planted bug: production code with a few words changed, in this process, for as long as a context lasts.
+"""Plants a bug temporarily by recompiling a product function with a small text replacement.
 
-A mutant names the function and the text in it that it changes, so it reads as a diff does. That text must occur exactly once in
-the function's code. Otherwise planting fails and says so, instead of planting nothing. Docstrings and comments do not count.
-
-The function object stays and only its code is exchanged: whoever imported it by name, or holds it in a table, has the bug too.
+The replaced text must occur exactly once in the function, not counting docstrings and comments. Otherwise planting fails. Only
+the function's code object is exchanged, so all existing references to the function get the bug.
 """
 
 import ast
@@ -20,18 +18,18 @@ from typing import Any
 
 
 class Moved(Exception):
-    """The production code is not what the mutant was written for: read both, and correct the mutant."""
+    """Raised when a mutant no longer matches the product code, and must be updated."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """One function, and what is changed in it."""
+    """The text replacements that a mutant makes in one function."""
 
     target: str  # "package.module:Class.method" or "package.module:function"
     changes: tuple[tuple[str, str], ...]  # (the text there, what stands there instead)
 
     def broken(self, function: FunctionType, name: str) -> CodeType:
-        """The function's code with the bug in it. Raises Moved."""
+        """Return the function's code compiled with the replacements. Raise Moved unless each text occurs exactly once."""
         source = _without_prose(_source_of(function, self.target))
         for old, new in self.changes:
             if source.count(old) != 1:
@@ -46,20 +44,23 @@ def edit(target: str, *changes: tuple[str, str]) -> Edit:
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """One plausible bug. `seeds`: its judge finds it among so many seeds, counted from 0; the judge `unit` needs none."""
+    """A plausible bug that can be planted in the product code to check that the tests detect it.
+
+    The runner named by `judge` must find it within the first `seeds` seeds. The runner `unit` needs no seeds.
+    """
 
     name: str
     breaks: str  # the rule
     needs: str  # what has to happen for it to show
     edits: tuple[Edit, ...]
     seeds: int = 0
-    judge: str = "sim"  # who must find it (judges.py): another one only where the whole cluster cannot come to it
+    judge: str = "sim"  # the runner that must find it (judges.py); prefer one that simulates a cluster
 
     @contextmanager
     def planted(self) -> Iterator[None]:
-        """Have the bug until the context ends. Raises Moved, and has changed nothing then."""
-        functions = [function_at(one.target) for one in self.edits]
-        codes = [one.broken(function, self.name) for one, function in zip(self.edits, functions, strict=True)]
+        """Plant the bug for the duration of the `with` block. If it cannot be planted, raise Moved and change nothing."""
+        functions = [function_at(change.target) for change in self.edits]
+        codes = [change.broken(function, self.name) for change, function in zip(self.edits, functions, strict=True)]
         with ExitStack() as undo:
             for function, code in zip(functions, codes, strict=True):
                 undo.callback(setattr, function, "__code__", function.__code__)
@@ -68,18 +69,18 @@ class Mutant:
 
 
 def function_at(target: str) -> FunctionType:
-    """The plain function behind a method, a property or a static method. Raises Moved."""
+    """Return the function named by `module:Class.method`, unwrapping properties and decorators."""
     module_name, _, path = target.partition(":")
-    found: Any = importlib.import_module(module_name)
+    member: Any = importlib.import_module(module_name)
     for name in path.split("."):
-        held = vars(found)
-        if name not in held:
-            raise Moved(f"{target} does not exist any more: there is no {name!r} in {found!r}")
-        found = held[name]
-    found = found.fget if isinstance(found, property) else inspect.unwrap(getattr(found, "__func__", found))
-    if not isinstance(found, FunctionType):
-        raise Moved(f"{target} is no function any more: {found!r}")
-    return found
+        attributes = vars(member)
+        if name not in attributes:
+            raise Moved(f"{target} does not exist any more: there is no {name!r} in {member!r}")
+        member = attributes[name]
+    member = member.fget if isinstance(member, property) else inspect.unwrap(getattr(member, "__func__", member))
+    if not isinstance(member, FunctionType):
+        raise Moved(f"{target} is no function any more: {member!r}")
+    return member
 
 
 def _source_of(function: FunctionType, target: str) -> str:

@@ -1,4 +1,4 @@
-"""Bugs in the recovery after an outage, in which a disk may have gone back in time."""
+"""Planted bugs in the recovery after an outage, in which a disk may have reverted to an older state."""
 
 from .mutant import Edit, Mutant, edit
 

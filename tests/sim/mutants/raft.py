@@ -1,4 +1,4 @@
-"""Bugs in the metadata quorum: terms, votes, what is acknowledged and what is committed."""
+"""Planted bugs in Raft: terms, votes, acknowledgments, commits and membership changes."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in `quorumlog rebuild`, and in the replacement of a damaged store."""
+"""Planted bugs in `quorumlog rebuild`, and in the replacement of a damaged store."""
 
 from .mutant import Mutant, edit
 

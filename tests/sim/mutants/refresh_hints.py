@@ -1,4 +1,4 @@
-"""Bugs in the errors that make clients leave a dead machine."""
+"""Planted bugs in refresh hints, the retriable errors that make clients leave a dead machine."""
 
 from .mutant import Mutant, edit
 

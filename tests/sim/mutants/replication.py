@@ -1,4 +1,4 @@
-"""Bugs in replication: what counts as committed, who is in sync, where a follower's log is cut."""
+"""Planted bugs in replication: the high watermark, ISR changes, and the truncation of followers' logs."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in what clients are told: answers too early, reads too far, a leader that is none."""
+"""Planted bugs in request handling, such as early acknowledgments, uncommitted reads and requests applied twice."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs of the schema registry."""
+"""Planted bugs in the schema registry."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in the search for damaged segments."""
+"""Planted bugs in scrubbing, the background search for damaged segments."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in share groups: answers before the state is stored, records with two holders, lost letters, keys out of order."""
+"""Planted bugs in share groups, such as early responses, double delivery and lost dead-letter records."""
 
 from .mutant import Mutant, edit
 

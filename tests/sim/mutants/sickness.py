@@ -1,4 +1,4 @@
-"""Bugs in the treatment of slow nodes: they are felt, or healthy ones are excluded."""
+"""Planted bugs in the handling of slow nodes, which delay commits or exclude healthy nodes."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs on the way to the disk and back: syncs, checkpoints, recovery, index, producers, retention."""
+"""Planted bugs in log storage: fsync, checkpoints, recovery, indexes, producer state and retention."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs in streams groups: tasks with two owners, commits of zombies, and state that a new coordinator lacks."""
+"""Planted bugs in streams groups, such as tasks with two owners and commits by zombie members."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""Bugs of tenants: a way around a limit, or across a border."""
+"""Planted bugs that break the limits or the isolation of tenants."""
 
 from .mutant import Mutant, edit
 

@@ -1,4 +1,4 @@
-"""The hunt names the first seed that shows a bug and is sound without it; the command says who survives."""
+"""Tests of the search for seeds that detect planted bugs, and of its command line."""
 
 import subprocess
 import sys
@@ -11,7 +11,7 @@ import pytest
 
 from tests.sim.mutants import cases, find
 from tests.sim.mutants import hunt as hunt_module
-from tests.sim.mutants.hunt import Hunt, Outcome
+from tests.sim.mutants.hunt import MutantSearch, Outcome
 from tests.sim.mutants.judges import JUDGES, run_planted
 from tests.sim.mutants.unit_tests import UNIT_TESTS
 
@@ -26,31 +26,33 @@ def pool() -> Iterator[ThreadPoolExecutor]:
 
 @pytest.fixture
 def hunted(pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[int | None, str, list[int]]]:
-    """Hunt with a judge of one's own, in threads: (the seed, what broke, the seeds that were run with the bug)."""
+    """A function that runs a mutant search with fake results, and returns the seed, the failure and the seeds tried."""
 
     def run(verdict: Callable[[str | None, int], str | None], seeds: range) -> tuple[int | None, str, list[int]]:
-        asked: list[int] = []
+        tried: list[int] = []
 
         def judge(_: str, mutant: str | None, seed: int, __: float) -> str | None:
             if mutant is not None:
-                asked.append(seed)
+                tried.append(seed)
             return verdict(mutant, seed)
 
         monkeypatch.setattr(hunt_module, "run_planted", judge)
-        outcome = Hunt(pool, judge="fake", workers=4, seconds_max=1.0).run(MUTANT, seeds)
-        return outcome.case, outcome.failure, sorted(asked)
+        outcome = MutantSearch(pool, judge="fake", workers=4, seconds_max=1.0).run(MUTANT, seeds)
+        return outcome.case, outcome.failure, sorted(tried)
 
     return run
 
 
-def test_a_survivor_was_given_every_seed(hunted: Callable[..., tuple[int | None, str, list[int]]]) -> None:
+def test_all_seeds_are_tried_before_a_mutant_survives(hunted: Callable[..., tuple[int | None, str, list[int]]]) -> None:
     assert hunted(lambda mutant, seed: None, range(3, 20)) == (None, "", list(range(3, 20)))
 
 
-def test_the_lowest_seed_is_named_whoever_is_first(hunted: Callable[..., tuple[int | None, str, list[int]]]) -> None:
-    """Seed 1 takes until seed 3 has failed; it is named all the same, and no seed starts after a failure.
+def test_the_lowest_failing_seed_is_reported_even_if_it_finishes_later(
+    hunted: Callable[..., tuple[int | None, str, list[int]]],
+) -> None:
+    """The search reports the lowest failing seed even if a higher one fails first, and then starts no more seeds.
 
-    The seeds after 3 take until the hunt is over. Otherwise the order of the threads would decide how many of them run.
+    The seeds after 3 block until the search is over. Otherwise thread scheduling would decide how many of them run.
     """
     later_is_done, hunt_is_over = threading.Event(), threading.Event()
 
@@ -73,7 +75,7 @@ def test_the_lowest_seed_is_named_whoever_is_first(hunted: Callable[..., tuple[i
 
 
 def test_a_seed_that_fails_without_the_bug_proves_nothing(hunted: Callable[..., tuple[int | None, str, list[int]]]) -> None:
-    """Seed 2 fails in any case; seed 9 only with the bug."""
+    """The search skips a seed that also fails without the bug, and reports the next seed that fails only with it."""
 
     def verdict(mutant: str | None, seed: int) -> str | None:
         return "broken" if seed == 2 or (seed == 9 and mutant is not None) else None
@@ -83,13 +85,16 @@ def test_a_seed_that_fails_without_the_bug_proves_nothing(hunted: Callable[..., 
 
 def test_a_seed_that_fails_without_the_bug_is_reported(pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hunt_module, "run_planted", lambda _judge, _mutant, seed, _seconds: "lost" if seed == 2 else None)
-    hunt = Hunt(pool, judge=None, workers=1, seconds_max=1.0)
+    hunt = MutantSearch(pool, judge=None, workers=1, seconds_max=1.0)
     assert hunt.run(MUTANT, range(5)).case is None
     assert hunt.broken == ["sim 2: lost"]
 
 
 def test_the_seed_that_found_a_bug_is_tried_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The others follow, in case it misses. A survival does not erase it, and seeds that the caller chooses come in order."""
+    """The cached seed that last detected a bug runs first, followed by the other seeds.
+
+    A search without a result does not erase it. Seeds that the caller chooses run in order.
+    """
     monkeypatch.setattr(cases, "KNOWN_SEEDS", tmp_path / "seeds.json")
     cases.KNOWN_SEEDS.write_text('{"a-bug-that-is-gone": 1}')
     assert cases.cases_of(MUTANT) == list(range(MUTANT.seeds))
@@ -109,12 +114,12 @@ def test_the_cache_of_seeds_may_be_missing_or_torn(tmp_path: Path, monkeypatch: 
     assert cases.cases_of(MUTANT)[0] == 0
 
 
-def test_a_bug_of_the_judge_unit_gets_only_its_own_test() -> None:
+def test_a_mutant_with_a_unit_test_runs_only_that_test() -> None:
     assert cases.cases_of(find("takes-late-writes")) == [UNIT_TESTS["takes-late-writes"]]
 
 
-def test_a_run_without_end_is_found_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also where the bug catches whatever is raised."""
+def test_an_endless_case_is_reported_as_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An endless case is stopped and reported as stuck, even if it catches every Exception."""
 
     def judge(_: int) -> str | None:
         tries = 0
@@ -131,8 +136,11 @@ def test_a_run_without_end_is_found_stuck(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 @pytest.mark.slow
-def test_the_command_tells_found_from_surviving() -> None:
-    """The three replicas show a missing sync at once, and know nothing of directories: one line each, and exit status 1."""
+def test_the_command_reports_detected_and_surviving_mutants() -> None:
+    """The command counts the detected mutants, names the surviving one, and exits with status 1.
+
+    The partition fuzzer detects a missing fsync, but not a reused directory.
+    """
     command = [sys.executable, "-m", "tests.sim.mutants", "--judge", "trio", "--seeds", "2", "--workers", "1"]
     names = ["--names", "skips-the-fsync,reuses-a-directory"]
     done = subprocess.run([*command, *names], capture_output=True, text=True, timeout=60, check=False)

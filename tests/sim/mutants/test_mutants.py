@@ -1,4 +1,4 @@
-"""Each planted bug can be planted, goes away again, and leaves a quiet cluster running; code that moved is reported."""
+"""Tests that each mutant can be planted and removed, and that an outdated mutant is reported."""
 
 import random
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from quorumlog.metadata.requests import AllocateProducerIds, AllocateProducerIds
 from quorumlog.raft.ports import ProposeOutcome
 from tests.metadata.given import image_of
 from tests.partitions.trio import NODES, Trio
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 from tests.sim.mutants import CATALOGUE, Moved, Mutant, find
 from tests.sim.mutants.judges import JUDGES, TESTS
 from tests.sim.mutants.mutant import edit, function_at
@@ -20,8 +20,8 @@ from tests.sim.mutants.unit_tests import UNIT_TESTS
 
 
 def each_mutant(*packages: str) -> pytest.MarkDecorator:
-    """Those that change one of these packages. A test that runs none of the changed code would prove nothing."""
-    chosen = [mutant for mutant in CATALOGUE if any(one.target.startswith(packages) for one in mutant.edits)]
+    """Parametrize a test with the mutants that change code in one of `packages`."""
+    chosen = [mutant for mutant in CATALOGUE if any(change.target.startswith(packages) for change in mutant.edits)]
     return pytest.mark.parametrize("mutant", chosen, ids=lambda mutant: mutant.name)
 
 
@@ -33,8 +33,8 @@ def test_each_bug_of_the_judge_unit_names_a_test_that_exists() -> None:
 
 
 @pytest.mark.parametrize("mutant", CATALOGUE, ids=lambda mutant: mutant.name)
-def test_it_is_there_while_it_is_planted(mutant: Mutant) -> None:
-    """Every function it names has other code inside the context, and its own again behind it."""
+def test_a_mutant_changes_code_only_while_it_is_planted(mutant: Mutant) -> None:
+    """Planting a mutant replaces the code of each target function, and leaving the context restores it."""
     functions = [function_at(one.target) for one in mutant.edits]
     healthy = [function.__code__ for function in functions]
     with mutant.planted():
@@ -43,8 +43,8 @@ def test_it_is_there_while_it_is_planted(mutant: Mutant) -> None:
 
 
 @each_mutant("quorumlog.partitions", "quorumlog.wire")
-def test_a_quiet_partition_goes_on(mutant: Mutant) -> None:
-    """Three replicas without faults commit a record on all: the bug is no crash at the first step."""
+def test_a_partition_without_faults_works_despite_the_mutant(mutant: Mutant) -> None:
+    """Three replicas without faults still commit records with the mutant planted, so the bug is not trivial."""
     with mutant.planted():
         trio = Trio(0)
         for _ in range(3):
@@ -54,10 +54,10 @@ def test_a_quiet_partition_goes_on(mutant: Mutant) -> None:
 
 
 @each_mutant("quorumlog.raft", "pysyncobj")
-def test_a_quiet_quorum_goes_on(mutant: Mutant) -> None:
-    """Three voters without faults elect one leader and commit."""
+def test_a_quorum_without_faults_works_despite_the_mutant(mutant: Mutant) -> None:
+    """Three Raft voters without faults still elect a leader and commit with the mutant planted."""
     with mutant.planted():
-        cluster = Cluster().start_all()
+        cluster = RaftCluster().start_all()
         cluster.run(3.0)
         outcomes = cluster.propose(cluster.leaders()[0], "a")
         cluster.settle()
@@ -66,8 +66,8 @@ def test_a_quiet_quorum_goes_on(mutant: Mutant) -> None:
 
 
 @each_mutant("quorumlog.metadata")
-def test_a_quiet_controller_goes_on(mutant: Mutant) -> None:
-    """A topic is made and producer ids are given."""
+def test_a_controller_without_faults_works_despite_the_mutant(mutant: Mutant) -> None:
+    """The controller still creates a topic and allocates producer ids with the mutant planted."""
     uuids = random.Random(0)
     with mutant.planted():
         controller = Controller(
@@ -81,8 +81,8 @@ def test_a_quiet_controller_goes_on(mutant: Mutant) -> None:
     assert given.reply.count > 0
 
 
-def test_the_catalogue_names_each_once() -> None:
-    """Names tell mutants apart, and each says what it breaks and what it needs."""
+def test_each_mutant_has_a_unique_name_and_a_description() -> None:
+    """Each mutant has a unique name, a known runner, and a description of what it breaks and what exposes it."""
     names = [mutant.name for mutant in CATALOGUE]
     assert len(names) == len(set(names)) >= 24
     assert all(mutant.seeds > 0 or mutant.judge == "unit" for mutant in CATALOGUE)
@@ -91,13 +91,13 @@ def test_the_catalogue_names_each_once() -> None:
     assert [find(name).name for name in names] == names
 
 
-def test_an_unknown_name_is_answered_with_those_there_are() -> None:
+def test_the_error_for_an_unknown_mutant_lists_the_valid_names() -> None:
     with pytest.raises(KeyError, match=r"there is no mutant 'nothing'; there are .*skips-the-fsync"):
         find("nothing")
 
 
 class Sample:
-    """What the tests plant bugs in."""
+    """A class with several kinds of methods, in which the tests plant bugs."""
 
     def __init__(self) -> None:
         self.__secret = 1
@@ -139,7 +139,10 @@ def planted_in(path: str, *changes: tuple[str, str]) -> Mutant:
     ],
 )
 def test_methods_of_every_kind_can_be_changed(path: str, change: tuple[str, str], healthy: int, broken: int) -> None:
-    """Private names, properties with super(), static methods with defaults: a caller that held the method before sees it, too."""
+    """A bug can be planted in a method with private names, a property that uses super(), or a static method.
+
+    A reference that was taken before the planting also gets the bug.
+    """
     sample = Sample()
     asks: dict[str, Callable[[], int]] = {
         "reveal": sample.reveal,
@@ -154,7 +157,7 @@ def test_methods_of_every_kind_can_be_changed(path: str, change: tuple[str, str]
 
 
 def test_docstrings_and_comments_do_not_count() -> None:
-    """They may repeat the text that is replaced, or stand in the middle of it."""
+    """Planting ignores docstrings and comments that repeat or interrupt the text to be replaced."""
     with planted_in("explained", ("total = 1\n    total += 2", "total = 5")).planted():
         assert Sample().explained() == 5
     with planted_in("explained", ("return total", "return -total")).planted():
@@ -169,12 +172,12 @@ def test_docstrings_and_comments_do_not_count() -> None:
         (f"{__name__}:Gone.x", "'Gone'"),
     ],
 )
-def test_a_function_that_went_is_reported(target: str, sentence: str) -> None:
+def test_a_missing_target_function_is_reported(target: str, sentence: str) -> None:
     with pytest.raises(Moved, match=sentence):
         function_at(target)
 
 
-def test_text_that_is_not_there_just_once_is_reported() -> None:
+def test_missing_or_ambiguous_target_text_is_reported() -> None:
     with pytest.raises(Moved, match="holds 0 times"), planted_in("reveal", ("nowhere", "")).planted():
         pass
     with pytest.raises(Moved, match="holds 2 times"), planted_in("reveal", ("self", "us")).planted():
@@ -182,7 +185,7 @@ def test_text_that_is_not_there_just_once_is_reported() -> None:
 
 
 def test_nothing_is_planted_if_one_part_cannot_be() -> None:
-    """A mutant of two functions, of which the second moved, leaves the first as it is."""
+    """If the second edit of a mutant does not match, the function of its first edit stays unchanged."""
     whole = planted_in("reveal", ("+ 1", "+ 5"))
     half = replace(whole, edits=(*whole.edits, edit(f"{HERE}.doubled", ("nowhere", ""))))
     with pytest.raises(Moved), half.planted():

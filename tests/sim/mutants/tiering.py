@@ -1,4 +1,4 @@
-"""Bugs in tiered storage. Those with a number are modelled on a bug that Kafka has had."""
+"""Planted bugs in tiered storage. Those with a KAFKA issue number are modelled on real bugs of Kafka."""
 
 from .mutant import Edit, Mutant, edit
 

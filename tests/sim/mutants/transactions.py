@@ -1,4 +1,4 @@
-"""Bugs in transactions: readers who see too much, ends that come too early or are forgotten, producers that are not shut out."""
+"""Planted bugs in transactions, such as dirty reads, early or lost markers, and missing producer fencing."""
 
 from .mutant import Mutant, edit
 

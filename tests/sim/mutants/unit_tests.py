@@ -1,8 +1,8 @@
-"""The unit test that finds each planted bug of the judge `unit`. Each test puts one part into the very situation."""
+"""Maps each planted bug with `judge="unit"` to the unit test that detects it."""
 
 UNIT_TESTS = {
     "chart-reuses-an-override": "deploy/test_chart_recovery.py::test_an_override_applies_once",
-    "chart-leaves-a-node-open": "deploy/test_chart_recovery.py::test_a_reset_opens_one_node_and_closes_it",
+    "chart-leaves-a-node-open": "deploy/test_chart_recovery.py::test_a_password_reset_allows_anonymous_access_on_one_node_and_then_revokes_it",
     "trusts-a-missing-receipt": "node/controller/test_at_most_once.py::test_old_receipts_are_dropped[RECEIPTS_MAX]",
     "repeats-unchecked-below-level-6": "node/controller/test_at_most_once.py::test_a_retry_undoes_nothing[user-5]",
     "decides-a-repeated-request-again": "node/controller/test_attempts.py::test_a_slow_controller_decides_each_request_once[6.0]",
@@ -17,19 +17,19 @@ UNIT_TESTS = {
         "node/refresh_hints/test_hints.py::test_a_connection_ends_only_after_its_last_acknowledgment"
     ),
     "stores-no-reasons": "node/features/shares/test_workers.py::test_a_reason_survives_a_failover_before_its_dead_letter_record",
-    "ends-locks-during-an-outage": "node/features/shares/test_scripts.py::test_script[own_worker_locks]",
+    "ends-locks-during-an-outage": "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[own_worker_locks]",
     "lake-forgets-a-comparison": "lake/test_deletions.py::test_an_interrupted_comparison_is_repeated",
     "secured-node-stays-open": (
         "node/controller/test_ignored_rules.py::test_users_of_an_open_node_stop_it_only_after_it_had_other_settings"
     ),
-    "backup-follows-any-cluster": "admin/test_backup_history.py::test_another_cluster_with_the_same_id_changes_nothing",
+    "backup-follows-any-cluster": "admin/test_backup_history.py::test_a_backup_refuses_another_cluster_with_the_same_id",
     "backup-forgets-groups-of-deleted-topics": "admin/test_backup_history.py::test_a_deleted_topic_comes_back_with_its_groups",
-    "backup-counts-a-late-marker": "admin/test_backup_cut.py::test_the_bounds_enclose_the_true_number_and_usually_meet",
+    "backup-counts-a-late-marker": "admin/test_backup_cut.py::test_the_bounds_on_early_markers_enclose_the_true_count_and_are_usually_equal",
     "expires-by-a-wrong-clock": "node/clocks/test_wrong_clock.py::test_a_node_that_starts_with_a_wrong_clock_deletes_nothing",
     "expires-before-it-compares": (
         "node/clocks/test_agreement.py::test_a_node_that_has_just_started_waits_for_an_answer_but_not_for_ever"
     ),
-    "appends-by-a-jumped-clock": "node/clocks/test_wrong_clock.py::test_a_jump_counts_at_once_for_retention_and_for_duplicates",
+    "appends-by-a-jumped-clock": "node/clocks/test_wrong_clock.py::test_a_clock_jump_at_once_suspends_retention_and_event_id_expiry",
     "waits-for-clocks-for-ever": "node/clocks/test_wrong_clock.py::test_retention_resumes_while_the_other_nodes_are_down",
     "ages-a-backup-by-the-wall-clock": (
         "node/recovery/test_wrong_clock.py::test_a_tombstone_that_expires_between_two_uploads_deletes_its_key"
@@ -64,16 +64,16 @@ UNIT_TESTS = {
     "truncates-hidden-last-copies": (
         "node/replication/test_log_comparisons.py::test_hidden_batches_are_set_aside_if_the_leader_is_alone[one]"
     ),
-    "takes-lost-segments-for-deleted": "node/replication/test_lost_segments.py::test_a_lost_first_segment_is_no_deletion[True-1]",
+    "takes-lost-segments-for-deleted": "node/replication/test_lost_segments.py::test_a_lost_first_segment_is_not_mistaken_for_deleted_records[True-1]",
     "commits-during-a-handover": (
         "node/replication/test_disk_gone_back.py::test_a_leader_commits_nothing_while_it_waits_for_its_successor"
     ),
-    "gives-up-a-second-history": "node/replication/test_disk_gone_back.py::test_records_that_lose_are_set_aside[new commits]",
+    "gives-up-a-second-history": "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[new commits]",
     "gives-up-an-inherited-history": (
-        "node/replication/test_disk_gone_back.py::test_records_that_lose_are_set_aside[new commits in an earlier epoch]"
+        "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[new commits in an earlier epoch]"
     ),
     "discards-committed-records": (
-        "node/replication/test_disk_gone_back.py::test_records_that_lose_are_set_aside[unclean elections]"
+        "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[unclean elections]"
     ),
     "sets-aside-without-a-sync": (
         "node/replication/test_disk_gone_back.py::test_a_power_cut_at_any_step_leaves_the_records_in_the_log_or_under_stray"
@@ -87,8 +87,8 @@ UNIT_TESTS = {
     ),
     "keeps-old-acknowledgments": "partitions/test_replica.py::test_follower_counts_only_after_its_log_matched",
     "forgets-a-proposal": "partitions/test_replica.py::test_unanswered_proposal_goes_on_counting",
-    "believes-an-old-flush": "partitions/test_partition.py::test_truncation_during_a_flush_limits_what_it_proves",
-    "reuses-stream-handles": "node/replication/test_streams.py::test_every_beginning_has_a_handle_of_its_own",
+    "believes-an-old-flush": "partitions/test_partition.py::test_a_truncation_during_a_flush_lowers_the_flushed_offset",
+    "reuses-stream-handles": "node/replication/test_streams.py::test_each_begin_request_has_a_new_handle",
     "continues-behind-a-refused-message": (
         "node/replication/test_receiver.py::test_the_messages_behind_a_refused_one_leave_no_gap"
     ),
@@ -99,16 +99,16 @@ UNIT_TESTS = {
     "takes-rot-for-a-torn-tail": (
         "partitions/log/test_torn_or_rotten.py::test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently[True]"
     ),
-    "elects-any-replica-in-doubt": "metadata/test_torn_tails.py::test_of_all_in_doubt_the_one_with_the_most_leads[ends0-2]",
+    "elects-any-replica-in-doubt": "metadata/test_torn_tails.py::test_if_all_replicas_are_torn_the_most_advanced_one_leads[ends0-2]",
     "leads-before-it-reports-damage": (
-        "node/controller/test_broker_session.py::test_it_is_kept_out_until_the_controller_knows_of_its_damage"
+        "node/controller/test_broker_session.py::test_a_broker_is_not_caught_up_until_its_damage_is_reported"
     ),
     "follows-a-voter-that-is-cut-off": "sim/test_observers.py::test_an_observer_outlives_each_voter",
-    "believes-a-rotten-count": "partitions/log/test_rot.py::test_every_byte_of_a_batch_heals[on the leader-in a running process]",
-    "believes-a-rotten-epoch": "partitions/log/test_rot.py::test_every_byte_of_a_batch_heals[on the leader-in a running process]",
-    "repairs-only-at-news": "node/replication/test_replicas.py::test_damage_of_a_replica_that_does_not_count_is_repaired_at_once",
+    "believes-a-rotten-count": "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]",
+    "believes-a-rotten-epoch": "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]",
+    "repairs-only-at-news": "node/replication/test_replicas.py::test_a_damaged_replica_outside_the_isr_is_repaired_at_once",
     "cuts-before-its-leader-agrees": (
-        "node/replication/test_streams.py::test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage"
+        "node/replication/test_streams.py::test_a_damaged_replica_is_not_truncated_while_proposed_for_the_isr"
     ),
     "proposes-a-damaged-follower": "partitions/test_replica.py::test_a_damaged_follower_is_not_proposed_again",
     "compares-only-where-epochs-end": "partitions/log/test_rot.py::test_an_epoch_that_rots_while_the_store_is_lost_is_cut",
@@ -129,12 +129,12 @@ UNIT_TESTS = {
     "takes-records-that-do-not-end": (
         "partitions/test_odd_batches.py::test_odd_batches_are_answered_as_by_kafka[none: length too small]"
     ),
-    "sets-aside-what-is-being-deleted": "node/replication/test_replicas.py::test_what_is_being_deleted_is_not_set_aside",
+    "sets-aside-what-is-being-deleted": "node/replication/test_replicas.py::test_a_log_that_is_being_deleted_is_not_set_aside",
     "overtakes-a-wide-request": "node/kafka/test_connection.py::test_a_wide_request_is_alone_and_its_frame_is_counted",
-    "takes-an-old-proposal": "metadata/test_isr.py::test_what_does_not_fit_is_refused_alone",
+    "takes-an-old-proposal": "metadata/test_isr.py::test_an_invalid_isr_proposal_fails_only_its_partition",
     "forgets-the-failover": "metadata/test_sweep.py::test_the_next_controller_completes_a_fail_over",
     "forgets-the-evacuation": "metadata/test_evacuation.py::test_replicas_leave_a_decommissioned_node_a_few_at_a_time",
-    "raft-counts-any-disk": "raft/test_learners.py::test_a_replaced_disk_elects_nobody_who_lacks_what_it_had",
+    "raft-counts-any-disk": "raft/test_learners.py::test_a_replaced_disk_cannot_help_elect_a_stale_voter",
     "raft-begins-with-a-majority": "raft/test_learners.py::test_two_replaced_disks_begin_no_new_cluster",
     "raft-admits-too-early": "raft/test_learners.py::test_a_learner_is_admitted_only_when_it_has_caught_up",
     "raft-forgets-what-was-committed": "raft/test_learners.py::test_a_voter_refuses_a_leader_that_lacks_what_was_committed",
@@ -158,10 +158,10 @@ UNIT_TESTS = {
     "downgrades-without-the-offsets": "coordinators/streams/test_groups.py::test_a_downgrade_leaves_only_the_offsets",
     "loads-up-to-the-mark": "node/coordination/test_groups.py::test_a_new_coordinator_reads_what_is_above_the_high_watermark",
     "tells-offsets-when-deposed": (
-        "node/coordination/test_groups.py::test_a_deposed_leader_that_does_not_know_it_tells_no_old_offsets"
+        "node/coordination/test_groups.py::test_a_coordinator_with_a_stale_session_returns_no_offsets"
     ),
     "takes-commits-of-old-generations": (
-        "coordinators/test_offsets.py::test_only_members_of_the_generation_commit_for_a_group_that_has_some"
+        "coordinators/test_offsets.py::test_a_group_with_members_accepts_commits_only_from_its_current_generation"
     ),
     "forgets-the-rebalance-of-a-downgrade": (
         "coordinators/test_consumer_migration.py::test_the_rebalance_of_a_downgrade_survives_a_fail_over"
@@ -172,18 +172,18 @@ UNIT_TESTS = {
     "hides-the-lead-from-a-returning-leader": (
         "sim/test_static_leader.py::test_a_returning_leader_assigns_partitions_that_came_while_it_was_away[eager]"
     ),
-    "takes-silence-for-giving-up": "coordinators/test_consumer_scripts.py::test_a_conversation[basic]",
+    "takes-silence-for-giving-up": "coordinators/test_consumer_scripts.py::test_a_heartbeat_script_gets_its_recorded_responses[basic]",
     "throws-out-who-was-refused": (
-        "node/coordination/test_groups.py::test_nobody_is_thrown_out_for_the_time_in_which_nothing_could_be_logged[by time alone]"
+        "node/coordination/test_groups.py::test_sessions_do_not_expire_while_the_isr_is_too_small[by time alone]"
     ),
     "loads-members-with-an-older-protocol": (
         "coordinators/test_classic.py::test_a_member_without_metadata_is_loaded_with_the_last_protocol"
     ),
     "swaps-before-the-store-knows": (
-        "partitions/compaction/test_crashes.py::test_a_power_cut_while_names_change_takes_no_part_of_the_explanation"
+        "partitions/compaction/test_crashes.py::test_the_log_recovers_from_a_power_cut_during_a_segment_swap"
     ),
     "forgets-the-swap-too-early": (
-        "partitions/compaction/test_crashes.py::test_a_power_cut_while_names_change_takes_no_part_of_the_explanation"
+        "partitions/compaction/test_crashes.py::test_the_log_recovers_from_a_power_cut_during_a_segment_swap"
     ),
     "ends-at-a-batch-that-cannot-be-read": (
         "partitions/compaction/test_unreadable_batches.py::test_a_batch_that_cannot_be_read_stays_and_stops_nothing"
@@ -192,7 +192,7 @@ UNIT_TESTS = {
         "coordinators/test_transactions.py::"
         "test_a_coordinator_with_another_wall_clock_gives_a_transaction_its_whole_timeout[-61000]"
     ),
-    "takes-late-writes": "partitions/producers/test_transactions.py::test_nobody_begins_without_the_coordinators_word",
+    "takes-late-writes": "partitions/producers/test_transactions.py::test_a_transaction_cannot_begin_without_verification",
     "takes-an-ended-wait-for-a-commit": (
         "node/handlers/test_produce_verified.py::test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged"
     ),
@@ -206,15 +206,15 @@ UNIT_TESTS = {
         "partitions/dedup/test_dedup.py::test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others[True]"
     ),
     "counts-failed-copies": "node/features/tiering/test_uploads.py::test_failed_uploads_do_not_count_towards_the_limit_of_size",
-    "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_an_id_goes_with_its_record_and_none_below_the_cut_does",
-    "purges-later-records": "node/features/shares/test_scripts.py::test_script[purge]",
+    "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_truncation_forgets_exactly_the_ids_of_removed_records",
+    "purges-later-records": "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[purge]",
     "loads-without-the-locks": (
         "node/features/shares/test_leaders.py::test_the_former_leader_forwards_the_acknowledgment_of_a_running_job"
     ),
     "keeps-backlogs-below-their-level": (
         "node/features/shares/test_queues.py::test_a_downgrade_leaves_only_what_older_versions_read_and_loses_nothing"
     ),
-    "stores-without-the-lease": "node/features/shares/test_scripts.py::test_script[reset]",
+    "stores-without-the-lease": "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[reset]",
     "future-timestamps-keep-segments": (
         "partitions/remote/test_retention.py::test_timestamps_in_the_future_do_not_keep_a_segment_on_the_disk"
     ),
@@ -246,7 +246,7 @@ UNIT_TESTS = {
         "node/features/shares/test_logs.py::test_records_that_replace_finished_ones_after_an_unclean_election_are_delivered"
     ),
     "writes-letters-for-unread-records": (
-        "node/features/shares/test_logs.py::test_each_letter_has_its_record_if_they_need_several_batches"
+        "node/features/shares/test_logs.py::test_dead_letters_keep_their_values_when_split_into_several_batches"
     ),
     "begins-inside-an-open-transaction": (
         "node/features/shares/test_logs.py::test_a_group_that_begins_at_the_end_gets_the_transaction_that_is_open"
@@ -297,8 +297,7 @@ UNIT_TESTS = {
         "node/features/test_tenant_storage.py::test_a_delayed_record_counts_with_its_delivery_from_the_start"
     ),
     "forgets-batches-during-a-round": (
-        "node/features/test_tenant_storage.py::"
-        "test_nothing_is_taken_before_the_first_round_and_nothing_is_forgotten_during_a_later_one"
+        "node/features/test_tenant_storage.py::test_writes_wait_for_the_first_usage_count_and_are_counted_during_later_ones"
     ),
     "keeps-the-storage-id-of-a-lost-vote": (
         "node/storage/test_rebuild.py::test_a_voter_that_may_have_lost_its_vote_returns_as_a_new_disk[log]"
@@ -351,7 +350,7 @@ UNIT_TESTS = {
         "partitions/journal/test_replay.py::test_a_failed_write_back_is_saved_also_without_its_journal"
     ),
     "revokes-only-once": "partitions/journal/test_replay.py::test_one_damaged_block_does_not_undo_a_revocation[1]",
-    "replays-a-part-of-an-entry": "partitions/journal/test_blocks.py::test_every_mix_of_old_and_new_sectors_is_no_damage[3-0]",
+    "replays-a-part-of-an-entry": "partitions/journal/test_blocks.py::test_a_torn_entry_is_ignored_and_not_reported_as_damage[3-0]",
     "overlooks-a-damaged-newest-block": (
         "partitions/journal/test_blocks.py::test_every_damaged_byte_is_reported_or_harmless[the newest block]"
     ),

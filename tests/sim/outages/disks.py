@@ -50,6 +50,6 @@ def present_bytes(disk: SimDisk, log_name: str) -> bytes:
 
 
 def durable_bytes(disk: SimDisk, log_name: str, top: str) -> bytes:
-    """Return the bytes of a log below the directory `top` that a power cut cannot take."""
+    """Return the bytes of a log under the directory `top` that would survive a power cut."""
     paths = [path for path in segment_paths(disk, log_name, top) if disk._durable_files.get(path) is disk._files[path]]
     return b"".join(disk._files[path].live[: journaled_size(disk, path)] for path in paths)

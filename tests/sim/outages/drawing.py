@@ -1,4 +1,4 @@
-"""Draws a small cluster, its producers, and one or two outages of all nodes, each together with faults of the disks."""
+"""Generates random plans with one or two outages of all nodes, each combined with disk faults."""
 
 import random
 from dataclasses import replace
@@ -38,7 +38,10 @@ def draw_outages_plan(seed: int) -> Plan:
 
 
 def _draw_options(rng: random.Random) -> Options:
-    """Draw three or four nodes. With one voter, more disks can go back in time without harm to the metadata."""
+    """Return random options for a cluster of three or four nodes.
+
+    With one voter, more disks can be rolled back without harm to the metadata.
+    """
     nodes, voters = rng.choice(((3, 1), (3, 1), (4, 1), (3, 3), (3, 3)))
     settings = draw_settings(rng) | {
         "segment_bytes": rng.choice((1024, 2048, 65536)),
@@ -50,9 +53,9 @@ def _draw_options(rng: random.Random) -> Options:
 
 
 def _draw_outage(rng: random.Random, options: Options, at_s: float, *, is_long: bool) -> list[Fault]:
-    """Draw the end of all nodes at one instant. Each returns at its own time, some long after the others.
+    """Return faults that stop all nodes at `at_s`, each for its own random duration.
 
-    If it `is_long`, only a single voter returns soon. Older disks return at once, and have time to begin a second history.
+    With `is_long`, only a sole voter returns soon. Nodes with rolled-back disks return at once, and have time to diverge.
     """
     kind = rng.choice(("power", "power", "kill"))
     outage = []
@@ -65,7 +68,10 @@ def _draw_outage(rng: random.Random, options: Options, at_s: float, *, is_long: 
 
 
 def _draw_second_fault(rng: random.Random, kind: str, outage_at_s: float) -> Fault:
-    """Draw a fault that takes effect during the outage. Bytes can also rot earlier, so that the outage interrupts the repair."""
+    """Return a fault of the given kind, timed to take effect during the outage.
+
+    Corruption may also come earlier, so that the outage interrupts the repair.
+    """
     fault = Fault(round(outage_at_s + MOMENT_S, 4), kind, "any", 0.0, round(rng.random(), 6))
     earlier_s = round(rng.uniform(0.02, 1.0), 4)
     if kind in (GONE_BACK, TWO_GONE_BACK):
@@ -77,7 +83,10 @@ def _draw_second_fault(rng: random.Random, kind: str, outage_at_s: float) -> Fau
 
 
 def _draw_workload(rng: random.Random, lasts_s: float, quiet_times: list[tuple[float, float]]) -> WorkloadPlan:
-    """Draw the sends. A topic with any setting for retention promises its producers nothing, so they accept a lost sequence."""
+    """Return a workload of random sends to one topic, with none during `quiet_times`.
+
+    The topic sets `retention.ms`, because the simulated producers then tolerate a lost sequence.
+    """
     topic = TopicPlan(
         TOPIC, rng.randint(1, 3), 3, {"min.insync.replicas": rng.choice(("2", "2", "2", "1")), "retention.ms": "-1"}
     )

@@ -1,4 +1,4 @@
-"""The faults that strike during an outage. Each returns what ends it."""
+"""The disk faults that are injected during an outage. Each function returns a callback that ends its fault."""
 
 import random
 from collections.abc import Callable
@@ -19,18 +19,18 @@ if TYPE_CHECKING:
 ZEROED_BYTES = (1, 60, 512, 4096)  # the most, of which a fault draws one
 
 
-def _go_back(world: "OutageWorld", rng: random.Random, *, count: int) -> End:
-    """Copy the disks of running nodes, and put the copies in their on_disk during the outage.
+def _roll_back_disks(world: "OutageWorld", rng: random.Random, *, count: int) -> End:
+    """Copy the disks of up to `count` running nodes, and roll back to the copies during the outage.
 
     A voter whose log has changed meanwhile keeps its disk, because an older copy can lose committed metadata.
     """
     candidates = [machine for machine in _dispensable(world) if machine.node is not None]
     victims = rng.sample(candidates, min(count, len(candidates)))
-    older = {victim: (victim.copied_disk(), world.raft_stand(victim)) for victim in victims}
+    older = {victim: (victim.copied_disk(), world.raft_position(victim)) for victim in victims}
 
     def put_in_place() -> None:
         for victim, (disk_and_store, raft_stand) in older.items():
-            if victim.is_up or victim not in _dispensable(world) or world.raft_stand(victim) != raft_stand:
+            if victim.is_up or victim not in _dispensable(world) or world.raft_position(victim) != raft_stand:
                 continue
             world.note(f"the disk of node {victim.node_id} goes back in time")
             world.struck["older disk in place"] += 1
@@ -43,7 +43,7 @@ def _go_back(world: "OutageWorld", rng: random.Random, *, count: int) -> End:
 
 
 def _never_return(world: "OutageWorld", rng: random.Random) -> End:
-    """Lose one machine with its disk, unless another one is lost already."""
+    """Remove one machine and its disk permanently, unless a machine has been removed already."""
     if len(world.last_copies.reachable) == len(world.machines):
         victim = rng.choice(_dispensable(world))
         world.note(f"node {victim.node_id} never returns")
@@ -54,17 +54,17 @@ def _never_return(world: "OutageWorld", rng: random.Random) -> End:
     return _nothing
 
 
-def _rot_apart(world: "OutageWorld", rng: random.Random) -> End:
-    """Change one or two batches on every replica of a partition. Each draws its own, often near the end."""
+def _corrupt_different_batches(world: "OutageWorld", rng: random.Random) -> End:
+    """Corrupt one or two independently chosen batches on each replica of a partition, often near the log end."""
     with world.last_copies.harming():
         for machine, on_disk in _replicas(world, rng).items():
             for _ in range(rng.randint(1, 2)):
-                _rot(world, machine, rng.choice(on_disk[-rng.choice((4, len(on_disk))) :]), rng)
+                _corrupt_batch(world, machine, rng.choice(on_disk[-rng.choice((4, len(on_disk))) :]), rng)
     return _nothing
 
 
-def _rot_together(world: "OutageWorld", rng: random.Random) -> End:
-    """Change the same batch on all replicas of a partition, or on all but one."""
+def _corrupt_same_batch(world: "OutageWorld", rng: random.Random) -> End:
+    """Corrupt the same batch on all replicas of a partition, or on all but one."""
     replicas = list(_replicas(world, rng).items())
     rng.shuffle(replicas)
     if replicas:
@@ -73,7 +73,7 @@ def _rot_together(world: "OutageWorld", rng: random.Random) -> End:
             for machine, on_disk in replicas[: rng.choice((2, 3, 3))]:
                 for located in on_disk:
                     if located.data == batch:
-                        _rot(world, machine, located, rng)
+                        _corrupt_batch(world, machine, located, rng)
     return _nothing
 
 
@@ -93,8 +93,8 @@ def _end(located: BatchOnDisk) -> int:
     return located.position + located.header.size
 
 
-def _rot(world: "OutageWorld", machine: Machine, located: BatchOnDisk, rng: random.Random) -> None:
-    """Change one byte of a batch, often in its header."""
+def _corrupt_batch(world: "OutageWorld", machine: Machine, located: BatchOnDisk, rng: random.Random) -> None:
+    """Corrupt one byte of a batch on disk, often in its header."""
     byte = rng.randrange(rng.choice((HEADER_SIZE, located.header.size)))
     machine.disk.corrupt(located.path, located.position + byte)
     if byte < CRC_START:
@@ -120,14 +120,14 @@ def _dispensable(world: "OutageWorld") -> list[Machine]:
 
 
 def _nothing() -> None:
-    """End a fault that has no end."""
+    """Do nothing. This is the end callback of a permanent fault."""
 
 
 STRIKES: dict[str, Callable[["OutageWorld", random.Random], End]] = {
-    GONE_BACK: partial(_go_back, count=1),
-    TWO_GONE_BACK: partial(_go_back, count=2),
+    GONE_BACK: partial(_roll_back_disks, count=1),
+    TWO_GONE_BACK: partial(_roll_back_disks, count=2),
     NEVER_RETURNS: _never_return,
-    ROT_APART: _rot_apart,
-    ROT_TOGETHER: _rot_together,
+    ROT_APART: _corrupt_different_batches,
+    ROT_TOGETHER: _corrupt_same_batch,
     ZEROED_TAILS: _zero_tails,
 }

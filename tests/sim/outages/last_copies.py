@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 from quorumlog.wire.batches import BatchHeader
 from quorumlog.wire.ids import TopicPartition
-from tests.sim.invariants.copies import Copy, brief
-from tests.sim.invariants.model import Model
-from tests.sim.invariants.sight import Invariant, News
+from tests.sim.invariants.copies import ObservedReplica, describe_batch
+from tests.sim.invariants.model import ClusterModel
+from tests.sim.invariants.sight import ClusterChanges, Invariant
 from tests.sim.machine import Machine
 
 from .disks import LOGS, STRAY, batches_in, durable_bytes, present_bytes, segment_paths
@@ -16,7 +16,7 @@ from .disks import LOGS, STRAY, batches_in, durable_bytes, present_bytes, segmen
 
 @dataclass(slots=True)
 class CommittedBatches:
-    """All batches that any leader of one partition has committed. If it has two histories, some have the same offsets."""
+    """All batches that any leader of a partition has committed. After a divergence, some share their offsets."""
 
     tp: TopicPartition
     log_name: str  # of its directory
@@ -37,27 +37,27 @@ class CommittedBatches:
 
     def describe(self, batches: Iterable[bytes]) -> str:
         headers = sorted((self.headers[batch] for batch in batches), key=lambda header: (header.base_offset, header.crc))
-        return f"{self.tp}: {brief(headers[0])}" + (f", and {len(headers) - 1} more batches" if len(headers) > 1 else "")
+        return f"{self.tp}: {describe_batch(headers[0])}" + (f", and {len(headers) - 1} more batches" if len(headers) > 1 else "")
 
 
 class LastCopyStays(Invariant):
-    """A committed batch loses its last valid and durable copy on a reachable disk only by a fault of the simulator.
+    """Checks that no node destroys the last valid, durable and reachable copy of a committed batch.
 
-    A copy under stray/ counts. The simulator must do all harm to disks within `harming`.
+    A copy under stray/ counts. The simulator must inject all disk faults inside `harming`.
     """
 
     name = "last-copy-stays"
 
-    def __init__(self, model: Model, machines: Mapping[int, Machine], note: Callable[[str], None]) -> None:
+    def __init__(self, model: ClusterModel, machines: Mapping[int, Machine], note: Callable[[str], None]) -> None:
         self._model = model
         self._note = note
         self.partitions: dict[TopicPartition, CommittedBatches] = {}
         self.reachable = dict(machines)
         self.forged: set[bytes] = set()  # batches with a valid CRC in whose offset or leader epoch the simulator has changed bits
-        self._versions: dict[Copy, tuple[int, int]] = {}
-        self._committed_to: dict[Copy, int] = {}
+        self._versions: dict[ObservedReplica, tuple[int, int]] = {}
+        self._committed_to: dict[ObservedReplica, int] = {}
 
-    def look(self, news: News) -> None:
+    def look(self, news: ClusterChanges) -> None:
         for _, state in news.states:
             members = f"ISR {state.isr}, ELR {state.elr}"
             self._note(f"partition {state.partition}: leader {state.leader} in epoch {state.leader_epoch}, {members}")
@@ -81,14 +81,14 @@ class LastCopyStays(Invariant):
             self._check(committed, "a node")
 
     def on_crash(self, node_id: int) -> None:
-        """Remember what is durable on a node whose process ends now, before its disk suffers."""
+        """Record which committed batches are durable on a crashing node. Call this before crashing its disk."""
         for committed in self.partitions.values():
             if node_id in self.reachable:
                 committed.at_crash[node_id] = self._held_by(node_id, committed)
 
     @contextmanager
     def harming(self) -> Iterator[None]:
-        """Let the simulator change or replace disks, or make them unreachable, without blame for the nodes."""
+        """Attribute the batches lost inside the `with` block to injected faults, so that they are no violation."""
         self.finish()
         disks = {node_id: machine.disk for node_id, machine in self.reachable.items()}
         present = {
@@ -114,13 +114,13 @@ class LastCopyStays(Invariant):
         return self._durable_on(node_id, committed, STRAY)
 
     def _note_older_disk(self, node_id: int, committed: CommittedBatches) -> None:
-        """Record what a stopped node forgets when its disk goes back in time. No trace of a damaged batch remains either."""
+        """Record which batches, including damaged ones, a stopped node loses when its disk is rolled back."""
         had = committed.at_crash[node_id] | committed.damaged.pop(node_id, set())
         in_older_log = self._durable_on(node_id, committed, LOGS)
         committed.forgotten |= had - in_older_log
         committed.at_crash[node_id] = in_older_log | self.set_aside_by(node_id, committed)
 
-    def _note_commits(self, committed: CommittedBatches, leader: Copy) -> None:
+    def _note_commits(self, committed: CommittedBatches, leader: ObservedReplica) -> None:
         """Record the batches that the leader's high watermark has passed. Batches without records stand for lost ones."""
         start, end = self._committed_to.get(leader, 0), leader.stand.high_watermark
         self._committed_to[leader] = end
@@ -134,8 +134,8 @@ class LastCopyStays(Invariant):
                     if data in durable_bytes(disk, committed.log_name, LOGS):
                         committed.kept.add(data)
 
-    def _excuse_unknown_commits(self, committed: CommittedBatches, follower: Copy) -> None:
-        """Excuse the one loss that docs/guarantees.md admits, and count it.
+    def _excuse_unknown_commits(self, committed: CommittedBatches, follower: ObservedReplica) -> None:
+        """Permit and record the loss of batches that no replica knew to be committed, as docs/guarantees.md allows.
 
         A disk has gone back in time, and a leader has appended other records in place of the forgotten ones. The follower
         truncates only above its high watermark, so it sees the same as after an ordinary failover.

@@ -1,4 +1,4 @@
-"""An operator who runs the commands of the runbook, but only where the disks show that the cluster cannot help itself."""
+"""A simulated operator that runs the runbook's commands when the cluster cannot recover by itself."""
 
 from typing import TYPE_CHECKING
 
@@ -21,7 +21,7 @@ LEADER_EPOCH_MAX = 2**31 - 1
 
 
 class Remedies:
-    """The operator of one run. The world owns it."""
+    """A simulated operator that forces unclean elections and gives up lost records when nothing else helps."""
 
     def __init__(self, world: "OutageWorld") -> None:
         self._world = world
@@ -31,7 +31,7 @@ class Remedies:
         self._admin.close()
 
     async def apply(self) -> None:
-        """Run the commands that are needed now. One that fails is run again by the next call."""
+        """Run the recovery commands that the cluster needs now. The next call retries any that fail."""
         try:
             await self._elect_uncleanly()
             await self._give_up()
@@ -50,7 +50,7 @@ class Remedies:
                 await blocking(self._admin.moves.elect, [tp], unclean=True)
 
     async def _give_up(self) -> None:
-        """Give up the ranges that the nodes report as stalled, if the disks lack some of their records indeed."""
+        """Give up the corrupt ranges whose repair has stalled, if some of their records are really on no disk."""
         world = self._world
         if not any(machine.node.range_repairs.corrupt_partitions() for machine in world.machines.values() if machine.node):
             return

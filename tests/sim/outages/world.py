@@ -16,28 +16,28 @@ from tests.sim.clients.byte_reader import seek
 from tests.sim.clients.client import Client
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import End
-from tests.sim.invariants.copies import brief
+from tests.sim.invariants.copies import describe_batch
 from tests.sim.invariants.in_sync import InSyncIsValid, LeaderCountsAll
-from tests.sim.invariants.leaders import OneLeaderAnEpoch
-from tests.sim.invariants.metadata import EpochsRise, ImagesAgree, OneControllerATerm
-from tests.sim.invariants.quorum import CommittedEntriesStay, OneLeaderATerm
+from tests.sim.invariants.leaders import OneLeaderPerEpoch
+from tests.sim.invariants.metadata import EpochsRise, ImagesAgree, OneControllerPerTerm
+from tests.sim.invariants.quorum import CommittedEntriesStay, OneLeaderPerTerm
 from tests.sim.invariants.sight import Violation
 from tests.sim.machine import Machine
 from tests.sim.plan import Fault, Plan
-from tests.sim.world import START_WITHIN_S, STOP_WITHIN_S, World
+from tests.sim.world import START_WITHIN_S, STOP_WITHIN_S, SimulatedCluster
 
 from .faults import STRIKES
 from .last_copies import CommittedBatches, LastCopyStays
 from .remedies import Remedies
 
 STILL_VALID = (
-    OneLeaderATerm,
+    OneLeaderPerTerm,
     CommittedEntriesStay,
-    OneControllerATerm,
+    OneControllerPerTerm,
     ImagesAgree,
     EpochsRise,
     InSyncIsValid,
-    OneLeaderAnEpoch,
+    OneLeaderPerEpoch,
     LeaderCountsAll,
 )
 SERVED_WITHIN_S = 25.0
@@ -45,13 +45,16 @@ CHECK_EVERY_S = 0.5
 SEEK_EVERY_S = 0.15
 
 
-class OutageWorld(World):
-    """One run of the workload `outages`."""
+class OutageWorld(SimulatedCluster):
+    """A simulation in which all nodes fail at once, and their disks are damaged, rolled back or lost."""
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
         self.last_copies = LastCopyStays(self.watch.model, self.machines, self.note)
-        self.watch.invariants[:] = [*(one for one in self.watch.invariants if isinstance(one, STILL_VALID)), self.last_copies]
+        self.watch.invariants[:] = [
+            *(invariant for invariant in self.watch.invariants if isinstance(invariant, STILL_VALID)),
+            self.last_copies,
+        ]
         self._raft_stands: dict[int, tuple[int, int]] = {}
 
     def run(self) -> None:
@@ -86,7 +89,7 @@ class OutageWorld(World):
         super().on_killed(node_id, power=power)
         self.last_copies.on_crash(node_id)
 
-    def raft_stand(self, machine: Machine) -> tuple[int, int] | None:
+    def raft_position(self, machine: Machine) -> tuple[int, int] | None:
         """Return the last term and log index that a voter was seen with; None for other nodes."""
         return self._raft_stands.get(machine.node_id)
 
@@ -100,7 +103,7 @@ class OutageWorld(World):
     # --- clients
 
     async def _run_clients(self) -> None:
-        """Produce and seek during the faults. Then wait until all that the disks still have is served."""
+        """Produce and read during the faults. Then wait until the cluster serves every batch that survives on a disk."""
         workload = self._make_workload()
         consumer = Client("consumer", self.wire, sorted(self.machines), random.Random(f"{self.plan.seed} consumer"))
         await asyncio.gather(workload.run(), self._seek_until_healed(consumer))
@@ -113,7 +116,7 @@ class OutageWorld(World):
         await workload.close()
 
     async def _seek_until_healed(self, consumer: Client) -> None:
-        """Read at random offsets, so that the leaders meet their damage."""
+        """Fetch at random offsets until the faults end, so that the leaders discover their corrupt batches."""
         while not self._is_healed:
             await asyncio.sleep(SEEK_EVERY_S)
             if partitions := [committed for committed in self.last_copies.partitions.values() if committed.headers]:
@@ -125,25 +128,25 @@ class OutageWorld(World):
         batches = await seek(consumer, *committed.tp, offset)
         for batch in batches:
             if batch not in committed.headers and (header := read_header(batch)).record_count:
-                raise Violation("served-is-committed", f"{committed.tp}: a consumer has received {brief(header)}")
+                raise Violation("served-is-committed", f"{committed.tp}: a consumer has received {describe_batch(header)}")
         return batches
 
     # --- the end
 
     async def _until_served(self, consumer: Client) -> None:
-        """Let the operator help until nothing is owed. Raises Violation or Hang if that does not happen in time."""
+        """Apply operator remedies until all surviving batches are served. Raise Violation or Hang on a timeout."""
         remedies = Remedies(self)
         healed_at = self.loop.now
-        while (owed := await self._owed(consumer)) is not None:
+        while (failure := await self._pending_failure(consumer)) is not None:
             if self.loop.now > healed_at + SERVED_WITHIN_S:
-                raise owed
+                raise failure
             await asyncio.sleep(CHECK_EVERY_S)
             await remedies.apply()
         remedies.close()
         self.in_sync_after_s = self.loop.now - healed_at
 
-    async def _owed(self, consumer: Client) -> Exception | None:
-        """Return the failure of the run if it ended now."""
+    async def _pending_failure(self, consumer: Client) -> Exception | None:
+        """Return an exception for an unserved batch or an unrecovered partition, or None if there is neither."""
         self.last_copies.finish()
         for committed in self.last_copies.partitions.values():
             if unserved := await self._unserved(consumer, committed):
@@ -154,7 +157,7 @@ class OutageWorld(World):
         return None
 
     async def _unserved(self, consumer: Client, committed: CommittedBatches) -> set[bytes]:
-        """Return the batches that a disk has, and that are neither served to a consumer who seeks them, nor reported."""
+        """Return the batches that survive on a disk, but can neither be fetched nor are reported as set aside."""
         unserved = set(committed.kept)
         for node_id, machine in self.last_copies.reachable.items():
             if machine.node is not None and machine.node.replicas.diverged_logs.count():

@@ -1,1 +1,4 @@
-"""What a cluster costs as it grows. `world.py` counts, `events.py` and `idling.py` are the scenarios."""
+"""Measures the traffic and CPU work of simulated clusters of different sizes.
+
+`world.py` counts. `events.py` and `idling.py` are the scenarios.
+"""

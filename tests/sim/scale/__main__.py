@@ -13,7 +13,7 @@ from . import events, idling
 
 @click.group()
 def main() -> None:
-    """Count what a simulated cluster costs as it grows."""
+    """Measure the traffic and CPU work of simulated clusters of different sizes."""
 
 
 @main.command()
@@ -21,20 +21,20 @@ def main() -> None:
 @click.option("--partitions-per-node", type=click.IntRange(min=1), default=1_000, show_default=True)
 @click.option("--services", is_flag=True, help="Add a row for each kind of stream or call.")
 def traffic(sizes: tuple[int, ...], partitions_per_node: int, services: bool) -> None:
-    """What a node sends and receives: in an idle second, and in the two seconds after an event."""
+    """Print the messages and bytes per node in an idle second, and in the two seconds after each event."""
     click.echo("| Nodes | Event | Messages: average node | busiest node | Bytes: average node | busiest node |")
     click.echo("|--:|---|--:|--:|--:|--:|")
     for nodes in sizes:
         for event, counts in events.count_events(nodes, nodes * partitions_per_node).items():
             periods = events.IDLE_S if event == events.IDLE else 1
-            for name, one in [(event, counts.traffic), *(sorted(counts.services.items()) if services else ())]:
-                click.echo(f"| {nodes} | {name} | {_cells(one.messages, nodes, periods)} | {_cells(one.bytes, nodes, periods)} |")
+            for name, row in [(event, counts.traffic), *(sorted(counts.services.items()) if services else ())]:
+                click.echo(f"| {nodes} | {name} | {_cells(row.messages, nodes, periods)} | {_cells(row.bytes, nodes, periods)} |")
 
 
 @main.command("idling")
 @click.option("--size", "sizes", type=click.IntRange(min=1), multiple=True, default=(10, 1_000), show_default=True)
 def idling_command(sizes: tuple[int, ...]) -> None:
-    """The work of three idle nodes together, per second."""
+    """Print the total wake-ups and Python calls per second of three idle nodes."""
     click.echo("| Partitions, groups and connections, each | Wake-ups | Python calls |\n|--:|--:|--:|")
     for size in sizes:
         counts = idling.count_idling(size)

@@ -1,4 +1,4 @@
-"""The events whose messages are counted, one after the other in one cluster."""
+"""Counts a cluster's messages while it is idle, creates a topic, and fails over."""
 
 import asyncio
 
@@ -12,7 +12,10 @@ FAILOVER, CONTROLLER_FAILOVER = "a node is killed", "the controller is killed"
 
 
 def count_events(nodes: int, partitions: int, *, calls: bool = False, seed: int = 1) -> dict[str, Counts]:
-    """Idling is counted for IDLE_S. Each other event is counted for EVENT_S, and must be complete then."""
+    """Return the traffic counts of an idle period, a topic creation, a node failover and a controller failover.
+
+    Idling is counted for IDLE_S. Each event is counted for EVENT_S, and must be complete by then.
+    """
     counts: dict[str, Counts] = {}
 
     async def scenario(world: CountingWorld) -> None:
@@ -33,7 +36,10 @@ def count_events(nodes: int, partitions: int, *, calls: bool = False, seed: int 
 
 
 async def _let_first_voter_lead(world: CountingWorld) -> None:
-    """Most observers get their metadata from this voter, so it is the controller whose failure costs most."""
+    """Restart controllers until node 1 is elected.
+
+    Most observers get their metadata from node 1, so its failure is the most expensive.
+    """
     async with asyncio.timeout(REST_S):
         while (controller := world.active_controller()) != 1:
             assert controller is not None

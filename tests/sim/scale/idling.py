@@ -1,4 +1,4 @@
-"""Three nodes with partitions, groups and connections that were used once, and do nothing since."""
+"""Counts the work of three nodes with idle partitions, groups and connections."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ BATCH = build_batch([Record(timestamp=WALL_START_MS, value=b"value")])
 
 
 def count_idling(size: int) -> Counts:
-    """IDLE_S with `size` partitions, and as many groups and connections."""
+    """Count the work of three nodes for IDLE_S, with `size` idle partitions, groups and connections each."""
     counts: list[Counts] = []
 
     async def scenario(world: CountingWorld) -> None:
@@ -40,14 +40,14 @@ async def _produce(world: CountingWorld, partition: int) -> None:
 
 
 async def _commit(world: CountingWorld, number: int) -> None:
-    """Repeats it until the coordinator is ready."""
+    """Commit an offset for the group with this number, retrying until its coordinator is ready."""
     group, offsets = f"group {number}", [{"name": "t", "partitions": [{"partition_index": number, "committed_offset": 1}]}]
     async with asyncio.timeout(10.0):
         while True:
             connection = await world.client.reach_any()
-            (found,) = (await connection.ask(FIND_COORDINATOR, {"coordinator_keys": [group]})).coordinators
-            if not found.error_code:
-                connection = await world.client.reach(found.node_id)
+            (coordinator,) = (await connection.ask(FIND_COORDINATOR, {"coordinator_keys": [group]})).coordinators
+            if not coordinator.error_code:
+                connection = await world.client.reach(coordinator.node_id)
                 answer = await connection.ask(OFFSET_COMMIT, {"group_id": group, "topics": offsets})
                 if not answer.topics[0].partitions[0].error_code:
                     return

@@ -1,4 +1,4 @@
-"""The work and the traffic of a node grow no faster than they must. All figures are counts on virtual time."""
+"""Tests of how a node's work and traffic scale with the cluster, counted on virtual time."""
 
 import pytest
 
@@ -9,13 +9,19 @@ pytestmark = pytest.mark.slow
 
 
 def with_quickest_election(nodes: int, partitions: int):
-    """An election of the controller that needs a second round doubles the messages, whatever the size of the cluster."""
+    """Return the event counts of whichever of three seeds has the cheapest controller failover.
+
+    An election that needs a second round doubles the messages, whatever the size of the cluster.
+    """
     runs = [count_events(nodes, partitions, seed=seed) for seed in (1, 2, 3)]
     return min(runs, key=lambda counts: max(counts[CONTROLLER_FAILOVER].traffic.messages.values()))
 
 
 def test_idle_partitions_groups_and_connections_cost_nothing() -> None:
-    """The runs differ a little, because the quorum processes messages together that arrive together."""
+    """Nodes with 200 idle partitions, groups and connections do about as much work as with 10.
+
+    The runs differ a little, because the quorum processes messages together that arrive together.
+    """
     few, many = count_idling(10), count_idling(200)
     assert {name: count for name, count in many.calls.items() if count > 1.1 * few.calls[name] + 100} == {}
     assert many.wake_ups < 1.05 * few.wake_ups
@@ -23,7 +29,7 @@ def test_idle_partitions_groups_and_connections_cost_nothing() -> None:
     assert many.calls.total() / IDLE_S < 17_000
 
 
-def test_traffic_of_twice_as_many_nodes_with_twice_as_many_partitions() -> None:
+def test_traffic_per_node_grows_at_most_linearly_with_the_cluster() -> None:
     small, large = with_quickest_election(4, 200), with_quickest_election(8, 400)
     assert large[IDLE].services["raft"].messages.total() < 1.1 * small[IDLE].services["raft"].messages.total()
     assert large[IDLE].services["call RequestController"].bytes[8] < 50  # a report of load without partitions

@@ -14,7 +14,7 @@ from tests.sim.clients.client import Client
 from tests.sim.clients.connection import CREATE_TOPICS
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.plan import Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 TESTS = str(Path(__file__).parents[2])
 DEFAULTS = {"scrub_interval_s": 14 * 86_400}  # that other runs change
@@ -22,7 +22,7 @@ DEFAULTS = {"scrub_interval_s": 14 * 86_400}  # that other runs change
 
 @dataclass(slots=True)
 class Traffic:
-    """By node: what it has sent and received."""
+    """The numbers of messages and bytes that each node has sent and received."""
 
     messages: Counter[int] = field(default_factory=Counter)
     bytes: Counter[int] = field(default_factory=Counter)
@@ -30,7 +30,7 @@ class Traffic:
 
 @dataclass(slots=True)
 class Counts:
-    """Of one period."""
+    """The traffic, wake-ups and Python calls of a cluster during one measured period."""
 
     traffic: Traffic = field(default_factory=Traffic)
     services: defaultdict[str, Traffic] = field(default_factory=lambda: defaultdict(Traffic))
@@ -38,8 +38,11 @@ class Counts:
     calls: Counter[str] = field(default_factory=Counter)  # by function, without those of the simulator
 
 
-class CountingWorld(World):
-    """Runs a scenario instead of a workload. It checks no invariants, which would read every partition at each instant."""
+class CountingWorld(SimulatedCluster):
+    """A simulated cluster that runs a scenario and counts its messages, wake-ups and Python calls.
+
+    It checks no invariants, because they would read every partition at each instant.
+    """
 
     def __init__(self, nodes: int, scenario: Callable[["CountingWorld"], Awaitable[None]], *, seed: int = 1) -> None:
         super().__init__(Plan(seed, Options(nodes=nodes, settings=DEFAULTS), (), 0.0, WorkloadPlan((), (), ())))
@@ -47,7 +50,7 @@ class CountingWorld(World):
         self._counts = Counts()
 
     async def count(self, seconds: float, *, calls: bool = False) -> Counts:
-        """What happens in the next seconds. Counting calls makes the run slower."""
+        """Let `seconds` pass, and return the counts of that period. With `calls`, also count Python calls, which is slow."""
         counts = self._counts = Counts()
         profile = cProfile.Profile(subcalls=False, builtins=False)
         if calls:

@@ -14,7 +14,7 @@ from tests.sim.invariants.requests import GROUP, GROUP_KEY, TOPIC, TOPIC_KEY, Re
 from tests.sim.invariants.sight import Violation
 from tests.sim.plan import FAULTS_BEGIN_S, Fault
 from tests.sim.run import draw_plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 PAUSE_S = (0.0, 0.3)
 TIMEOUT_S = 20.0
@@ -22,8 +22,8 @@ ISOLATED_S = 4.5
 FIRST_VALUE = 45_000  # the lowest session timeout that a group may have
 
 
-class AdministeredWorld(World):
-    """A world in which each node sends requests to the controller until everything heals."""
+class AdministeredWorld(SimulatedCluster):
+    """A simulation in which each node sends admin requests to the controller until the faults end."""
 
     def __init__(self, plan):
         super().__init__(plan)
@@ -63,7 +63,7 @@ class AdministeredWorld(World):
         assert reply is None or reply.resources[0].error_code is ErrorCode.none, reply
 
     async def _use_own_topic(self, node_id, _rng):
-        """No other request names this topic, so its creation cannot find it."""
+        """Create and delete a uniquely named topic. Raise Violation if the creation reports that it already exists."""
         name = f"own-{next(self._numbers)}"
         reply = await self._ask(node_id, self._creation(name))
         if reply is not None and reply.topics[0].error_code is ErrorCode.topic_already_exists:
@@ -74,7 +74,7 @@ class AdministeredWorld(World):
         return CreateTopics((NewTopic(name, 1, min(2, len(self.machines))),))
 
     async def _ask(self, node_id, request, value=None):
-        """Send a request as a handler of the node does. Return None if it fails, or if the node falls meanwhile."""
+        """Send a request from the node to the controller. Return the reply, or None if it fails or the node crashes."""
         machine = self.machines[node_id]
         node, process = machine.node, machine.process
         if node is None or process.is_dead or not node.cluster.image.is_live(node_id):
@@ -98,7 +98,7 @@ class AdministeredWorld(World):
 
 
 def world_of(seed: int) -> AdministeredWorld:
-    """Return a world with the seed's faults, and a long isolation of the controller with its pending requests."""
+    """Return a simulation with the seed's faults, and a long isolation of the controller with requests pending."""
     plan = draw_plan(seed)
     isolation = Fault(FAULTS_BEGIN_S, "isolate", "controller", min(ISOLATED_S, plan.heal_at_s - FAULTS_BEGIN_S), 0.5)
     return AdministeredWorld(replace(plan, faults=(isolation, *plan.faults)))

@@ -10,7 +10,7 @@ UNTIL_THE_END = 0.00001  # a chance of which the fifth digit is odd
 
 
 def plan_of(seed: int) -> Plan:
-    """The first plan with five nodes from this seed on, in two to four racks, some on the same host.
+    """Return a random plan for five nodes in up to four racks, some of which share a host.
 
     The balancer begins early, and stays on.
     """

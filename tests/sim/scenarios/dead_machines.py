@@ -7,7 +7,7 @@ from itertools import product
 from tests.sim.clients.plan import ClientPlan, Op, TopicPlan, WorkloadPlan
 from tests.sim.drawn import finish
 from tests.sim.plan import Fault, Options, Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 SETTINGS = {"session_timeout_ms": 600, "heartbeat_interval_ms": 100}  # the hints come before the clients' timeouts
 PRODUCERS = (ClientPlan("idempotent"), ClientPlan("idempotent"), ClientPlan("plain"))
@@ -38,7 +38,7 @@ def plan_of(seed: int) -> Plan:
     return Plan(seed, Options(client_delay_s=(CLIENT_DELAY_S, CLIENT_DELAY_S), settings=SETTINGS), faults, LASTS_S, workload)
 
 
-class CountingWorld(World):
+class HintCountingCluster(SimulatedCluster):
     hint_count = 0
 
     def note(self, event: str) -> None:
@@ -48,7 +48,7 @@ class CountingWorld(World):
 
 
 def run(seed: int) -> Counter[str]:
-    """Count the hints of a run in which every invariant has held."""
-    world = CountingWorld(plan_of(seed))
+    """Simulate the seed, check the invariants, and count the refresh hints that were sent."""
+    world = HintCountingCluster(plan_of(seed))
     finish(world)
     return Counter(runs=1, hints=world.hint_count)

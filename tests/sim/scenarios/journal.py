@@ -10,7 +10,10 @@ TO_THE_OLDEST = 0.0
 
 
 def plan_of(seed: int) -> Plan:
-    """Segments are large, because a round with a new segment bypasses the journal. Odd seeds end with a downgrade."""
+    """Return a random plan with many journal faults.
+
+    Segments are large, because a round with a new segment bypasses the journal. Odd seeds end with a downgrade.
+    """
     plan, rng = draw_plan(seed), random.Random(f"{seed} journal")
     settings = plan.options.settings | {"journal_bytes": rng.choice((1 << 16, 1 << 18)), "segment_bytes": 1 << 14}
     settings |= {"session_timeout_ms": 600, "heartbeat_interval_ms": 100}

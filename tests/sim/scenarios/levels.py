@@ -6,14 +6,14 @@ from dataclasses import replace
 from quorumlog.metadata.levels import OF_UNSTATED
 from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, Fault, Plan
 from tests.sim.run import draw_plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 CHANGES = 3
 TO_THE_NEWEST = 0.00001  # a chance of which the fifth digit is odd
 
 
 def plan_of(seed: int) -> Plan:
-    """Each node is restarted with the new version in the first half. The operator changes the level all the time."""
+    """Return a plan that upgrades each node in its first half, and changes the format level at random times."""
     plan = draw_plan(seed)
     rng, nodes = random.Random(f"{seed} levels"), plan.options.nodes
     half_s = (FAULTS_BEGIN_S + plan.heal_at_s) / 2
@@ -28,9 +28,9 @@ def plan_of(seed: int) -> Plan:
     return replace(plan, faults=tuple(sorted(faults, key=lambda fault: fault.at_s)))
 
 
-def world_of(seed: int) -> World:
-    """All nodes begin with the old version."""
-    world = World(plan_of(seed))
+def world_of(seed: int) -> SimulatedCluster:
+    """Return a simulation of a rolling upgrade, in which all nodes start with the old version."""
+    world = SimulatedCluster(plan_of(seed))
     for machine in world.machines.values():
         machine.levels = OF_UNSTATED
     return world

@@ -16,7 +16,7 @@ from tests.sim.clients.workload import Workload
 from tests.sim.invariants.sight import Violation
 from tests.sim.machine import Machine
 from tests.sim.plan import Plan
-from tests.sim.world import World
+from tests.sim.world import SimulatedCluster
 
 PAUSE_S = (0.0, 0.3)
 ANSWER_WITHIN_S = 25.0  # a node tries for 15 s
@@ -24,8 +24,8 @@ SCHEMAS = 60
 KEPT, DELETED = "kept", "deleted"  # subjects; the second one is deleted again and again
 
 
-class RegistryWorld(World):
-    """A world with clients that register and delete schemas until everything heals. Then each node must know all of them."""
+class RegistryWorld(SimulatedCluster):
+    """A simulation whose clients register and delete schemas. At the end, each node must serve the remaining ones."""
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
@@ -43,7 +43,7 @@ class RegistryWorld(World):
         return super()._make_workload()
 
     async def _produce(self, node_id: int) -> None:
-        """Its schemas are registered at this node."""
+        """Produce valid and invalid records until the faults end, registering their schemas at the node."""
         rng = random.Random(f"{self.plan.seed} schemas {node_id}")
         client = Client(f"schemas-{node_id}", self.wire, sorted(self.machines), rng)
         producer = SchemaProducer(client, rng, lambda request: self._ask(node_id, request), self._ids, self.answers)
@@ -69,7 +69,7 @@ class RegistryWorld(World):
             raise Violation("one-schema-per-id", f"{schema_id} is the id of {self._texts[schema_id]} and of {text}")
 
     async def _ask(self, node_id: int, request: RegistryRequest) -> RegistryResponse | None:
-        """As the HTTP port of the node does. None if the node falls meanwhile, or its disk fails."""
+        """Pass a request to the node's registry, and return the response, or None after a crash, disk error or timeout."""
         machine = self.machines[node_id]
         node, process = machine.node, machine.process
         if node is None or process is None or process.is_dead:
@@ -91,7 +91,7 @@ class RegistryWorld(World):
         await super()._finish(workload, self._all(running, self.loop.create_task(self._compare())), clients)
 
     async def _compare(self) -> None:
-        """Each node gives the schemas that were registered."""
+        """Check that each node serves all registered schemas, and has stored no invalid record."""
         await asyncio.gather(*self._clients_of_registry)
         for node_id in self.machines:
             for text, schema_id in self._kept.items():
@@ -103,7 +103,7 @@ class RegistryWorld(World):
             self._check_log(machine)
 
     def _check_log(self, machine: Machine) -> None:
-        """No replica has a record that was to be refused."""
+        """Raise Violation if the machine has stored a record that schema validation should have refused."""
         partitions = [] if machine.node is None else machine.node.replicas.by_id.values()
         for segment in [segment for one in partitions if one.tp.topic == TOPIC for segment in one.log.segments]:
             data = memoryview(machine.disk.read_file(segment.path))[: segment.size]

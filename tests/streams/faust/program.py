@@ -1,4 +1,4 @@
-"""The count by Faust, run by an interpreter of its own: `python program.py NAME=VALUE...`.
+"""A Faust application that totals order lines by product: `python program.py NAME=VALUE...`.
 
 Faust is not a dependency of this project, and this file imports nothing from the project.
 """
@@ -13,7 +13,10 @@ DIGITS = 12
 
 
 def added(total: dict[str, Any], line: dict[str, Any]) -> dict[str, Any]:
-    """Faust repeats lines after a failure. A total therefore has the offset of its last line from each partition of the input."""
+    """Return `total` with the order line added, unless the line has been counted already.
+
+    Faust repeats lines after a failure, so a total stores its last offset from each input partition.
+    """
     if line["offset"] <= total["offsets"].get(line["partition"], -1):
         return total
     offsets = total["offsets"] | {line["partition"]: line["offset"]}

@@ -1,4 +1,4 @@
-"""Pipelines carry numbered rows from a file, a database or another cluster into topics, while everything is killed.
+"""Tests of pipelines that copy numbered rows from a file, database or cluster into topics, while processes are killed.
 
     rows.py        the rows, and the judge of what has arrived
     pipeline.py    what a pipeline consists of, and the reader of its topics

@@ -56,7 +56,10 @@ def outbox(place: Workspace) -> Iterator[Pipeline]:
 
 @contextmanager
 def debezium_postgres(place: Workspace) -> Iterator[Pipeline]:
-    """Debezium and our capture follow the same tables. Those of the warehouse have updates, deletions and changes of keys."""
+    """Yield a pipeline in which Debezium and `quorumlog cdc` capture the same PostgreSQL tables.
+
+    The warehouse tables get updates, deletions and key changes.
+    """
     tables = [f"public.{table}" for table in ("sales", *stocks.KEYS)]
     with postgres() as database, free_port() as port:
         create_outbox(database)
@@ -143,7 +146,7 @@ def _change_warehouse(connection: sqlalchemy.Connection, numbers: range) -> None
 
 
 def _differences(database: Database, bootstrap: str) -> Iterator[str]:
-    """The events of both captures must lead to the rows of the warehouse, version by version."""
+    """Replay the change events of Debezium and of quorumlog, and yield each mismatch with the warehouse tables."""
     for table, key in stocks.KEYS.items():
         with database.engine.connect() as connection:
             rows = {
@@ -157,5 +160,7 @@ def _differences(database: Database, bootstrap: str) -> Iterator[str]:
             print(f"{topic}: {replay.events} events lead to {len(replay.rows)} rows", file=sys.stderr)
             if replay.problems:
                 yield f"{topic}: {len(replay.problems)} events are out of sequence, the first is {replay.problems[0][:200]}"
-            if differing := [one for one in rows.keys() | replay.rows.keys() if rows.get(one) != replay.rows.get(one)]:
+            if differing := [
+                row_key for row_key in rows.keys() | replay.rows.keys() if rows.get(row_key) != replay.rows.get(row_key)
+            ]:
                 yield f"{topic}: {len(differing)} rows differ from the table, for example {differing[0]}"

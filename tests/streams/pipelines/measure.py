@@ -60,7 +60,7 @@ class Figures:
 
 
 def compare(work: str, rows: int) -> bool:
-    """Prints the figures, and returns whether all rows were correct."""
+    """Measure quorumlog and Debezium on the same work, print the figures, and return whether all rows were correct."""
     ours = measure(PIPELINES[work], rows)
     print(f"{work}: quorumlog: {ours}", flush=True)
     is_correct = not ours.mistakes

@@ -24,7 +24,7 @@ UNREAD = 10  # records of each partition that the group has not read in the sour
 
 @contextmanager
 def mirror_maker(place: Workspace) -> Iterator[Pipeline]:
-    """It runs in dedicated mode. The source is always a cluster of quorumlog."""
+    """Yield a pipeline in which MirrorMaker 2, in dedicated mode, copies a topic from a second quorumlog cluster."""
     with Quorumlog() as source, free_port() as port:
         create_topic(source.bootstrap_servers, TOPIC, partitions=PARTITIONS, config={"min.insync.replicas": "2", SETTING: VALUE})
         producer = Producer({"bootstrap.servers": source.bootstrap_servers, "enable.idempotence": True, "log_level": 0})
@@ -76,21 +76,21 @@ def _mirror_maker(place: Workspace, source: str, port: int) -> Instance:
 
 def _check_setting(target: str) -> list[str]:
     admin, resource = AdminClient({"bootstrap.servers": target}), ConfigResource(ConfigResource.Type.TOPIC, COPY)
-    found = admin.describe_configs([resource])[resource].result(STANDSTILL_S)[SETTING].value
-    return [] if found == VALUE else [f"{SETTING} of {COPY} is {found}, but {VALUE} in the source"]
+    value = admin.describe_configs([resource])[resource].result(STANDSTILL_S)[SETTING].value
+    return [] if value == VALUE else [f"{SETTING} of {COPY} is {value}, but {VALUE} in the source"]
 
 
 def _check_group(*, source: str, target: str) -> list[str]:
-    """A group that moves to the target may read records again, but must not skip any."""
+    """Commit group offsets at the source, and return an error for each mirrored offset that would skip records."""
     with closing(Consumer({"bootstrap.servers": source, "group.id": GROUP})) as consumer:
         ends = Counter(partition for partition, _ in committed(source, TOPIC))
-        consumer.commit(offsets=[TopicPartition(TOPIC, one, end - UNREAD) for one, end in ends.items()], asynchronous=False)
+        consumer.commit(offsets=[TopicPartition(TOPIC, part, end - UNREAD) for part, end in ends.items()], asynchronous=False)
     with closing(Consumer({"bootstrap.servers": target, "group.id": GROUP})) as consumer:
-        copies = [TopicPartition(COPY, one) for one in ends]
+        copies = [TopicPartition(COPY, part) for part in ends]
         wait_until(
-            lambda: all(one.offset >= 0 for one in consumer.committed(copies, STANDSTILL_S)),
+            lambda: all(part.offset >= 0 for part in consumer.committed(copies, STANDSTILL_S)),
             "the target has the offsets of the group",
             timeout_s=STANDSTILL_S,
         )
     unread = Counter(partition for partition, _ in committed(target, COPY, OFFSET_STORED))
-    return [f"the group skips {UNREAD - unread[one]} records of {COPY}-{one}" for one in ends if unread[one] < UNREAD]
+    return [f"the group skips {UNREAD - unread[part]} records of {COPY}-{part}" for part in ends if unread[part] < UNREAD]

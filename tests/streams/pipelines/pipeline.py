@@ -1,4 +1,4 @@
-"""What a pipeline consists of, and how its progress is followed."""
+"""Defines a pipeline under test, runs it, and tracks the rows that arrive in its topics."""
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -36,7 +36,7 @@ Build = Callable[[Workspace], AbstractContextManager[Pipeline]]
 
 
 class Progress:
-    """Reads the topics of a pipeline while they are written, and restarts what has ended, as a service manager does."""
+    """Counts the rows that arrive in a pipeline's topics, and restarts processes that have exited."""
 
     def __init__(self, instances: Sequence[Instance], consumers: Mapping[str, Consumer]) -> None:
         self._instances, self._consumers = instances, consumers
@@ -44,11 +44,11 @@ class Progress:
 
     @property
     def counts(self) -> dict[str, int]:
-        """How many different rows have arrived in each topic."""
+        """The number of distinct rows that have arrived in each topic."""
         return {topic: len(numbers) for topic, numbers in self._numbers.items()}
 
     def wait_for(self, rows: int) -> None:
-        """Until each topic has so many rows. Raises TimeoutError if nothing arrives any more."""
+        """Wait until each topic has `rows` distinct rows. Raise TimeoutError if progress stalls."""
         deadline = time.monotonic() + STANDSTILL_S
         while min((before := self.counts).values()) < rows:
             for instance in self._instances:
@@ -67,7 +67,7 @@ class Progress:
 
 @contextmanager
 def running(pipeline: Pipeline, bootstrap: str) -> Iterator[Progress]:
-    """Writes the first rows and starts the instances. None of them outlives the block."""
+    """Create the topics, write the first rows, and run the pipeline's processes during the `with` block."""
     for topic in pipeline.topics:
         create_topic(bootstrap, topic, partitions=PARTITIONS, config={**KEPT, **pipeline.topic_settings})
     pipeline.write(range(FIRST))
@@ -80,7 +80,7 @@ def running(pipeline: Pipeline, bootstrap: str) -> Iterator[Progress]:
 
 
 def committed(bootstrap: str, topic: str, start: int = OFFSET_BEGINNING) -> Iterator[tuple[int, bytes]]:
-    """Partition and value of each committed record; empty for a tombstone. Raises TimeoutError."""
+    """Yield the partition and value of each committed record, with an empty value for a tombstone. Raises TimeoutError."""
     with closing(_consumer(bootstrap, topic, start)) as consumer:
         unfinished = set(range(PARTITIONS))
         while unfinished:

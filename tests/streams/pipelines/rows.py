@@ -1,4 +1,4 @@
-"""The rows that pipelines carry. Each is a function of its number, so the batch computation needs only their count."""
+"""Generates and checks the rows that pipelines carry. The content of a row depends only on its number."""
 
 import hashlib
 import re
@@ -10,7 +10,7 @@ TEXT = re.compile(rb"row-(\d{12})-[0-9a-f]+")
 
 
 def text_of(number: int) -> str:
-    """145 characters that need no quoting in SQL or JSON."""
+    """Return the text of the row with this number: 145 characters that need no escaping in SQL or JSON."""
     return f"row-{number:012d}-{hashlib.blake2b(b'%d' % number).hexdigest()}"
 
 
@@ -19,14 +19,14 @@ def customer_of(number: int) -> str:
 
 
 def number_in(value: bytes) -> int | None:
-    """The number of the row whose text the value contains, in any envelope. None if there is no correct text."""
-    found = TEXT.search(value)
-    return int(found[1]) if found and found[0].decode() == text_of(int(found[1])) else None
+    """Return the number of the row whose text occurs in `value`, or None if it contains no valid row."""
+    match = TEXT.search(value)
+    return int(match[1]) if match and match[0].decode() == text_of(int(match[1])) else None
 
 
 @dataclass(frozen=True, slots=True)
 class Mistakes:
-    """Counts of rows. A record is `unknown` if it contains none of the rows that were written."""
+    """The numbers of lost, duplicated, reordered and unrecognized rows in a topic."""
 
     lost: int = 0
     twice: int = 0
@@ -41,7 +41,7 @@ class Mistakes:
 
 
 def mistakes_in(records: Iterable[tuple[int, bytes]], rows: int) -> Mistakes:
-    """Judges partitions and values: each row occurs once, and in each partition the rows of a customer are in order."""
+    """Count lost, duplicated, reordered and unknown rows in (partition, value) pairs. Order is checked per customer."""
     seen: set[int] = set()
     last: dict[tuple[int, str], int] = {}
     twice = out_of_order = unknown = 0

@@ -1,4 +1,4 @@
-"""Databases that Debezium can reach, and the writer of their rows."""
+"""Starts PostgreSQL and MariaDB servers for the change capture pipelines, and writes rows to them."""
 
 import shutil
 import time
@@ -31,19 +31,25 @@ Change = Callable[[sqlalchemy.Connection, range], None]
 
 
 def add_sales(connection: sqlalchemy.Connection, numbers: range) -> None:
-    rows = (f"({one}, '{customer_of(one)}', 'P{one % 4000}', {one % 20}, {one * 7}, '{text_of(one)}')" for one in numbers)
+    rows = (
+        f"({number}, '{customer_of(number)}', 'P{number % 4000}', {number % 20}, {number * 7}, '{text_of(number)}')"
+        for number in numbers
+    )
     connection.exec_driver_sql(f"INSERT INTO sales VALUES {','.join(rows)}")
 
 
 def add_events(connection: sqlalchemy.Connection, numbers: range) -> None:
     columns, now_ms = "id, aggregatetype, aggregateid, type, payload, created_ms", int(time.time() * 1000)
-    rows = (f"('event-{one}', '{OUTBOX_TOPIC}', '{customer_of(one)}', 'sold', '{text_of(one)}', {now_ms})" for one in numbers)
+    rows = (
+        f"('event-{number}', '{OUTBOX_TOPIC}', '{customer_of(number)}', 'sold', '{text_of(number)}', {now_ms})"
+        for number in numbers
+    )
     connection.exec_driver_sql(f"INSERT INTO outbox ({columns}) VALUES {','.join(rows)}")
 
 
 @dataclass(frozen=True, slots=True)
 class Database:
-    """A running server with TABLES. `postgres` and `mariadb` own it."""
+    """A running database server with the test tables. Create it with `postgres` or `mariadb`."""
 
     server: Server
     port: int
@@ -60,7 +66,7 @@ class Database:
         self.server.start()
 
     def write(self, changes: Sequence[Change], numbers: range) -> None:
-        """Makes the changes once for each number, in concurrent transactions, even if the database crashes."""
+        """Apply `changes` exactly once for each row number, in concurrent transactions, retrying after database crashes."""
         with ThreadPoolExecutor(WRITERS) as pool:
             list(pool.map(partial(self._write_in_order, changes), (numbers[index::WRITERS] for index in range(WRITERS))))
 

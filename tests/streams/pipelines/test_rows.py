@@ -1,4 +1,4 @@
-"""The judge of pipelines finds each kind of mistake."""
+"""Tests that the pipeline checker detects lost, duplicated, reordered and damaged rows."""
 
 import pytest
 

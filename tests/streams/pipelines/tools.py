@@ -18,7 +18,7 @@ TOPIC = "rows"
 
 @contextmanager
 def connect(place: Workspace) -> Iterator[Pipeline]:
-    """Two workers share two connectors, each of which follows a growing file. A worker takes over from the other one."""
+    """Yield a pipeline in which two Kafka Connect workers share two connectors that read a growing file."""
     file = place.directory / "rows.txt"
     source = {"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector", "file": str(file)}
     boundaries = {
@@ -38,7 +38,7 @@ def connect(place: Workspace) -> Iterator[Pipeline]:
 
 @contextmanager
 def kcat(place: Workspace) -> Iterator[Pipeline]:
-    """Each write is a kcat with one transaction. Another kcat prints the topic all the time. Only nodes are killed."""
+    """Yield a pipeline in which kcat writes rows in transactions, and another kcat consumes them. Only nodes are killed."""
     program = shutil.which("kcat")
     if program is None:
         raise LackingError("there is no kcat (apt-get install kcat)")

@@ -1,4 +1,4 @@
-"""A pipeline with kills. The rows are written in shares, and one process is killed while each share arrives."""
+"""Runs a pipeline under faults: rows are written in chunks, and one process is killed during each chunk."""
 
 import itertools
 import random
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.clients.peers import Peer
 from tests.streams.engines import Workspace
-from tests.streams.faults import Killer, drawn
+from tests.streams.faults import Killer, shuffled_cycle
 from tests.streams.pipelines.pipeline import FIRST, STANDSTILL_S, Build, Pipeline, Progress, committed, running
 from tests.streams.pipelines.rows import mistakes_in
 from tests.streams.run import Plan, say
@@ -29,17 +29,17 @@ class Report:
 
 
 def trial(peer: Peer, build: Build, rows: int, plan: Plan, directory: Path) -> Report:
-    """Raises LackingError if the pipeline cannot run on this machine."""
+    """Run a pipeline while killing processes, and report its errors. Raise LackingError if a program is missing."""
     directory.mkdir(parents=True, exist_ok=True)
     started, report, bootstrap = time.monotonic(), Report(), peer.bootstrap_servers
     killer = Killer(peer, [""], [], random.Random(plan.seed), plan.kills, say(started))
     with build(Workspace(bootstrap, directory)) as pipeline, running(pipeline, bootstrap) as progress:
         try:
-            carry(pipeline, progress, rows, kills_of(pipeline, killer, plan), killer.chance)
+            write_with_kills(pipeline, progress, rows, kills_of(pipeline, killer, plan), killer.chance)
             report.wrong += pipeline.check(rows)
         except (TimeoutError, AssertionError) as error:
             report.wrong.append(str(error))
-        report.wrong += [f"{one.name} did not end after SIGTERM" for one in pipeline.instances if not one.stop()]
+        report.wrong += [f"{process.name} did not end after SIGTERM" for process in pipeline.instances if not process.stop()]
     restarts = sum(instance.died for instance in pipeline.instances)
     report.facts.append(
         f"{rows} rows in {time.monotonic() - started:.0f} s, {len(killer.strikes)} kills, {restarts} other restarts"
@@ -52,16 +52,21 @@ def trial(peer: Peer, build: Build, rows: int, plan: Plan, directory: Path) -> R
 
 
 def kills_of(pipeline: Pipeline, killer: Killer, plan: Plan) -> list[Callable[[], None]]:
-    """One kill for each SHARE_S of the plan, and at least one of each victim, unless the plan allows fewer."""
-    victims = {**{one.name: one.kill_for for one in pipeline.instances}, **pipeline.victims}
+    """Return the kill actions of a run: one per SHARE_S and at least one per victim, but at most `plan.kills`."""
+    victims = {**{instance.name: instance.kill_for for instance in pipeline.instances}, **pipeline.victims}
     kills: dict[str, Callable[[], None]] = {kind: partial(killer.strike, kind) for kind in NODES}
     kills |= {name: partial(killer.strike_other, name, kill_for) for name, kill_for in victims.items()}
     count = min(plan.kills, max(len(kills), round(plan.seconds / SHARE_S)))
-    return [kills[name] for name in itertools.islice(drawn(killer.chance, list(kills)), count)]
+    return [kills[name] for name in itertools.islice(shuffled_cycle(killer.chance, list(kills)), count)]
 
 
-def carry(pipeline: Pipeline, progress: Progress, rows: int, kills: Sequence[Callable[[], None]], chance: random.Random) -> None:
-    """The last share has no kill: what a restarted process sends a second time arrives before its end."""
+def write_with_kills(
+    pipeline: Pipeline, progress: Progress, rows: int, kills: Sequence[Callable[[], None]], chance: random.Random
+) -> None:
+    """Write the rows in chunks, and perform one kill while each chunk arrives.
+
+    The last chunk has no kill, so that duplicates from a restarted process arrive before the end.
+    """
     progress.wait_for(FIRST)
     with ThreadPoolExecutor(1) as writer:
         for share, kill in itertools.zip_longest(split(range(FIRST, rows), len(kills) + 1), kills):

@@ -42,13 +42,13 @@ def free_port() -> Iterator[int]:
 
 
 def java_command(main: str, settings: Settings, file: Path, jvm: Sequence[str] = SMALL_JVM) -> list[str]:
-    """Writes the settings to the file that the command reads. Raises LackingError."""
+    """Write `settings` to `file`, and return the command that runs the Java class `main` with it. Raises LackingError."""
     file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
     return [cache.java(), *jvm, *LOGGING, "-cp", cache.classpath(Path(__file__).parent), main, str(file)]
 
 
 class Worker(Instance):
-    """A worker, and the connectors that are created through it. `died` also counts their failed tasks."""
+    """A Kafka Connect worker process and its connectors. `died` also counts restarts of failed tasks."""
 
     def __init__(
         self,
@@ -76,7 +76,7 @@ class Worker(Instance):
         super().__init__(name, java_command(main, settings, file, jvm), place.log(name))
 
     def revive(self) -> None:
-        """Also creates missing connectors, and restarts failed tasks, which Connect leaves to its operator."""
+        """Restart the worker if it has exited, create missing connectors, and restart failed tasks."""
         super().revive()
         if self._connectors and time.monotonic() > self._next_check:
             with suppress(OSError, HTTPException):  # the worker is starting, or its group is rebalancing
@@ -99,7 +99,10 @@ class Worker(Instance):
         return next((part["trace"].splitlines()[0] for part in failed), None)
 
     def _request(self, method: str, path: str, body: object = None) -> Any:
-        """Raises ValueError if the worker refuses the settings of a connector, and OSError for other failures."""
+        """Call the worker's `/connectors` REST API, and return the JSON response.
+
+        Raises ValueError if the worker refuses the settings of a connector, and OSError for other failures.
+        """
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(
             f"{self._url}/connectors{path}", data, {"Content-Type": "application/json"}, method=method

@@ -1,6 +1,6 @@
-"""The count by Quix Streams, run by an interpreter of its own: `python program.py NAME=VALUE...`.
+"""A Quix Streams application that totals order lines by product: `python program.py NAME=VALUE...`.
 
-Quix Streams is no dependency of this project, nor this file a part of it: it imports nothing from it.
+It runs in its own interpreter. Quix Streams is not a dependency of this project, and this file imports nothing from the project.
 """
 
 import json
@@ -25,21 +25,21 @@ def added(line: dict[str, Any], state: State) -> dict[str, Any]:
 
 
 def main() -> None:
-    asked = dict(word.split("=", 1) for word in sys.argv[1:])
+    options = dict(word.split("=", 1) for word in sys.argv[1:])
     application = Application(
-        broker_address=asked["bootstrap"],
-        consumer_group=asked["group"],
-        state_dir=asked["state"],
+        broker_address=options["bootstrap"],
+        consumer_group=options["group"],
+        state_dir=options["state"],
         processing_guarantee="exactly-once",
         auto_offset_reset="earliest",
         commit_interval=0.5,
         consumer_extra_config={"session.timeout.ms": 6000},
-        # Of one name, so that an instance that is started again ends what the killed one has left open.
-        producer_extra_config={"transactional.id": f"{asked['group']}-1", "transaction.timeout.ms": 10_000},
+        # A fixed id lets a restarted instance abort the transaction that the killed one left open.
+        producer_extra_config={"transactional.id": f"{options['group']}-1", "transaction.timeout.ms": 10_000},
         loglevel="INFO",
     )
-    lines = application.topic(asked["lines"], value_deserializer="bytes", key_deserializer="bytes")
-    totals = application.topic(asked["totals"], value_serializer="json", key_serializer="str")
+    lines = application.topic(options["lines"], value_deserializer="bytes", key_deserializer="bytes")
+    totals = application.topic(options["totals"], value_serializer="json", key_serializer="str")
     frame = application.dataframe(lines).apply(parsed)
     frame = frame.group_by("StockCode", name="products", key_serializer="str", key_deserializer="str")
     frame.apply(added, stateful=True).to_topic(totals)

@@ -1,1 +1,1 @@
-"""How real clients react to the errors of `Cluster.fail`: `table.py` has the cases, `calls.py` what the clients do."""
+"""Checks how real clients react to errors injected with `Cluster.fail`. `table.py` lists the cases."""

@@ -35,29 +35,29 @@ def main(apis: list[str]) -> int:
 
 
 def problem_of(api: str, call: Call, reaction: str, error: str) -> str:
-    """How the client's reaction differs from the expected one. Each case has a new cluster."""
+    """Inject `error` into `api` on a new cluster, and describe how the client deviates from `reaction`, if it does."""
     raised = None
     with Cluster() as cluster:
-        scene = PreparedCluster(cluster, is_repeated=lambda: later.count > 0)
-        prepare(scene)
+        prepared = PreparedCluster(cluster, is_repeated=lambda: later.count > 0)
+        prepare(prepared)
         fault = cluster.fail(api, error, times=1 if reaction == "retries" else None)
         later = cluster.delay(api, seconds=0, times=None)  # counts the requests that the older fault has spared
         try:
-            call.run(scene)
+            call.run(prepared)
         except Exception as exception:  # each client has classes of its own
             raised = exception
     if not fault.count:
         return f"no request met the fault; the client reported {raised!r}"
-    if not (names(raised, error) if reaction == "reports" else raised is None):
+    if not (is_exception_for(raised, error) if reaction == "reports" else raised is None):
         return f"the client reported {raised!r}"
     return "the request was not sent again" if reaction == "retries" and not later.count else ""
 
 
-def names(raised: Exception | None, error: str) -> bool:
-    """Whether an exception has the code of this error, or its name in the spelling of a client."""
+def is_exception_for(raised: Exception | None, error: str) -> bool:
+    """Return whether a client's exception identifies the Kafka error `error`, by its code or its name."""
     if isinstance(raised, KafkaException):
-        found, expected = raised.args[0], KafkaError(error_named(error))
-        return bool(found.code() == expected.code() or (found.name() == "_FATAL" and expected.str() in found.str()))
+        actual, expected = raised.args[0], KafkaError(error_named(error))
+        return bool(actual.code() == expected.code() or (actual.name() == "_FATAL" and expected.str() in actual.str()))
     title = error.title().replace("_", "").removesuffix("Failed")
     return re.search(rf"\b{title}(Failed|Error|Exception)|'error_code': {error_named(error):d}\b", repr(raised)) is not None
 

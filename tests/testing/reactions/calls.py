@@ -1,4 +1,4 @@
-"""What an application does with a client. Each call returns if it has succeeded, and raises what the client reports."""
+"""Operations of real Kafka clients, for error injection. Each raises the error that its client reports, if any."""
 
 import asyncio
 import re
@@ -33,8 +33,10 @@ class PreparedCluster:
         return self.cluster.bootstrap_servers
 
     def settings(self, **more: object) -> dict[str, Any]:
-        """For librdkafka."""
-        return {"bootstrap.servers": self.servers, "log_level": 0} | {name.replace("_", "."): one for name, one in more.items()}
+        """Return a librdkafka configuration for the cluster. Underscores in the names of `more` become dots."""
+        return {"bootstrap.servers": self.servers, "log_level": 0} | {
+            name.replace("_", "."): value for name, value in more.items()
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,7 +151,7 @@ async def aio_consume(at: PreparedCluster) -> None:
 
 @of_aiokafka
 async def aio_skip_record(at: PreparedCluster) -> None:
-    """Succeeds if the consumer starts at the end, although its group has committed an earlier offset."""
+    """Assert that an aiokafka consumer starts at the log end, although its group has committed an earlier offset."""
     async with aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=at.servers, group_id=GROUP) as consumer:
         assert await consumer.position(aiokafka.TopicPartition(TOPIC, 0)) == 1
 
@@ -179,7 +181,7 @@ def py_consume(at: PreparedCluster) -> None:
 
 @of("kafka-python")
 def py_change_leader(at: PreparedCluster) -> None:
-    """A consumer validates its position when the leader's epoch has changed."""
+    """Consume with kafka-python across a leader change, which makes the consumer validate its position."""
     with closing(kafka.KafkaConsumer(bootstrap_servers=at.servers, auto_offset_reset="earliest")) as consumer:
         consumer.assign([kafka.TopicPartition(TOPIC, 0)])
         wait_until(lambda: consumer.poll(100), timeout_s=TIMEOUT_S, pause_s=0)
@@ -199,7 +201,7 @@ def py_admin(request: Callable[[Any], object]) -> Call:
 
 
 def tool(command: str) -> Call:
-    """One of Kafka's tools. Raises LackingError."""
+    """Return a call that runs one of Kafka's Java command-line tools. It raises LackingError if they are missing."""
 
     def call(at: PreparedCluster) -> None:
         name, *arguments = command.split()

@@ -1,4 +1,4 @@
-"""For each API: calls that send it, an error after which they send it again and succeed, and an error that they report."""
+"""The expected reactions of clients to injected errors: for each API, which errors they retry, report or ignore."""
 
 from dataclasses import dataclass
 

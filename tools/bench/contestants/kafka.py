@@ -7,7 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from quorumlog.local.certificates import make_certificates, node_pair
-from tests.chaos.network import Network
+from tests.chaos.network import NamespaceNetwork
 from tests.clients import cache
 from tests.clients.kafka_peer import KafkaCluster, Setup
 from tools.bench.contestants import Cluster, Contestant, Networked, Site, networks
@@ -45,7 +45,7 @@ class StockKafka(Nodes):
 
 
 class NetworkedKafka:
-    def __init__(self, cluster: KafkaCluster, network: Network) -> None:
+    def __init__(self, cluster: KafkaCluster, network: NamespaceNetwork) -> None:
         self._network = network
         self.bootstrap_servers = cluster.bootstrap_servers
 
@@ -67,7 +67,7 @@ def contestant(site: Site) -> Contestant:
 
     @contextmanager
     def networked() -> Iterator[Networked]:
-        with closing(Network((1, 2, 3))) as network:
+        with closing(NamespaceNetwork((1, 2, 3))) as network:
             setup = Setup(SETTINGS, (*HEAP, *JVM), lambda node: [*network.command_prefix(node), *place], network.address)
             with KafkaCluster(3, setup=setup, parent=site.directory) as cluster:
                 yield NetworkedKafka(cluster, network)

@@ -1,11 +1,11 @@
 """Whether this machine lets us give every node a network of its own."""
 
-from tests.chaos.network import Network, NetworkError
+from tests.chaos.network import NamespaceNetwork, NetworkError
 
 
 def offered() -> bool:
     try:
-        Network((1,)).close()
+        NamespaceNetwork((1,)).close()
     except (NetworkError, OSError):
         return False
     return True

@@ -4,7 +4,7 @@ import itertools
 import os
 from collections.abc import Iterator
 
-from tests.support.events import made_up, order_lines
+from tests.support.events import order_lines, synthetic_events
 
 CHUNK = 500  # records that one call hands to librdkafka, and that go to one partition in a row
 REAL_EVENTS = "QUORUMLOG_REAL_EVENTS"
@@ -19,7 +19,7 @@ def plain(size: int, count: int) -> Iterator[Messages]:
 
 def keyed(lines: str | None) -> Iterator[Messages]:
     """Order lines over and over, in memory before they are asked for."""
-    events = order_lines(lines, LINES_MAX) if lines else made_up(LINES_MAX, size=150)
+    events = order_lines(lines, LINES_MAX) if lines else synthetic_events(LINES_MAX, size=150)
     messages: Messages = [{"key": key, "value": value} for key, value in events]
     return itertools.cycle([messages[at : at + CHUNK] for at in range(0, len(messages) - CHUNK + 1, CHUNK)])
 

@@ -15,7 +15,10 @@ def partition_of(queue, topic):
 
 
 async def transact(queue, *steps):
-    """Each step has a producer id, and a value or whether its transaction commits."""
+    """Append transactional records and markers to `jobs`.
+
+    Each step is a producer id with a record value, True to commit, or False to abort.
+    """
     partition = partition_of(queue, "jobs")
     for producer_id, step in steps:
         if isinstance(step, bool):

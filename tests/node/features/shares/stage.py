@@ -1,4 +1,4 @@
-"""A node on virtual time with one topic, and members of a share group that send it raw requests."""
+"""A harness for share group tests: a node on virtual time, and group members that send it raw requests."""
 
 import asyncio
 import json
@@ -17,7 +17,9 @@ TOPIC, GROUP = 2, 32
 LETTERS = {"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"}
 
 
-class Queue:
+class QueueHarness:
+    """A test client that produces to the topic `jobs` and administers the share group `workers` through one node."""
+
     def __init__(self, stage):
         self.stage, self.node = stage, stage.node
         self.client = Client("10.0.0.1", "PLAINTEXT")
@@ -27,23 +29,25 @@ class Queue:
 
     async def create(self, name, partitions=1, **settings):
         configs = [{"name": key, "value": value} for key, value in settings.items()]
-        wanted = {"name": name, "num_partitions": partitions, "replication_factor": 1, "configs": configs}
-        answer = await self.ask(ApiKey.CREATE_TOPICS, 7, {"topics": [wanted], "timeout_ms": 1_000})
-        assert answer["topics"][0]["error_code"] == 0, answer
-        return answer["topics"][0]["topic_id"]
+        topic = {"name": name, "num_partitions": partitions, "replication_factor": 1, "configs": configs}
+        response = await self.ask(ApiKey.CREATE_TOPICS, 7, {"topics": [topic], "timeout_ms": 1_000})
+        assert response["topics"][0]["error_code"] == 0, response
+        return response["topics"][0]["topic_id"]
 
     async def configure(self, settings, kind=GROUP, name="workers"):
-        """The error message, or None. A value of None deletes its setting."""
+        """Alter settings, by default the group's, and return the error message or None. A value of None deletes."""
         changes = [{"name": key, "config_operation": int(value is None), "value": value} for key, value in settings.items()]
         body = {"resources": [{"resource_type": kind, "resource_name": name, "configs": changes}]}
         return (await self.ask(ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"][0]["error_message"]
 
     async def produce(self, records, partition=0, **how):
-        """`records`: their number, or their keys, or the records."""
+        """Append one batch to `jobs`, and return its base offset. `records` is a count, a list of keys, or records."""
         now = self.node.host.clock.wall_ms()
         items = [None] * records if isinstance(records, int) else records
-        made = [one if isinstance(one, Record) else Record(0, now, one, b"value") for one in items]
-        batch = build_batch([Record(at, one.timestamp, one.key, one.value, one.headers) for at, one in enumerate(made)], **how)
+        built = [item if isinstance(item, Record) else Record(0, now, item, b"value") for item in items]
+        batch = build_batch(
+            [Record(index, item.timestamp, item.key, item.value, item.headers) for index, item in enumerate(built)], **how
+        )
         return await self.node.forwarder.append(TopicPartition("jobs", partition), batch)
 
     def records(self, topic, partition=0):
@@ -57,21 +61,27 @@ class Queue:
         return member
 
     async def offsets(self):
-        """Start offset and lag of each partition."""
+        """Return the share group's start offset and lag for each partition."""
         await asyncio.sleep(0.1)
-        answer = await self.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 1, {"groups": [{"group_id": "workers", "topics": None}]})
-        return [(one["start_offset"], one["lag"]) for topic in answer["groups"][0]["topics"] for one in topic["partitions"]]
+        response = await self.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 1, {"groups": [{"group_id": "workers", "topics": None}]})
+        return [
+            (partition["start_offset"], partition["lag"])
+            for topic in response["groups"][0]["topics"]
+            for partition in topic["partitions"]
+        ]
 
     async def reset(self, offset):
         topics = [{"topic_name": "jobs", "partitions": [{"partition_index": 0, "start_offset": offset}]}]
         return (await self.ask(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, {"group_id": "workers", "topics": topics}))["error_code"]
 
     def fail_over(self):
-        """The leader forgets what it has in memory, as its successor would not know it."""
+        """Imitate a leader failover by discarding the node's in-memory share partitions."""
         self.node.services.shares.unload()
 
 
 class Member:
+    """A share group member that sends raw requests, and tracks the epoch of its share session."""
+
     def __init__(self, queue, name):
         self.queue, self.name, self.epoch = queue, name, 0
         self.client = Client("10.0.0.2", "PLAINTEXT")
@@ -82,30 +92,34 @@ class Member:
         return await self.queue.ask(ApiKey.SHARE_GROUP_HEARTBEAT, 1, body)
 
     async def request(self, key, acknowledgments=(), details=None, **fields):
-        """`acknowledgments`: first and last offset, and the types; for the first partition."""
+        """Send a ShareFetch or ShareAcknowledge request in this member's session, and return the response.
+
+        Each acknowledgment is (first offset, last offset, *types), and applies to the member's first partition.
+        """
         batches = [
             {"first_offset": first, "last_offset": last, "acknowledge_types": kinds, **(details or {})}
             for first, last, *kinds in acknowledgments
         ]
         partitions = [
-            {"partition_index": one, "acknowledgement_batches": [] if at else batches} for at, one in enumerate(self.partitions)
+            {"partition_index": partition, "acknowledgement_batches": [] if index else batches}
+            for index, partition in enumerate(self.partitions)
         ]
         body = {"group_id": "workers", "member_id": self.name, "share_session_epoch": self.epoch}
         body["topics"] = [{"topic_id": self.queue.topic_id, "partitions": partitions}]
         if key == ApiKey.SHARE_FETCH:
             body |= {"max_wait_ms": 100, "min_bytes": 1, "max_bytes": 1 << 24, "max_records": 500}
-        answer = await self.queue.stage.ask_as(self.client, key, 2, body | fields)
-        self.epoch += answer["error_code"] == 0
-        return answer
+        response = await self.queue.stage.ask_as(self.client, key, 2, body | fields)
+        self.epoch += response["error_code"] == 0
+        return response
 
     async def fetch(self, acknowledgments=(), **fields):
-        """The acquired ranges: first and last offset, and the delivery count."""
+        """Send a ShareFetch, and return the acquired ranges as (first offset, last offset, delivery count)."""
         self.last = await self.request(ApiKey.SHARE_FETCH, acknowledgments, **fields)
         assert self.last["error_code"] == 0, self.last
-        return [tuple(one.values()) for partition in partitions_in(self.last) for one in partition["acquired_records"]]
+        return [tuple(acquired.values()) for partition in partitions_in(self.last) for acquired in partition["acquired_records"]]
 
     async def acknowledge(self, *acknowledgments, **fields):
-        """The error code of the partition."""
+        """Send a ShareAcknowledge, and return the error code of the first partition."""
         return partitions_in(await self.request(ApiKey.SHARE_ACKNOWLEDGE, acknowledgments, **fields))[0]["error_code"]
 
     def disconnect(self):
@@ -117,27 +131,29 @@ def partitions_in(answer):
 
 
 def records_in(data):
-    found = [iterate_records(data[at:], header, decompressed_bytes_max=1 << 30) for at, header in iterate_headers(data)]
-    return [record for records in found for record in records]
+    batches = [
+        iterate_records(data[position:], header, decompressed_bytes_max=1 << 30) for position, header in iterate_headers(data)
+    ]
+    return [record for records in batches for record in records]
 
 
 @asynccontextmanager
 async def queue_with(settings=None, *, partitions=1, topic=None, **of_node):
-    stage = NodeHarness(**of_node)
-    await stage.start()
-    queue = Queue(stage)
+    harness = NodeHarness(**of_node)
+    await harness.start()
+    queue = QueueHarness(harness)
     queue.topic_id = await queue.create("jobs", partitions, **(topic or {}))
     await queue.create("dlq.jobs", **{"errors.deadletterqueue.group.enable": "true"})
     await queue.ask(ApiKey.FIND_COORDINATOR, 4, {"key_type": 0, "coordinator_keys": ["workers"]})
     await asyncio.sleep(1)
     assert await queue.configure({"share.auto.offset.reset": "earliest", **(settings or {})}) is None
     yield queue
-    await stage.node.stop()
-    assert stage.fatal == []
+    await harness.node.stop()
+    assert harness.fatal == []
 
 
 def on_a_queue(settings=None, **how):
-    """Makes a test of a coroutine function that takes a `Queue`."""
+    """Return a decorator that turns an async scenario into a test, run on a new queue with these group settings."""
 
     def decorate(scenario):
         async def main():

@@ -10,7 +10,7 @@ from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.codes import ApiKey
 from tests.fakes.virtual_time import run
-from tests.node.features.shares.stage import GROUP, LETTERS, REJECT, Queue, queue_with
+from tests.node.features.shares.stage import GROUP, LETTERS, REJECT, QueueHarness, queue_with
 
 DLQ, COPIES = LETTERS
 OWNER = "quorumlog.deadletterqueue.owner"
@@ -26,7 +26,7 @@ async def secured_group(settings=None, *, readable=("dlq.jobs",)):
         await grant(root, Operation.WRITE, "dlq.jobs")
         for topic in readable:
             await grant(root, Operation.READ, topic)
-        alice = Queue(root.stage)
+        alice = QueueHarness(root.stage)
         alice.client = Client("10.0.0.3", principal=Principal("alice"))
         yield root, alice
 

@@ -1,4 +1,4 @@
-"""A queue on several nodes: members are summoned to their records, and running jobs outlast a move or a stop."""
+"""Tests of share groups on several nodes: waking members for new records, and keeping locks across failovers."""
 
 import asyncio
 from itertools import cycle
@@ -10,8 +10,8 @@ from .replicated_queue import queues_of
 from .stage import ACCEPT
 
 
-async def in_turn(queues):
-    """One worker's sessions with the leaders of the partitions."""
+async def open_worker_sessions(queues):
+    """Open one librdkafka worker's share session with each partition's leader, and return the sessions."""
     members = [await queue.member(joins=False) for queue in queues]
     for index, member in enumerate(members):
         member.partitions, member.client.software = [index], ("librdkafka", "2")
@@ -29,7 +29,7 @@ async def work(members, results):
 @on_nodes(3)
 async def test_a_worker_that_requests_in_turn_waits_only_while_no_node_has_a_job(cluster):
     queues, results = await queues_of(cluster, [1], [2], [3]), []
-    worker = asyncio.create_task(work(await in_turn(queues), results))
+    worker = asyncio.create_task(work(await open_worker_sessions(queues), results))
     for partition, count in [(0, 1), (0, 1), (2, 1), (1, 1), (1, 50)]:
         results.clear()
         await asyncio.sleep(2.1)
@@ -41,9 +41,9 @@ async def test_a_worker_that_requests_in_turn_waits_only_while_no_node_has_a_job
 
 
 @on_nodes(2)
-async def test_a_worker_that_never_arrives_is_not_sent_around_for_ever(cluster):
+async def test_early_responses_are_limited_if_the_worker_never_fetches_the_job(cluster):
     queues, results = await queues_of(cluster, [1], [2]), []
-    worker = asyncio.create_task(work((await in_turn(queues))[:1], results))
+    worker = asyncio.create_task(work((await open_worker_sessions(queues))[:1], results))
     await queues[0].produce(1, 1)
     await asyncio.sleep(10)
     assert EARLY_RESPONSES_MAX <= len(results) <= EARLY_RESPONSES_MAX + 21

@@ -1,4 +1,4 @@
-"""confluent-kafka's ShareConsumer against a cluster in memory."""
+"""Tests of confluent-kafka's ShareConsumer against an in-memory cluster."""
 
 import time
 from collections import Counter
@@ -56,7 +56,10 @@ def test_records_are_accepted_retried_and_rejected_across_a_fail_over():
 
 
 def test_a_key_with_a_backlog_does_not_wait_for_the_idle_nodes():
-    """The client asks the nodes in turn. If each idle one waited for the default of 500 ms, a record would take a second."""
+    """Records of one key are delivered promptly although the client polls the nodes in turn.
+
+    If each idle node waited for the default of 500 ms, a record would take a second.
+    """
     with Cluster() as cluster:
         cluster.create_topic("jobs", partitions=3)
         configure(cluster, "workers", {"share.auto.offset.reset": "earliest", "share.ordering": "key"})

@@ -1,4 +1,4 @@
-"""Share groups on the logs that other features make: transactions, delayed records, duplicates, tiering, and elections."""
+"""Tests of share groups combined with transactions, delays, deduplication, tiered storage and failovers."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -16,7 +16,7 @@ from tests.partitions.delays.stage import record
 from tests.partitions.stage import stored
 
 from .log_changes import COMMITTED, COMPACTED, delete_records, partition_of, transact
-from .stage import ACCEPT, LETTERS, REJECT, RELEASE, Queue, on_a_queue, partitions_in, records_in
+from .stage import ACCEPT, LETTERS, REJECT, RELEASE, QueueHarness, on_a_queue, partitions_in, records_in
 
 LONG_LOCKS = {"share.record.lock.duration.ms": "3600000"}
 BY_KEY = {"share.ordering": "key", "share.backoff.ms": "5000", "share.backoff.max.ms": "5000"}
@@ -192,7 +192,7 @@ async def test_a_partition_with_a_lock_is_not_unloaded(queue):
 
 
 @on_a_queue(LETTERS)
-async def test_each_letter_has_its_record_if_they_need_several_batches(queue):
+async def test_dead_letters_keep_their_values_when_split_into_several_batches(queue):
     sent = [bytes([number]) * 100_000 for number in range(8)]
     for first in (0, 4):
         await queue.produce([Record(0, 1, None, value) for value in sent[first : first + 4]])
@@ -206,7 +206,7 @@ async def test_each_letter_has_its_record_if_they_need_several_batches(queue):
 
 
 @on_a_queue(LETTERS | BY_KEY)
-async def test_a_record_holds_its_key_until_its_letter_is_written_or_no_longer_wanted(queue):
+async def test_a_rejected_record_blocks_its_key_while_its_dead_letter_is_pending(queue):
     await queue.produce([b"a", b"a"])
     member = await queue.member()
     await member.fetch()
@@ -219,7 +219,7 @@ async def test_a_record_holds_its_key_until_its_letter_is_written_or_no_longer_w
 
 
 @on_a_queue(LETTERS)
-async def test_the_letter_of_a_deleted_record_names_it_and_the_next_has_its_record(queue):
+async def test_the_dead_letter_of_a_deleted_record_has_its_offset_but_no_value(queue):
     for _ in range(3):
         await queue.produce(1)
     member = await queue.member()
@@ -231,7 +231,7 @@ async def test_the_letter_of_a_deleted_record_names_it_and_the_next_has_its_reco
 
 
 @on_a_queue(LETTERS)
-async def test_a_topic_that_is_created_again_without_the_setting_takes_no_letter(queue):
+async def test_a_recreated_topic_without_the_dlq_setting_gets_no_dead_letters(queue):
     await queue.ask(ApiKey.DELETE_TOPICS, 5, {"topic_names": ["dlq.jobs"], "timeout_ms": 1_000})
     await queue.create("dlq.jobs")
     await queue.produce(1)
@@ -242,7 +242,7 @@ async def test_a_topic_that_is_created_again_without_the_setting_takes_no_letter
 
 
 @on_a_queue(partitions=4)
-async def test_letters_are_spread_over_fewer_partitions_by_their_source(queue):
+async def test_the_source_partition_determines_the_dead_letter_partition(queue):
     await queue.create("dlq.two", 2, **{"errors.deadletterqueue.group.enable": "true"})
     await queue.configure(LETTERS | {"errors.deadletterqueue.topic.name": "dlq.two"})
     await queue.produce(1, 3)
@@ -258,7 +258,10 @@ async def test_letters_are_spread_over_fewer_partitions_by_their_source(queue):
 
 @asynccontextmanager
 async def queues_on(replicas, settings=None, *, topic=None, **of_nodes):
-    """Yields the cluster, and a function that returns the queue as one node serves it. Node 1 is the coordinator."""
+    """Start a cluster with a queue, and yield the cluster and a function that returns a node's queue harness.
+
+    Node 1 is the group coordinator.
+    """
     async with cluster_of(1, **of_nodes) as cluster:
         await cluster[1].ask(ApiKey.FIND_COORDINATOR, 4, {"key_type": 0, "coordinator_keys": ["workers"]})
         await cluster.create("dlq.jobs", [1], settings={"errors.deadletterqueue.group.enable": "true"})
@@ -268,7 +271,7 @@ async def queues_on(replicas, settings=None, *, topic=None, **of_nodes):
         await cluster.configure(GROUP, "workers", {"share.auto.offset.reset": "earliest", **(settings or {})})
 
         def queue_on(node_id):
-            queue = Queue(cluster[node_id])
+            queue = QueueHarness(cluster[node_id])
             queue.topic_id = topic_id
             return queue
 
@@ -327,7 +330,7 @@ def test_a_record_is_neither_delivered_nor_lag_before_it_is_committed():
     run(main())
 
 
-def test_a_response_and_a_letter_wait_until_the_coordinator_has_the_state():
+def test_a_rejection_and_its_dead_letter_wait_until_the_coordinator_has_the_state():
     async def main():
         async with queues_on([2], LETTERS) as (cluster, queue_on):
             await cluster.create("dlq.near", [2], settings={"errors.deadletterqueue.group.enable": "true"})
@@ -409,7 +412,7 @@ def test_a_node_that_leads_again_continues_where_the_other_leader_has_stopped():
 
 
 @pytest.mark.parametrize("rejects", [False, True])
-def test_records_that_are_only_in_the_object_store_are_delivered_and_copied_into_letters(rejects):
+def test_remote_records_are_delivered_and_copied_into_dead_letters(rejects):
     async def main():
         topic = {"remote.storage.enable": "true", "local.retention.ms": "1", "retention.ms": "-1"}
         settings = {"remote_storage_url": "s3://bucket", "remote_upload_interval_ms": "1000"}

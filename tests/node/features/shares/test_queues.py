@@ -1,4 +1,4 @@
-"""What a queue needs of one node: small responses, small changes, backlogs of keys, and a count of every end."""
+"""Tests of queues on one node: response sizes, stored state, per-key backlogs, and delivery counts."""
 
 import asyncio
 import json
@@ -51,7 +51,7 @@ async def release_every_other(queue, member, count):
 
 
 async def run_jobs(queue, member, count):
-    """The stored bytes."""
+    """Produce, fetch and accept `count` records one by one, and return the bytes that the coordinator stored."""
     before = len(stored(queue))
     for _ in range(count):
         offset = await queue.produce(1)
@@ -132,7 +132,7 @@ async def test_the_backlog_of_a_key_blocks_no_other_key(queue):
 
 
 async def with_backlog(queue):
-    """The even offsets below 100 are unfinished."""
+    """Leave the even offsets below 100 unfinished as the backlog of one key, and return a connected member."""
     await queue.produce([key for at in range(50) for key in (b"large", b"%d" % at)])
     slow, member = await queue.member("slow"), await queue.member()
     await slow.fetch(max_records=1, share_acquire_mode=1)
@@ -143,7 +143,7 @@ async def with_backlog(queue):
 
 
 @on_a_queue(ORDERED)
-async def test_a_backlog_outlasts_the_order(queue):
+async def test_a_key_backlog_is_delivered_after_key_ordering_is_disabled(queue):
     member = await with_backlog(queue)
     await queue.configure({"share.ordering": "none"})
     assert await accept_all(member) == list(range(0, 100, 2))

@@ -1,4 +1,4 @@
-"""What users have reported of other queues, and cases of franz-go's tests. A docstring names the source."""
+"""Tests of share groups based on bug reports of other queues, and on tests of franz-go."""
 
 import asyncio
 
@@ -20,7 +20,7 @@ BY_KEY = {"share.ordering": "key"}
 
 @on_a_queue()
 async def test_the_lag_is_known_after_a_reset_before_any_member_reads(queue):
-    """KAFKA-20034."""
+    """A share group reports its lag after an offset reset, even before any member has fetched (KAFKA-20034)."""
     await queue.produce(10)
     assert await queue.reset(4) == 0
     assert await queue.offsets() == [(4, 6)]
@@ -28,7 +28,7 @@ async def test_the_lag_is_known_after_a_reset_before_any_member_reads(queue):
 
 @on_a_queue()
 async def test_deleted_records_are_no_lag(queue):
-    """Redpanda 30624."""
+    """Records removed by DeleteRecords do not count towards a share group's lag (Redpanda 30624)."""
     await queue.produce(10)
     member = await queue.member()
     await member.fetch()
@@ -39,7 +39,7 @@ async def test_deleted_records_are_no_lag(queue):
 
 @on_a_queue()
 async def test_a_topic_that_is_created_again_has_nothing_of_the_old_position(queue):
-    """KAFKA-19695."""
+    """A share group reads a recreated topic from the start, without the old topic's state (KAFKA-19695)."""
     await queue.produce(5)
     member = await queue.member()
     await member.fetch()
@@ -54,7 +54,7 @@ async def test_a_topic_that_is_created_again_has_nothing_of_the_old_position(que
 
 @pytest.mark.parametrize("settings", [{}, BY_KEY])
 def test_released_records_that_compaction_removes_are_finished(settings):
-    """KAFKA-17351."""
+    """Released records that compaction removes do not hold back the group's start offset (KAFKA-17351)."""
 
     @on_a_queue(settings, topic=COMPACTED, log_cleaner_backoff_ms="1000")
     async def scenario(queue):
@@ -83,7 +83,7 @@ def test_released_records_that_compaction_removes_are_finished(settings):
 
 @on_a_queue(BY_KEY)
 async def test_a_new_member_gets_free_keys_and_returned_records_while_another_is_stuck(queue):
-    """Pulsar 7553, 8115 and 21656."""
+    """With key ordering, a stuck member blocks only the keys that it holds (Pulsar 7553, 8115 and 21656)."""
     await queue.produce([b"a", b"b"])
     stuck = await queue.member("stuck")
     assert await stuck.fetch() == [(0, 1, 1)]
@@ -97,7 +97,7 @@ async def test_a_new_member_gets_free_keys_and_returned_records_while_another_is
 
 @on_a_queue(BY_KEY | {"share.record.expiry.ms": "10000", "share.backoff.ms": "20000", "share.backoff.max.ms": "20000"})
 async def test_a_key_goes_on_when_its_first_record_expires(queue):
-    """Pulsar 8292."""
+    """With key ordering, a key's later records are delivered once its earlier records expire (Pulsar 8292)."""
     await queue.produce([b"a", b"a"])
     member = await queue.member()
     await member.fetch()
@@ -109,7 +109,7 @@ async def test_a_key_goes_on_when_its_first_record_expires(queue):
 
 @pytest.mark.parametrize("fails_over", [False, True])
 def test_a_key_goes_on_when_retention_deletes_its_first_records(fails_over):
-    """Pulsar 8292."""
+    """With key ordering, a key's later records are delivered once its earlier records are deleted (Pulsar 8292)."""
 
     @on_a_queue(BY_KEY | {"share.backoff.ms": "1000"})
     async def scenario(queue):
@@ -128,7 +128,7 @@ def test_a_key_goes_on_when_retention_deletes_its_first_records(fails_over):
 
 @on_a_queue(BY_KEY | LETTERS)
 async def test_a_record_that_crashes_each_member_ends_and_frees_its_key(queue):
-    """Pulsar 5881 and 21199."""
+    """A record whose consumers disconnect five times is dead-lettered, which frees its key (Pulsar 5881 and 21199)."""
     await queue.produce([b"a", b"a"])
     for count in range(1, 6):
         member = await queue.member(f"member-{count}")
@@ -142,8 +142,8 @@ async def test_a_record_that_crashes_each_member_ends_and_frees_its_key(queue):
 
 
 @on_a_queue(LETTERS)
-async def test_a_letter_keeps_binary_empty_and_missing_keys_and_values(queue):
-    """Pulsar 16608 and 23181."""
+async def test_a_dead_letter_keeps_binary_empty_and_missing_keys_and_values(queue):
+    """A dead-letter record keeps binary, empty and null keys and values, and all headers (Pulsar 16608 and 23181)."""
     now = queue.node.host.clock.wall_ms()
     pairs = [(b"\xff\x00", None), (b"", b""), (None, b"value")]
     await queue.produce([Record(0, now, key, value, (("twice", None), ("twice", b"2"))) for key, value in pairs])
@@ -157,8 +157,8 @@ async def test_a_letter_keeps_binary_empty_and_missing_keys_and_values(queue):
 
 
 @on_a_queue(LETTERS)
-async def test_the_schema_of_the_topic_for_letters_refuses_none(queue):
-    """Pulsar 24663."""
+async def test_dead_letters_bypass_schema_validation(queue):
+    """Schema validation on the dead-letter topic does not refuse dead-letter records (Pulsar 24663)."""
     assert await queue.configure({"confluent.value.schema.validation": "true"}, TOPIC, "dlq.jobs") is None
     await queue.produce(1)
     member = await queue.member()
@@ -170,7 +170,7 @@ async def test_the_schema_of_the_topic_for_letters_refuses_none(queue):
 
 @on_a_queue(LETTERS)
 async def test_a_member_that_does_not_fetch_uses_up_no_deliveries(queue):
-    """Pulsar 3077."""
+    """A record's delivery count does not rise while no member fetches (Pulsar 3077)."""
     await queue.produce(1)
     member = await queue.member()
     await member.fetch()
@@ -181,8 +181,8 @@ async def test_a_member_that_does_not_fetch_uses_up_no_deliveries(queue):
 
 
 @on_a_queue(LETTERS)
-async def test_a_letter_gets_no_letter_in_its_own_topic(queue):
-    """A group that also reads its dead letters would write them for ever. An expired one would loop at full speed."""
+async def test_a_rejected_dead_letter_is_not_dead_lettered_again(queue):
+    """Rejecting a record of the group's own dead-letter topic writes no new dead letter, which could loop forever."""
     await queue.produce(1)
     member = await queue.member()
     for topic in ("jobs", "dlq.jobs"):
@@ -196,7 +196,7 @@ async def test_a_letter_gets_no_letter_in_its_own_topic(queue):
 
 @on_a_queue()
 async def test_a_limit_of_no_deliveries_is_refused(queue):
-    """Pulsar 14704."""
+    """A `share.delivery.count.limit` of 0 is refused (Pulsar 14704)."""
     assert "share.delivery.count.limit" in await queue.configure({"share.delivery.count.limit": "0"})
 
 
@@ -205,7 +205,10 @@ async def test_a_limit_of_no_deliveries_is_refused(queue):
 
 @on_a_queue()
 async def test_a_fetch_can_acknowledge_in_a_partition_and_forget_it(queue):
-    """franz-go: ShareFetchPiggybackAckForgetNoLeak."""
+    """One ShareFetch can acknowledge records and forget their partition, without leaking locks.
+
+    From franz-go's ShareFetchPiggybackAckForgetNoLeak.
+    """
     await queue.produce(2)
     member = await queue.member()
     await member.fetch()
@@ -219,7 +222,10 @@ async def test_a_fetch_can_acknowledge_in_a_partition_and_forget_it(queue):
 
 @on_a_queue()
 async def test_a_waiting_fetch_gets_nothing_after_its_session_has_closed(queue):
-    """franz-go: ShareGroupAsyncShutdownNoHang."""
+    """A pending ShareFetch acquires no records after its session is closed.
+
+    From franz-go's ShareGroupAsyncShutdownNoHang.
+    """
     member = await queue.member()
     await member.fetch()
     waiting = asyncio.create_task(member.fetch(max_wait_ms=5_000))
@@ -232,7 +238,10 @@ async def test_a_waiting_fetch_gets_nothing_after_its_session_has_closed(queue):
 
 @on_a_queue()
 async def test_unknown_partitions_do_not_keep_records_from_a_member(queue):
-    """franz-go: ShareAssignedNewPartitionStaleMetadata."""
+    """A ShareFetch that names unknown partitions still gets the records of the valid partition.
+
+    From franz-go's ShareAssignedNewPartitionStaleMetadata.
+    """
     member = await queue.member()
     await member.fetch()
     await queue.produce(1)

@@ -1,4 +1,4 @@
-"""Share groups as raw requests see them: sessions, membership, settings, dead-letter records, and what the log may contain."""
+"""Tests of share groups through raw requests: sessions, membership, settings, and dead-letter records."""
 
 import asyncio
 import re
@@ -25,7 +25,7 @@ ENABLE = "errors.deadletterqueue.group.enable"
 
 
 @on_a_queue(group_share_max_share_sessions="1")
-async def test_errors_of_sessions(queue):
+async def test_invalid_share_session_requests_get_specific_error_codes(queue):
     await queue.produce(3)
     a, b = await queue.member("a/+="), await queue.member("b")  # any text is a member id (KAFKA-19846)
 
@@ -126,7 +126,7 @@ async def test_a_connection_that_holds_a_record_is_not_idle(queue):
 
 @on_a_queue(partitions=3)
 async def test_no_partition_starves_and_a_small_budget_is_not_zero(queue):
-    """KAFKA-21344 and KAFKA-19823."""
+    """Fetches with `max_bytes=1` still get records, from each partition in turn (KAFKA-21344 and KAFKA-19823)."""
     for partition in (0, 0, 0, 1, 1, 1, 2, 2, 2):
         await queue.produce(1, partition)
     member, served = await queue.member(), []
@@ -149,7 +149,7 @@ async def test_a_fetch_waits_for_records_and_for_min_bytes(queue):
 
 
 @on_a_queue({"share.auto.offset.reset": "by_duration:PT10S"})
-async def test_a_group_begins_by_time(queue):
+async def test_by_duration_starts_a_group_at_the_first_recent_record(queue):
     for _ in range(3):
         await queue.produce(2)
         await asyncio.sleep(6)
@@ -180,7 +180,7 @@ async def test_a_position_beyond_the_log_continues_at_its_end(queue):
 
 
 @on_a_queue({"share.record.expiry.header": "expires"})
-async def test_expiry_by_a_header(queue):
+async def test_a_record_whose_expiry_header_has_passed_is_not_delivered(queue):
     now = queue.node.host.clock.wall_ms()
     times = [b"%d" % (now - 1), b"%d" % (now + 60_000), b"2001-01-01T00:00:00Z", b"2001-01-01T00:00:00", b"60", b"\xff", None]
     await queue.produce([Record(0, now, None, b"", (("expires", time),)) for time in times], compression=Compression.ZSTD)
@@ -222,7 +222,7 @@ async def test_a_fetch_decompresses_a_bounded_amount_at_a_time(queue):
 
 
 @on_a_queue(LETTERS, topic={"max.message.bytes": "2000"})
-async def test_a_letter_has_its_record_although_that_makes_it_too_large(queue):
+async def test_a_dead_letter_may_exceed_the_message_size_limit_of_its_topic(queue):
     assert await queue.configure({"max.message.bytes": "100", "compression.type": "gzip"}, TOPIC, "dlq.jobs") is None
     await queue.produce([Record(0, 5, b"key", b"v" * 1_500, (("own", b"1"), ("own", None)))])
     member = await queue.member()
@@ -246,8 +246,8 @@ async def test_a_letter_has_its_record_although_that_makes_it_too_large(queue):
 
 
 @on_a_queue(LETTERS)
-async def test_letters_wait_for_their_topic_and_a_new_leader_writes_them_without_members(queue):
-    """KAFKA-20672."""
+async def test_a_new_leader_writes_pending_dead_letters_without_any_member(queue):
+    """Pending dead-letter records survive a failover, and are written once their topic exists (KAFKA-20672)."""
     await queue.produce(1_200)
     member = await queue.member()
     await member.fetch()
@@ -267,7 +267,7 @@ async def test_letters_wait_for_their_topic_and_a_new_leader_writes_them_without
 
 
 @on_a_queue({"errors.deadletterqueue.topic.name": "dlq.new"}, errors_deadletterqueue_auto_create_topics_enable="true")
-async def test_a_topic_is_created_for_a_letter_that_only_names_its_record(queue):
+async def test_a_dead_letter_topic_is_auto_created_and_values_are_not_copied_by_default(queue):
     await queue.produce([b"secret"])
     member = await queue.member()
     await member.fetch()
@@ -310,7 +310,7 @@ async def test_an_unusable_topic_is_refused_when_it_is_set(queue):
         ("share.record.expiry.ms", "1", "0"),
     ],
 )
-def test_bounds_of_settings(name, allowed, refused):
+def test_share_group_settings_out_of_bounds_are_refused(name, allowed, refused):
     @on_a_queue({name: allowed})
     async def scenario(queue):
         assert (await queue.configure({name: refused})).startswith(f"{name} is ")
@@ -333,7 +333,10 @@ async def test_share_groups_need_their_level(queue):
 
 @on_a_queue(LETTERS)
 async def test_a_mirror_advances_a_position_whose_dead_letters_wait_but_not_one_that_is_being_read(queue):
-    """On the way back the dead-letter topic is read-only, so the letters would wait until the promotion."""
+    """A mirror advances an empty share group despite pending dead letters, but not a group that has members.
+
+    During a failback the dead-letter topic is read-only, so those records would wait until the promotion.
+    """
 
     async def copy(offset):
         offsets = [CopiedOffset("jobs", 0, offset, "")]

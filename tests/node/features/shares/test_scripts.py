@@ -1,4 +1,4 @@
-"""Conversations of members with a node. Each line of a script is a command, and after `=>` what it must return.
+"""Script-driven tests of share groups. Each script line has a command, and after `=>` its expected result.
 
 The first paragraph has the settings of the group. `produce` takes a number of records, or their keys. A range is FIRST-LAST, and
 `#` is followed by its delivery count. `offsets` returns start offset and lag. `letters` returns offset and delivery count.
@@ -60,7 +60,7 @@ async def perform(queue, members, words):
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
-def test_script(script):
+def test_each_script_command_returns_its_expected_result(script):
     head, _, body = script.read_text().partition("\n\n")
     settings = dict(line.split("=") for line in head.splitlines() if not line.startswith("#"))
     expected = [" ".join(line.split()) for line in body.splitlines() if line and not line.startswith("#")]

@@ -1,4 +1,4 @@
-"""What a node does for quorumlog's own share client: watches, and the reasons of failures."""
+"""Tests of the node's extensions for quorumlog's own share client: watches and failure reasons."""
 
 import asyncio
 

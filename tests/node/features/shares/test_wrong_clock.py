@@ -1,4 +1,4 @@
-"""One node with a wrong clock neither runs a job twice nor lets a dead-letter record expire."""
+"""Tests that one node's wrong clock neither redelivers a running job nor expires a dead-letter record."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""One node's partitions and tiering on virtual time, with a real controller core and a store in memory."""
+"""A harness that runs one node's tiered storage on virtual time, with a real controller and an in-memory store."""
 
 import asyncio
 import functools
@@ -76,7 +76,7 @@ def on_virtual_time(test):
 
 
 class TieringHarness:
-    """It is also the node's client of the controller."""
+    """A harness with one node's replicas and `Tiering`. It also acts as that node's controller client."""
 
     def __init__(self, objects: MemoryObjects | None = None, *, seed: int = 0, image=None, space=None, **settings) -> None:
         rng, loop = random.Random(seed), asyncio.get_running_loop()
@@ -173,12 +173,12 @@ class TieringHarness:
         return sorted(key for key in self.objects.objects if part in key)
 
     def listed(self, partition) -> list[str]:
-        """The keys of the recorded manifest, as the store has it."""
+        """Return the sorted object keys of the partition's recorded manifest and of all its pages and segments."""
         directory, recorded, objects = partition_directory(partition.topic_id, 0), partition.tier.recorded, self.objects.objects
         head = decode_head(objects[key := directory + manifest_name(Stamp(*recorded.manifest))])
-        whole = with_pages_inlined(head, [objects[directory + page.name] for page in head.pages])
-        assert whole.size == recorded.size
-        return sorted([key, *(directory + one.name for one in (*head.pages, *whole.segments))])
+        manifest = with_pages_inlined(head, [objects[directory + page.name] for page in head.pages])
+        assert manifest.size == recorded.size
+        return sorted([key, *(directory + entry.name for entry in (*head.pages, *manifest.segments))])
 
     def elect(self, partition) -> None:
         epochs = partition.partition_epoch + 1, partition.leader_epoch + 1

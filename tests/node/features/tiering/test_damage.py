@@ -1,4 +1,4 @@
-"""Objects that go missing or rot: who notices, what is repaired, and what is reported."""
+"""Tests of how tiered storage detects, repairs and reports missing or corrupt objects."""
 
 import asyncio
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Merges and pages, beside readers, retention, elections and a failing store."""
+"""Tests of merging remote objects and paging manifests during reads, retention, elections and store failures."""
 
 import asyncio
 import random
@@ -19,7 +19,7 @@ from tests.sorting import slow_except
 
 
 async def unmerged(count: int, **settings):
-    """A node with these settings, an empty disk, and a remote log of so many small objects."""
+    """Upload `count` small objects, and return a new harness with an empty disk, its partition, and the log's bytes."""
     first = TieringHarness(**MERGING | {"remote_merge_objects": 0})
     await first.trickle(old := await first.topic(), count)
     await first.settle(1)

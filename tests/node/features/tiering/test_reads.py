@@ -1,4 +1,4 @@
-"""Reads from the object store, compared with a twin topic that is not tiered."""
+"""Tests that reads from the object store match those of an identical topic that is not tiered."""
 
 import asyncio
 import random
@@ -21,7 +21,10 @@ LARGE = MERGING | {"remote_object_bytes": 80_000, "remote_cache_bytes": 80_000, 
 
 
 async def twins(stage: TieringHarness, rng: random.Random):
-    """Timestamps in no order, leader epochs, and transactions that span several objects."""
+    """Write the same random records to a tiered and a plain topic, and return both partitions.
+
+    The logs have unordered timestamps, several leader epochs, and transactions that span objects.
+    """
     both = await stage.topic(), await stage.topic("twin", {"retention.ms": "-1"})
     sequences = dict.fromkeys(range(3), 0)
     for _ in range(150):
@@ -165,7 +168,10 @@ async def test_a_reader_of_committed_records_waits_for_one_object() -> None:
 
 @on_virtual_time
 async def test_readers_that_return_only_every_few_seconds_get_their_objects() -> None:
-    """As the fetches of one connection do, which are served one after another."""
+    """Readers that poll only every few seconds make progress despite a small cache.
+
+    The fetches of one connection behave like this, because they are served one after another.
+    """
     stage = TieringHarness(remote_cache_bytes=2_000)
     partitions = [await stage.topic(f"t{number}") for number in range(4)]
     for partition in partitions:

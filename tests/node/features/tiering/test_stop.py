@@ -1,4 +1,4 @@
-"""A clean stop flushes to the bucket, and does not wait for what cannot be uploaded."""
+"""Tests that a clean stop flushes to the bucket, but does not hang if the uploads fail."""
 
 import asyncio
 

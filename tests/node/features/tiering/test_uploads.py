@@ -1,4 +1,4 @@
-"""Uploads, deletions, and the claim of the prefix."""
+"""Tests of tiered storage uploads, remote deletions, and a cluster's claim on its bucket prefix."""
 
 from dataclasses import replace
 
@@ -150,7 +150,7 @@ async def test_the_objects_of_deleted_and_switched_off_topics_are_deleted_and_no
 @pytest.mark.parametrize("removed", ["nothing", "owners/", "s/"])
 @on_virtual_time
 async def test_a_second_cluster_with_the_same_id_changes_nothing_in_the_prefix(removed: str) -> None:
-    """Without the keys that contain `s/`, only the metadata is left."""
+    """A second cluster with the same id refuses a used bucket prefix, even if only the metadata is left there."""
     first = TieringHarness()
     first.fill(await first.topic(), 30)
     await first.settle()
@@ -179,7 +179,7 @@ async def test_a_node_with_another_store_than_its_cluster_uploads_nothing() -> N
 @pytest.mark.parametrize("own_records", [0, 10, 50])
 @on_virtual_time
 async def test_an_unclean_leader_continues_at_the_end_of_the_remote_log(own_records: int) -> None:
-    """Its log is empty, shorter, or longer with records that were never committed."""
+    """An unclean leader resumes at the remote log's end, whether its local log is empty, shorter or longer."""
     first = TieringHarness()
     lost = await first.topic()
     image = first.cluster.image
