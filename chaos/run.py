@@ -1,11 +1,11 @@
 """The course of a run: start the load, inject and undo faults, and read everything again."""
 
 import shlex
-import time
 from collections.abc import Callable
 from typing import TextIO
 
 from quorumlog.admin.observer import Advance, Observer
+from quorumlog.host.waiting import attempts
 
 from .errors import ChaosError
 from .guard import Guard
@@ -165,14 +165,11 @@ class Run:
 
     def _wait(self, seconds: float, is_done: Callable[[], bool]) -> bool:
         """Follow the load until `is_done`, for at most `seconds`, and return whether it is done."""
-        deadline = time.monotonic() + seconds
-        while True:
+        for _ in attempts(seconds, pause_s=POLL_S):
             self._poll()
             if is_done():
                 return True
-            if time.monotonic() >= deadline:
-                return False
-            time.sleep(POLL_S)
+        return False
 
     def _poll(self) -> None:
         """Fetch the state of the load, save its history, and show what has changed."""

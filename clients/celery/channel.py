@@ -177,7 +177,7 @@ class Channel(Declarations, StdChannel):  # type: ignore[misc]  # kombu is untyp
             return self._take_mail(mailbox, no_ack=no_ack) if mailbox.messages else None
         name = self.broker.topic_of(queue)
         client = self._subscribe(queue, len(self._unacknowledged_tasks) + len(self._fetched) + 1)
-        for _ in attempts(GET_S, pause_s=GET_CHECK_S):
+        for _attempt in attempts(GET_S, pause_s=GET_CHECK_S):
             locked = next((fetched for fetched in list(self._fetched) if fetched.group == name), None)
             if locked is not None:
                 break

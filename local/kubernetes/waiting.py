@@ -1,11 +1,11 @@
 """Repeats a step while the cluster or Kubernetes is not ready for it."""
 
 import logging
-import time
 from collections.abc import Callable
 from typing import TypeVar
 
 from quorumlog.admin import AdminError
+from quorumlog.host.waiting import attempts
 
 from .release import ChartError
 
@@ -22,14 +22,12 @@ def retry_step(step: Callable[[], T], timeout_s: float) -> T:
 
     Logs each new error, and raises the last one at the timeout.
     """
-    deadline = time.monotonic() + timeout_s
     logged = ""
-    while True:
+    for _ in attempts(timeout_s - PAUSE_S, pause_s=PAUSE_S):  # no attempt begins after the timeout
         try:
             return step()
         except FAILURES as error:
-            if time.monotonic() + PAUSE_S > deadline:
-                raise
+            last_error = error
             if str(error) != logged:
                 logger.info("waiting: %s", logged := str(error))
-        time.sleep(PAUSE_S)
+    raise last_error

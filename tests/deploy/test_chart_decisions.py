@@ -14,6 +14,7 @@ from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.departure import Verdict
 from quorumlog.admin.diagnosis.state import NodeState
 from quorumlog.admin.errors import WrongLogin
+from quorumlog.host import waiting as host_waiting
 from quorumlog.host.files import try_lock
 from quorumlog.local.kubernetes import agent, changes, hooks, scaling, waiting
 from quorumlog.local.kubernetes.api import Forbidden, Kubernetes
@@ -35,7 +36,7 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 
 @pytest.fixture(autouse=True)
 def clock(monkeypatch):
-    return VirtualTime(monkeypatch, waiting)
+    return VirtualTime(monkeypatch, host_waiting)
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from quorumlog.admin.diagnosis.state import NodeState
 from quorumlog.admin.errors import WrongLogin
+from quorumlog.host import waiting as host_waiting
 from quorumlog.local.kubernetes import agent, changes, hooks, waiting
 from quorumlog.local.kubernetes.api import MAINTENANCE, Kubernetes
 from quorumlog.local.kubernetes.pod import Pod, initialize
@@ -36,7 +37,7 @@ class SimulatedRelease:
         self.members = [1, 2, 3]
         self.loopback = fake_admin()
         self.loopback.users.create.side_effect = lambda _user, password, **_: setattr(self, "password", password)
-        VirtualTime(monkeypatch, waiting)
+        VirtualTime(monkeypatch, host_waiting)
         monkeypatch.setattr(waiting, "PAUSE_S", 100)
         monkeypatch.setattr(agent, "Admin", lambda _address: self.loopback)
         monkeypatch.setattr(hooks, "scaling", MagicMock())

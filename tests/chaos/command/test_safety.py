@@ -82,7 +82,7 @@ def perform(monkeypatch, plan, recovered_at):
     Node 2 is down from second 1 until `recovered_at`.
     """
     sleeps, messages = [], []
-    monkeypatch.setattr(run, "time", Mock(monotonic=lambda: sum(sleeps), sleep=sleeps.append))
+    monkeypatch.setattr("quorumlog.host.waiting.time", Mock(monotonic=lambda: sum(sleeps), sleep=sleeps.append))
 
     def status():
         now = sum(sleeps)
