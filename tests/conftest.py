@@ -45,6 +45,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(sorting)
     config.pluginmanager.register(sharding)
     config.pluginmanager.register(forked_nodes)
+    if hasattr(config, "workerinput") and os.name == "posix" and not (config.rootpath / ".hypothesis" / "constants").exists():
+        config.pluginmanager.import_plugin("tests.support.collecting")  # with filled caches, taking turns would only delay
 
 
 def hide_development_cluster(config: pytest.Config) -> None:
