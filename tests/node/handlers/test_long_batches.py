@@ -10,6 +10,7 @@ from uuid import UUID
 from crc32c import crc32c
 
 from quorumlog.metadata.configs.topic import TopicConfig
+from quorumlog.metadata.image import Image
 from quorumlog.node.handlers.produce import handle_produce
 from quorumlog.node.kafka.api import Call
 from quorumlog.node.kafka.large_requests import PAUSE_S, LargeRequests
@@ -39,7 +40,7 @@ def services_with(append: Any) -> Any:
         authorizer=UNCHECKED,
         writes=writes(),
         replicas=SimpleNamespace(get=lambda *_: leading(append)),
-        image=SimpleNamespace(partition=lambda *_: None),
+        image=Image("c"),
         clock=LoopClock(),
         large_requests=LargeRequests(InlineWorker(), LoopClock().now),
     )

@@ -62,7 +62,7 @@ def test_a_disk_failure_after_verification_stops_the_node() -> None:
             authorizer=UNCHECKED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
-            image=SimpleNamespace(topics={"t": None}, topic_names={}),
+            image=Image("c", topics={"t": None}),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             writes=writes(),
         )
@@ -98,7 +98,7 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
             authorizer=UNCHECKED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition, effects=SimpleNamespace(perform=lambda *_: None), committed=waits),
-            image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
+            image=Image("c", topics={"t": None}),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             writes=writes(),
         )
@@ -131,7 +131,7 @@ def test_a_batch_with_an_outdated_verification_gets_a_retriable_error(version: i
             authorizer=UNCHECKED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
-            image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
+            image=Image("c", topics={"t": None}),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             writes=writes(),
         )

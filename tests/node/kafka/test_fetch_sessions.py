@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorumlog.metadata.image import Image
 from quorumlog.node.handlers.fetch import READS_AT_ONCE_MAX, handle_fetch
 from quorumlog.node.kafka.api import Call
 from quorumlog.node.kafka.budget import Budget
@@ -84,7 +85,7 @@ class FetchSessionHarness:
             replicas=replicas,
             session=SimpleNamespace(is_fresh=True),
             fetch_sessions=self.sessions,
-            image=SimpleNamespace(topic_names=self.names, partition=lambda _topic, _index: None),
+            image=Image("c", topic_names=self.names),
             config=SimpleNamespace(fetch_bytes_max=ROOM),
             throttling=Throttling(LoopClock()),
             clock=SimpleNamespace(now=lambda: 0.0),
