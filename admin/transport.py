@@ -59,6 +59,7 @@ class Transport:
         self._idle: defaultdict[str, list[Connection]] = defaultdict(list)
         self._lock = threading.Lock()  # of _idle and _is_closed
         self._is_closed = False
+        self._retries = True
         self._reached: set[str] = set()  # addresses that have accepted a connection
         self._address_check: AddressCheck | None = None
 
@@ -70,6 +71,10 @@ class Transport:
             for connections in self._idle.values():
                 while connections:
                     connections.pop().close()
+
+    def stop_retries(self) -> None:
+        """Make all calls fail at their next error, also those that other threads have begun."""
+        self._retries = False
 
     # --- one node
 
@@ -88,12 +93,15 @@ class Transport:
         if not self._had_contact:
             self._healthy_contact()
         try:
-            return persist(attempt, self.timeout_s, lambda error: is_retriable(error) and not isinstance(error, WrongAddress))
+            return persist(attempt, self.timeout_s, self._may_retry)
         except NodeUnavailable:
             if self._needs_quorum:  # without a quorum, a dead node stays in the metadata: that is the cause to name
                 self._contact = None
                 self._healthy_contact()
             raise
+
+    def _may_retry(self, error: BaseException) -> bool:
+        return self._retries and is_retriable(error) and not isinstance(error, WrongAddress)
 
     def change(self, attempt: Callable[[], object], done: ErrorCode, *, is_done_ok: bool = False) -> None:
         """Retry an attempt to make a change that is not idempotent, such as the creation of a topic.

@@ -60,6 +60,7 @@ class Viewer(LoggedInClient):
     def close(self) -> None:
         super().close()
         self.history.close()
+        self.admin.transport.stop_retries()  # or a sample would keep connecting until its timeout
         self.prober.close()
 
 
