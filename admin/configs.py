@@ -263,7 +263,7 @@ def state_in(values: Mapping[str, str | None], name: str) -> Any:
     try:
         return json.loads(text) if text else None
     except ValueError as error:
-        raise AdminError(f"the value of {name} is no JSON: {error}") from None
+        raise AdminError(f"the value of {name} is not JSON: {error}") from None
 
 
 def _unknown_topic_finalizer() -> Callable[[Refused | None], Refused | None]:
@@ -283,7 +283,7 @@ def _node_of(resource: Resource) -> Node | AdminError:
     if resource.kind not in (Kind.BROKER, Kind.BROKER_LOGGER) or not resource.name:
         return None
     is_id = resource.name.isdecimal() and len(resource.name) < 10
-    return int(resource.name) if is_id else InvalidInput(f"{resource.name!r} is no broker's id")
+    return int(resource.name) if is_id else InvalidInput(f"{resource.name!r} is not a broker id")
 
 
 def _changes(changes: Changes) -> Sequence[Change]:

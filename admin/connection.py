@@ -196,7 +196,7 @@ class Connection:
         self._socket.sendall(len(frame).to_bytes(4) + frame)
         size = int.from_bytes(_receive(self._socket, 4, deadline))
         if size > bytes_max:
-            raise DecodeError(f"a response of {size} bytes; allowed are {bytes_max}")
+            raise DecodeError(f"the response has {size} bytes; allowed are {bytes_max}")
         return self.conversation.decode(_receive(self._socket, size, deadline))
 
     @contextlib.contextmanager

@@ -71,7 +71,7 @@ def value_of(key: str, text: str) -> float:
     try:
         return float(text.strip().removesuffix("%").removesuffix("/s"))
     except ValueError:
-        raise InvalidInput(f"{text!r} is no number") from None
+        raise InvalidInput(f"{text!r} is not a number") from None
 
 
 def as_node_knows(entity: Entity) -> Entity:

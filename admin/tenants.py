@@ -176,7 +176,7 @@ def _changes(added: Collection[str], removed: Collection[str], limits: Values, d
         if unknown_keys := [key for key in keys if key not in allowed]:
             raise InvalidInput(unknown(kind, unknown_keys[0], allowed))
     if both := {*map(user_name, added)} & {*map(user_name, removed)}:
-        raise InvalidInput(f"the user {min(both)!r} would be added and removed")
+        raise InvalidInput(f"the user {min(both)!r} cannot be both added and removed")
     return {
         **{stored.USER + user_name(user): "true" for user in added},
         **{stored.USER + user_name(user): None for user in removed},

@@ -56,11 +56,11 @@ def ensure_possible(path: str | Path) -> None:
     """Raise ReportError unless `path` ends in .html or .png and matplotlib is installed. Call it before a long run."""
     suffix = Path(path).suffix.lower()
     if suffix not in (".html", ".png"):
-        raise ReportError(f"a report is an .html or a .png file, not {suffix or 'one without a suffix'}: {path}")
+        raise ReportError(f"a report must be an .html or a .png file, not {suffix or 'one without a suffix'}: {path}")
     try:
         import matplotlib  # noqa: F401
     except ImportError as error:
-        raise ReportError(f"a report is drawn by matplotlib: pip install matplotlib ({error})") from error
+        raise ReportError(f"a report needs matplotlib: pip install matplotlib ({error})") from error
 
 
 def write_report(

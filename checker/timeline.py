@@ -25,7 +25,9 @@ class Band:
 
     def __post_init__(self) -> None:
         if not (math.isfinite(self.begin) and math.isfinite(self.end) and self.begin <= self.end):
-            raise ValueError(f"the band {self.name!r} lasts from {self.begin} to {self.end}")
+            raise ValueError(
+                f"the band {self.name!r} lasts from {self.begin} to {self.end}; both times must be finite and in order"
+            )
 
 
 @dataclass(frozen=True, slots=True)

@@ -190,7 +190,7 @@ def _check_usage(options: Options) -> None:
     if not targets and (options.faults or options.nodes_down > 1):
         raise click.UsageError("faults need a target: --local, --compose, --helm, or --stop and --start")
     if not options.duration * (options.rate + TRANSACTIONAL_RECORDS_PER_S) <= RECORDS_MAX:
-        raise click.UsageError(f"one run can check {RECORDS_MAX:,} records: lower --duration or --rate")
+        raise click.UsageError(f"one run can check at most {RECORDS_MAX:,} records: lower --duration or --rate")
     for key, value in options.settings:
         if FIXED_SETTINGS.get(key, value) != value:
             raise click.UsageError(f"--set {key} could remove records, which would count as lost: leave it out")

@@ -103,7 +103,7 @@ def _selected_resource(kind: str, name: str | None, *, is_for_all: bool) -> Reso
     if not name:
         raise click.UsageError(f"give the NAME of the {kind}{', or --all-brokers' if kind == 'broker' else ''}")
     if kind == "broker" and not (name.isdecimal() and len(name) < 10):
-        raise click.UsageError(f"{name!r} is no broker's id")
+        raise click.UsageError(f"{name!r} is not a broker id")
     return Resource.broker(int(name)) if kind == "broker" else Resource(KINDS[kind], name)
 
 

@@ -83,7 +83,7 @@ def consume(
     With --group, --from applies only if the group has no committed offset, and takes `beginning` or `end`.
     """
     if group is not None and (partitions or end or start not in RESETS):
-        raise click.UsageError("a group has no --partition or --until, and --from beginning or end only")
+        raise click.UsageError("--group excludes --partition and --until, and allows only --from beginning or --from end")
     admin = admin_of(bootstrap_servers)
     admin.transport.require_advertised()
     end = end or (LATEST if until_end else None)
@@ -118,7 +118,7 @@ def consume(
         if end is not None and not is_complete and count != count_max:
             raise click.ClickException(f"the end was not reached: no record arrived for {timeout_s:g} s")
         if count_max is not None and count < count_max and end is None:
-            raise click.ClickException(f"{count} of {counted(count_max, 'record')} within {timeout_s:g} s")
+            raise click.ClickException(f"received only {count} of {counted(count_max, 'record')} within {timeout_s:g} s")
 
 
 def _after_gap(admin: Admin, gap: Gap) -> int:

@@ -202,7 +202,7 @@ def run(
     from quorumlog.connect.lake.state import Maintenance
 
     if commit_size > COMMIT_BYTES_MAX:
-        raise click.UsageError("--commit-size is at most 1GiB")
+        raise click.UsageError("--commit-size must be at most 1GiB")
     maintenance = Maintenance(merge, expire, keep_snapshots)
     options = Options(
         commit_size, commit_interval / 1000, declared(columns), until_current, skip_deleted, stop_at_mismatch, maintenance

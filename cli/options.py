@@ -252,7 +252,7 @@ def parse_node_ids(text: str) -> list[int]:
     except ValueError as error:
         raise click.BadParameter(f"{text!r} is not a list of node ids like 1,2,3") from error
     if min(ids) < 0 or len(set(ids)) != len(ids):
-        raise click.BadParameter(f"{text!r}: node ids are not negative and differ from each other")
+        raise click.BadParameter(f"{text!r}: node ids must not be negative or repeated")
     return ids
 
 

@@ -186,7 +186,7 @@ def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, admin:
 def _changes(pairs: Pairs, deleted: tuple[str, ...]) -> dict[str, str | None]:
     """Merge the keys to set and to delete into one mapping, where None deletes. Raises UsageError if a key is in both."""
     if both := dict(pairs).keys() & set(deleted):
-        raise click.UsageError(f"{min(both)} would be set and deleted")
+        raise click.UsageError(f"{min(both)} cannot be both set and deleted")
     return {**dict(pairs), **dict.fromkeys(deleted)}
 
 

@@ -58,7 +58,9 @@ class _TcpLine:
         try:
             size = int.from_bytes(await self._reader.readexactly(4))
             if size > bytes_max:
-                raise OSError(f"a response of {size} bytes; allowed are {bytes_max}. Does it expect another security.protocol?")
+                raise OSError(
+                    f"the response has {size} bytes; allowed are {bytes_max}. Does it expect another security.protocol?"
+                )
             return await self._reader.readexactly(size)
         except asyncio.IncompleteReadError:
             raise ConnectionResetError("it has closed the connection") from None

@@ -128,7 +128,7 @@ class RealDisk:
     def delete(self, path: str) -> None:
         target = self._resolve(path)
         if target == self.root:
-            raise ValueError("the data directory itself is not for deleting")
+            raise ValueError("the data directory itself must not be deleted")
         with _storage_errors("delete", path), self._reclaimer.holding(target):
             if os.path.isdir(target) and not os.path.islink(target):
                 shutil.rmtree(target)

@@ -171,7 +171,7 @@ class GrpcPeers:
         await connect_to_any(link, await self._resolver.resolve(host), port, tls, name)
         hello = self._hello_in(await stream.headers(), path)
         if hello.source != node_id:
-            raise PeerRefused(f"node {hello.source} answered")
+            raise PeerRefused(f"node {hello.source} answered instead of node {node_id}")
         if self._stopped:  # `stop` ran during the handshake, and did not know of this stream
             raise PeerGone("this node has stopped its peer connections")
         self._streams.add(stream)

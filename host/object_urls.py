@@ -94,7 +94,7 @@ def parse_object_url(text: str) -> ObjectUrl:
     try:
         prefix = check_folder(parts.path.strip("/")).removesuffix("/")
     except ObjectStoreError:
-        raise ObjectStoreError("a prefix consists of letters, digits and _.=+-, with / between its names") from None
+        raise ObjectStoreError("the prefix must consist of letters, digits and _.=+-, with / between its names") from None
     return ObjectUrl(parts.scheme, parts.netloc, prefix, options)
 
 

@@ -128,7 +128,9 @@ def make_certificates(
     Raises CertificateError.
     """
     if not 1 <= len(cluster_id) <= ORGANISATION_MAX:
-        raise CertificateError(f"a certificate names clusters by 1 to {ORGANISATION_MAX} characters, not {len(cluster_id)}")
+        raise CertificateError(
+            f"the cluster id in a certificate must have 1 to {ORGANISATION_MAX} characters, not {len(cluster_id)}"
+        )
     directory.mkdir(parents=True, exist_ok=True)
     authority = _load_pair(directory, "ca") or _make_authority(directory, cluster_id)
     if organisation(authority.certificate) != cluster_id:

@@ -40,7 +40,7 @@ def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: flo
     Raises DUPLICATE_BROKER_REGISTRATION, and UNSUPPORTED_VERSION if the node does not support the cluster's level.
     """
     if request.node_id < 0:
-        raise ClusterError(ErrorCode.invalid_request, f"node id {request.node_id}; the least is 0")
+        raise ClusterError(ErrorCode.invalid_request, f"the node id must be at least 0, not {request.node_id}")
     old = draft.image.brokers.get(request.node_id)
     has_its_disk = old is not None and old.storage_id == request.storage_id
     if not has_its_disk and sessions.is_alive(request.node_id, now):
@@ -217,9 +217,9 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     if wanted not in SUPPORTED:
         return f"the active controller supports {SUPPORTED}, not {wanted}"
     if wanted < current and is_upgrade:
-        return f"to go back to {wanted} is a downgrade, which the request must name"
+        return f"going back to level {wanted} is a downgrade, but the request asks for an upgrade"
     if wanted > current and not is_upgrade:
-        return f"{wanted} is no downgrade"
+        return f"the request asks for a downgrade, but level {wanted} is not lower"
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
         return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"

@@ -25,7 +25,7 @@ def decode_batch(data: bytes) -> tuple[tuple[Record, ...], int]:
         batch = parse(metadata_pb2.Batch, data)
         return records_of(batch.records), batch.time_ms
     except ValueError as error:
-        raise CorruptRecord(f"metadata command of {len(data)} bytes: {error}") from error
+        raise CorruptRecord(f"cannot decode a metadata command of {len(data)} bytes: {error}") from error
 
 
 def record_messages(records: Iterable[Record]) -> list[dict[str, Any]]:
@@ -60,4 +60,4 @@ def _decoded(form: ChoiceForm, data: bytes) -> Any:
     try:
         return form.decode(data)
     except ValueError as error:
-        raise CorruptRecord(f"message of {len(data)} bytes: {error}") from error
+        raise CorruptRecord(f"cannot decode a message of {len(data)} bytes: {error}") from error

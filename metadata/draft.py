@@ -100,7 +100,8 @@ class Draft:
             raise ClusterError(ErrorCode.broker_id_not_registered, f"broker {node_id} is not registered")
         if broker.broker_epoch != broker_epoch:
             raise ClusterError(
-                ErrorCode.stale_broker_epoch, f"broker {node_id} came with epoch {broker_epoch}, held is {broker.broker_epoch}"
+                ErrorCode.stale_broker_epoch,
+                f"broker {node_id} sent epoch {broker_epoch}, but is registered with epoch {broker.broker_epoch}",
             )
         return broker
 

@@ -350,7 +350,7 @@ def _elect_preferred(draft: Draft, topic: str, state: PartitionState) -> None:
     where = f"{topic}-{state.partition}"
     preferred = state.replicas[0]
     if state.leader == preferred:
-        raise ClusterError(ErrorCode.election_not_needed, f"{where} is led by its preferred replica {preferred}")
+        raise ClusterError(ErrorCode.election_not_needed, f"{where} is already led by its preferred replica {preferred}")
     if not _preferred_can_lead(draft, state):
         raise ClusterError(
             ErrorCode.preferred_leader_not_available,
@@ -362,7 +362,7 @@ def _elect_preferred(draft: Draft, topic: str, state: PartitionState) -> None:
 def _elect_unclean(draft: Draft, topic: str, state: PartitionState) -> None:
     where = f"{topic}-{state.partition}"
     if state.leader != NO_LEADER:
-        raise ClusterError(ErrorCode.election_not_needed, f"{where} is led by {state.leader}")
+        raise ClusterError(ErrorCode.election_not_needed, f"{where} is already led by {state.leader}")
     change_partition(draft, topic, state, state, unclean=True)
     elected_state = draft.image.partition(topic, state.partition)
     if elected_state == state:

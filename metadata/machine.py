@@ -87,7 +87,9 @@ class MetadataMachine:
         """Replace the image with a snapshot of the state after entry `index`. Raises CorruptRecord."""
         image = load_image(data, self._supported)
         if image.cluster_id != self.image.cluster_id:
-            raise CorruptRecord(f"snapshot of cluster {image.cluster_id!r}, this is cluster {self.image.cluster_id!r}")
+            raise CorruptRecord(
+                f"the snapshot belongs to cluster {image.cluster_id!r}, but this is cluster {self.image.cluster_id!r}"
+            )
         self.image = replace(image, index=index)
         self._on_image(self.image, None)
 
@@ -138,7 +140,7 @@ def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
             raise UnsupportedLevel(snapshot.format, supported)
         records = records_of(snapshot.records)
     except ValueError as error:
-        raise CorruptRecord(f"metadata snapshot of {len(data)} bytes: {error}") from error
+        raise CorruptRecord(f"cannot decode a metadata snapshot of {len(data)} bytes: {error}") from error
     receipts = Receipts(complete_from=snapshot.receipts_complete_from)
     image = replay_all(Image(cluster_id=snapshot.cluster_id, level=snapshot.format, receipts=receipts), records, snapshot.index)
     return replace(

@@ -51,7 +51,7 @@ def _held(draft: Draft, topic_id: UUID, partition: int, leader_epoch: LeaderEpoc
     if (state := image.partition(topic, partition)) is None:
         raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no partition {partition} of topic {topic_id}")
     if leader_epoch != state.leader_epoch:
-        reason = f"{topic}-{partition}: sent in leader epoch {leader_epoch}, held is {state.leader_epoch}"
+        reason = f"{topic}-{partition}: sent in leader epoch {leader_epoch}, but the current one is {state.leader_epoch}"
         raise ClusterError(ErrorCode.not_leader_or_follower, reason)
     if not _is_tiered(image, topic):
         raise ClusterError(ErrorCode.policy_violation, f"topic {topic} does not have {REMOTE_ENABLE}=true")

@@ -312,11 +312,11 @@ def _changed(old: PartitionState | None, record: PartitionChange) -> PartitionSt
         unclean_epoch=leader_epoch if record.is_unclean else old.unclean_epoch,
     )
     if new.partition_epoch <= old.partition_epoch:
-        raise CorruptRecord(f"partition epoch {old.partition_epoch} is held: {record}")
+        raise CorruptRecord(f"the record does not raise the partition epoch above {old.partition_epoch}: {record}")
     if new.leader_epoch < old.leader_epoch:
-        raise CorruptRecord(f"leader epoch {old.leader_epoch} is held: {record}")
+        raise CorruptRecord(f"the record lowers the leader epoch from {old.leader_epoch}: {record}")
     if new.leader != old.leader and new.leader_epoch == old.leader_epoch:
-        raise CorruptRecord(f"a new leader in epoch {old.leader_epoch}: {record}")
+        raise CorruptRecord(f"the record changes the leader without raising the leader epoch {old.leader_epoch}: {record}")
     return new
 
 

@@ -86,11 +86,11 @@ def _check_new(draft: Draft, tenant: TenantConfig, other_count: int) -> None:
         remedy = "set authorization=acl, and name the administrators in super_users"
         raise _invalid(tenant, f"the nodes check no permissions, so nothing would separate tenants: {remedy}")
     if not NAME.fullmatch(tenant.name):
-        raise _invalid(tenant, "a name has 1 to 100 of a-z A-Z 0-9 . _ -, and begins with a letter or digit")
+        raise _invalid(tenant, "the name must have 1 to 100 of a-z A-Z 0-9 . _ -, and begin with a letter or digit")
     if not tenant.prefix:
         raise _invalid(tenant, f"there is no such tenant, and a new one needs a {PREFIX}")
     if other_count >= TENANTS_MAX:
-        raise _invalid(tenant, f"a cluster can have {TENANTS_MAX} tenants")
+        raise _invalid(tenant, f"a cluster can have at most {TENANTS_MAX} tenants")
 
 
 def _check_prefix(draft: Draft, tenant: TenantConfig, others: Iterable[TenantConfig]) -> None:
@@ -125,7 +125,7 @@ def _check_users(tenant: TenantConfig, others: Iterable[TenantConfig]) -> None:
 def _check_defaults(tenant: TenantConfig, level: int) -> None:
     for lower, upper in ((DEFAULT_PARTITIONS, PARTITIONS_MAX), *combinations((REPLICAS_MIN, DEFAULT_REPLICAS, REPLICAS_MAX), 2)):
         if upper in tenant.numbers and tenant.numbers.get(lower, 0) > tenant.numbers[upper]:
-            raise _invalid(tenant, f"{lower} is {tenant.numbers[lower]}; {upper} is {tenant.numbers[upper]}")
+            raise _invalid(tenant, f"{lower} is {tenant.numbers[lower]}, but {upper} is {tenant.numbers[upper]}")
     if (problem := _problem(tenant, tenant.topic_defaults, level)) is not None:
         raise _invalid(tenant, TOPIC_DEFAULT + problem)
     with_defaults = Image(

@@ -58,7 +58,7 @@ def check_name(name: str) -> None:
     if name in ("", ".", "..") or len(name) > NAME_LENGTH_MAX or not NAME.fullmatch(name):
         raise ClusterError(
             ErrorCode.invalid_topic_exception,
-            f"topic name {name[:NAME_LENGTH_MAX]!r} of length {len(name)}; allowed are 1 to {NAME_LENGTH_MAX} "
+            f"invalid topic name {name[:NAME_LENGTH_MAX]!r} (length {len(name)}); allowed are 1 to {NAME_LENGTH_MAX} "
             "of a-z A-Z 0-9 . _ -, but not '.' and not '..'",
         )
 
@@ -106,12 +106,12 @@ class Partitions:
         if self._requested + count > config.partitions_per_request_max:
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"{self._requested + count} partitions in one request; at most {config.partitions_per_request_max} are taken",
+                f"{self._requested + count} partitions in one request; at most {config.partitions_per_request_max} are allowed",
             )
         if self._in_cluster + count > config.partitions_max:
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"{counted(count, 'more partition')} than {self._in_cluster}; the cluster holds {config.partitions_max}",
+                f"the cluster has {self._in_cluster} partitions; {count} more would exceed its limit of {config.partitions_max}",
             )
         self._requested += count
 
@@ -125,7 +125,7 @@ class Partitions:
             remedy = f"Choose a factor of {'1' if available == 1 else f'1 to {available}'}, or add nodes"
             raise ClusterError(
                 ErrorCode.invalid_replication_factor,
-                f"replication factor {replication_factor}; {counted(available, 'broker')} can take replicas. "
+                f"replication factor {replication_factor} is too high: {counted(available, 'broker')} can take replicas. "
                 + (remedy if available else "Start a node, or wait until one is in service"),
             )
         if replication_factor > self._placer.host_count and (voter := _voter_of_absent_host(self._draft)):
@@ -214,7 +214,7 @@ def _create(
         raise ClusterError(ErrorCode.invalid_request, f"topic {new.name[:NAME_LENGTH_MAX]!r} is named {times_named} times")
     check_name(new.name)
     if new.name == METADATA_TOPIC:
-        raise ClusterError(ErrorCode.invalid_request, f"{METADATA_TOPIC} is the quorum's log, and no topic")
+        raise ClusterError(ErrorCode.invalid_request, f"{METADATA_TOPIC} is reserved for the quorum's metadata log")
     names.check_free(new.name)
     configs = _checked_configs(new.configs)
     if holds_state(new.name):
@@ -250,11 +250,12 @@ def _assignments(draft: Draft, new: NewTopic, partitions: Partitions) -> list[Re
     if new.replication_factor == 0 or new.replication_factor < USE_DEFAULT:
         raise ClusterError(
             ErrorCode.invalid_replication_factor,
-            f"replication factor {new.replication_factor}; the least is 1, or -1 for the default",
+            f"the replication factor is {new.replication_factor}; it must be at least 1, or -1 for the default",
         )
     if new.num_partitions == 0 or new.num_partitions < USE_DEFAULT:
         raise ClusterError(
-            ErrorCode.invalid_partitions, f"{new.num_partitions} partitions; the least is 1, or -1 for the default"
+            ErrorCode.invalid_partitions,
+            f"the number of partitions is {new.num_partitions}; it must be at least 1, or -1 for the default",
         )
     count = _or_default(draft, new.name, new.num_partitions, "num.partitions")
     return partitions.assign_replicas(
@@ -335,7 +336,7 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
     if new.count <= current_count:
         raise ClusterError(
             ErrorCode.invalid_partitions,
-            f"topic {new.name!r} has {counted(current_count, 'partition')}; {new.count} would not be more",
+            f"topic {new.name!r} has {counted(current_count, 'partition')}; the new count must be higher, but is {new.count}",
         )
     if (mirrored := draft.image.mirrored.get(new.name)) is not None:
         raise ClusterError(ErrorCode.policy_violation, f"topic {new.name} gets its partitions from mirror {mirrored.mirror}")

@@ -298,7 +298,8 @@ class Appender:
         offset = high_watermark if before_offset == HIGH_WATERMARK else before_offset
         if offset < 0 or offset > high_watermark:
             raise ClusterError(
-                ErrorCode.offset_out_of_range, f"{status.tp}: records before {offset}, the high watermark is {high_watermark}"
+                ErrorCode.offset_out_of_range,
+                f"{status.tp}: cannot delete the records before {offset}; the high watermark is {high_watermark}",
             )
         if offset > self._log.derived.entries.kept_from(high_watermark):
             raise ClusterError(ErrorCode.request_timed_out, f"{status.tp}: delayed records before {offset} are not moved yet")

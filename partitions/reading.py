@@ -79,7 +79,7 @@ class PartitionReader:
                 status.check_knows_log_end()
             raise ClusterError(
                 ErrorCode.offset_out_of_range,
-                f"{status.tp}: offset {offset}, the log has {start_offset} to {log.end_offset}",
+                f"{status.tp}: offset {offset} is out of range; the log has {start_offset} to {log.end_offset}",
             )
         limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)
         if max_bytes <= 0 or offset >= limit:
@@ -213,7 +213,8 @@ class PartitionReader:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{status.tp}: only the leader reads from the object store")
         if offset > self._log.end_offset:  # the leader may have it: no reason for the consumer to reset its offset
             raise ClusterError(
-                ErrorCode.offset_not_available, f"{status.tp}: offset {offset}, this follower has {self._log.end_offset}"
+                ErrorCode.offset_not_available,
+                f"{status.tp}: offset {offset} is not available yet; this follower's log ends at {self._log.end_offset}",
             )
 
     def _result_of(self, batches: Batches, aborted: tuple[AbortedTransaction, ...]) -> ReadResult:

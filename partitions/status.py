@@ -151,7 +151,9 @@ class ReplicaStatus:
     def check_follows(self, leader_epoch: LeaderEpoch) -> None:
         """Raise ClusterError unless this node is a follower in `leader_epoch`, and its log is undamaged."""
         if self.role is not FOLLOWER:
-            raise ClusterError(ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} is {self.role.value}")
+            raise ClusterError(
+                ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} is {self.role.value}, not a follower"
+            )
         if leader_epoch != self._replica.leader_epoch or self.damage is not None:
             self.check_epoch(leader_epoch)
             self.check_undamaged()
@@ -161,7 +163,7 @@ class ReplicaStatus:
         current = self._replica.leader_epoch
         if leader_epoch != current:
             code = ErrorCode.fenced_leader_epoch if leader_epoch < current else ErrorCode.unknown_leader_epoch
-            raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {current} here")
+            raise ClusterError(code, f"{self.tp}: the request has leader epoch {leader_epoch}, but this node has {current}")
 
     def check_undamaged(self) -> None:
         """Raise KAFKA_STORAGE_ERROR if the log is damaged, or has an invalid end that a crash may have left."""

@@ -172,7 +172,10 @@ def decode(frame: bytes, sender: NodeId, config: QuorumConfig) -> Envelope:
     except DecodeError as error:
         raise BadFrame("raft frame: not a protobuf Envelope") from error
     # The source in the frame must be the node at the other end of the connection. Our log may not name it as a voter yet.
-    _require(parsed.source == sender != config.node_id, f"from {sender}, claims {parsed.source}, this is node {config.node_id}")
+    _require(
+        parsed.source == sender != config.node_id,
+        f"wrong source: it is from node {sender} and claims node {parsed.source}; this is node {config.node_id}",
+    )
     _require(parsed.destination == config.node_id, f"meant for node {parsed.destination}, this is node {config.node_id}")
     _number("term", parsed.term)
     _number("round", parsed.round)
@@ -279,7 +282,10 @@ def _snapshot_chunk(frame: pb.SnapshotChunk, term: Term, config: QuorumConfig) -
     snapshot_term = _number("snapshot term", frame.snapshot_term, highest=term)
     total = _number("snapshot size", frame.total_bytes, lowest=1, highest=config.snapshot_bytes_max)
     offset = _number("snapshot offset", frame.offset, highest=total - 1)
-    _require(0 < len(frame.data) <= total - offset, f"chunk of {len(frame.data)} bytes at {offset} of {total}")
+    _require(
+        0 < len(frame.data) <= total - offset,
+        f"a chunk of {len(frame.data)} bytes at {offset} does not fit a snapshot of {total} bytes",
+    )
     return SnapshotChunk(index, snapshot_term, offset, total, frame.data)
 
 

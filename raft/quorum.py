@@ -112,7 +112,7 @@ class Quorum:
 
     def _require_peer(self, peer: NodeId) -> int:
         if peer == self.config.node_id:
-            raise ValueError(f"node {peer} is this node")
+            raise ValueError(f"node {peer} is this node, so it cannot be a peer")
         return peer
 
     def propose(self, command: bytes, done: ProposeDone, *, term: Term | None = None) -> None:

@@ -94,16 +94,16 @@ def parse_admitted(data: bytes) -> VoterConfiguration:
     try:
         parsed = pb.Admitted.FromString(data)
     except DecodeError as error:
-        raise ValueError(f"{len(data)} bytes that do not name the admitted voters") from error
+        raise ValueError(f"cannot decode {len(data)} bytes as the admitted voters") from error
     voters = [(voter.node_id, voter.storage) for voter in parsed.voters]
     voter_ids = tuple(parsed.voter_ids)
     if len(dict(voters)) != len(voters) or not all(0 < len(storage) <= STORAGE_ID_CHARACTERS_MAX for _, storage in voters):
-        raise ValueError(f"these are no admitted voters: {voters[:10]}")
+        raise ValueError(f"the admitted voters have a repeated node id or an invalid storage id: {voters[:10]}")
     if voter_ids and (voter_ids != tuple(sorted(set(voter_ids))) or not set(dict(voters)) <= set(voter_ids)):
         raise ValueError(f"the voters {voters[:10]} do not belong to the voter set {voter_ids[:10]}")
     addresses = tuple((entry.node_id, entry.address) for entry in parsed.addresses)
     if not {node for node, _ in addresses} <= set(voter_ids) or any(
         len(address) > ADDRESS_CHARACTERS_MAX for _, address in addresses
     ):
-        raise ValueError(f"these are no addresses of the voters {voter_ids[:10]}: {addresses[:10]}")
+        raise ValueError(f"the addresses of the voters {voter_ids[:10]} are invalid: {addresses[:10]}")
     return VoterConfiguration(tuple(sorted(voters)), voter_ids, tuple(sorted(addresses)))

@@ -45,7 +45,7 @@ class RegistryCall:
         try:
             return int(text) if text else default
         except ValueError:
-            raise RegistryError(RegistryErrorCode.NOT_FOUND, f"{name}={text} is no number") from None
+            raise RegistryError(RegistryErrorCode.NOT_FOUND, f"{name}={text} is not a number") from None
 
     def object(self) -> dict[str, Any]:
         """Parse the body as a JSON object. Raises RegistryError if it is not one."""

@@ -119,7 +119,7 @@ def _check_rule(rule: Mapping[str, Any], kind: str) -> None:
     """Raise RegistryError unless the rule has a valid name, type, kind, mode and actions. `kind` names the rule's list."""
     name, mode = rule.get("name"), rule.get("mode")
     if not isinstance(name, str) or RULE_NAME.fullmatch(name) is None:
-        raise _invalid(f"{name!r:.99} is no name of a rule: letters, digits, _ and -, and a letter or _ first")
+        raise _invalid(f"{name!r:.99} is not a valid rule name: use letters, digits, _ and -, and a letter or _ first")
     if rule.get("type") is None:
         raise _invalid(f"the rule {name} has no type")
     if rule.get("kind") not in (None, *KINDS):  # clients in Java could not read the schema

@@ -84,7 +84,9 @@ def new_token(
     Raise INVALID_PRINCIPAL_TYPE if the owner or a renewer is not a user, and POLICY_VIOLATION for too many renewers.
     """
     if len(renewers) > RENEWERS_MAX:
-        raise ClusterError(ErrorCode.policy_violation, f"{len(renewers)} renewers; at most {RENEWERS_MAX} are allowed")
+        raise ClusterError(
+            ErrorCode.policy_violation, f"the token has {len(renewers)} renewers; at most {RENEWERS_MAX} are allowed"
+        )
     for principal in (owner, *renewers):
         kind, _, name = principal.partition(":")
         if kind != USER or not name:

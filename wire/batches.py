@@ -171,13 +171,15 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     except struct.error:
         if is_old_format(buffer, position):
             raise OldFormat(f"message format v{buffer[position + 16]}; only v2 record batches are taken") from None
-        raise BatchError(f"{len(buffer) - position} bytes, and a batch header has {HEADER_SIZE}") from None
+        raise BatchError(
+            f"the batch is truncated: it has {len(buffer) - position} bytes, and a batch header has {HEADER_SIZE}"
+        ) from None
     if header.magic != MAGIC:
         if header.magic in (0, 1):
             raise OldFormat(f"message format v{header.magic}; only v2 record batches are taken")
-        raise BatchError(f"magic byte {header.magic}, expected {MAGIC}")
+        raise BatchError(f"invalid magic byte {header.magic}, expected {MAGIC}")
     if header.batch_length < HEADER_SIZE - LENGTH_OVERHEAD:
-        raise BatchError(f"batch length {header.batch_length}, the least is {HEADER_SIZE - LENGTH_OVERHEAD}")
+        raise BatchError(f"invalid batch length {header.batch_length}, the least is {HEADER_SIZE - LENGTH_OVERHEAD}")
     if header.last_offset_delta < 0:
         raise InvalidBatch(f"last offset delta {header.last_offset_delta} is negative")
     return header
@@ -191,7 +193,7 @@ def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
         header = read_header(buffer, position)
         size = header.size
         if position + size > end:
-            raise BatchError(f"batch of {size} bytes at {position}, but only {end - position} are there")
+            raise BatchError(f"truncated batch of {size} bytes at {position}, but only {end - position} are there")
         yield position, header
         position += size
 
@@ -200,7 +202,7 @@ def check_crc(batch: Buffer, header: BatchHeader) -> None:
     """Verify the CRC of one complete batch. Raises CorruptBatch if it does not match."""
     computed = crc32c(memoryview(batch)[CRC_START:])
     if computed != header.crc:
-        raise CorruptBatch(f"CRC-32C {computed:#010x}, the header says {header.crc:#010x}")
+        raise CorruptBatch(f"wrong checksum: CRC-32C {computed:#010x}, the header says {header.crc:#010x}")
 
 
 def stamped_prefix(header: BatchHeader, *, base_offset: Offset, leader_epoch: LeaderEpoch) -> bytes:

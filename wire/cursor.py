@@ -148,14 +148,14 @@ class Cursor:
         """Read the length of a byte string or an array: an int32, or if `flexible` a varint minus one. -1 means null."""
         value = self.unsigned_varint(name) - 1 if flexible else self.int32(name)
         if value < -1:
-            raise DecodeError(f"{name} at {self.position} has length {value}")
+            raise DecodeError(f"{name} at {self.position} has the invalid length {value}")
         return value
 
     def text_length(self, *, flexible: bool, name: str) -> int:
         """Read the length of a string: an int16, or if `flexible` a varint minus one. -1 means null."""
         value = self.unsigned_varint(name) - 1 if flexible else self.int16(name)
         if value < -1:
-            raise DecodeError(f"{name} at {self.position} has length {value}")
+            raise DecodeError(f"{name} at {self.position} has the invalid length {value}")
         return value
 
     def nullable_text(self, *, flexible: bool, name: str) -> str | None:
@@ -254,7 +254,7 @@ class FirstItems(Cursor):
     def items(self, count: int, read: Callable[["Cursor"], Any]) -> tuple[Any, ...]:
         self.items_read -= count
         if self.items_read < 0:
-            raise TooManyItems(f"{count} items more are too many to be read over")
+            raise TooManyItems(f"the message has too many items: {count} more would exceed the limit")
         kept_items = []
         for _ in range(count):
             is_kept = self.items_left > 0

@@ -82,7 +82,7 @@ def text(value: str, *, flexible: bool) -> bytes:
     """Encode a string as its length and its UTF-8 bytes. Raises EncodeError if it is too long."""
     encoded = value.encode()
     if len(encoded) > TEXT_BYTES_MAX:
-        raise EncodeError(f"text of {len(encoded)} bytes, allowed are {TEXT_BYTES_MAX}")
+        raise EncodeError(f"the text has {len(encoded)} bytes, allowed are {TEXT_BYTES_MAX}")
     return (unsigned_varint(len(encoded) + 1) if flexible else INT16.pack(len(encoded))) + encoded
 
 

@@ -169,7 +169,7 @@ def decode_fetch(
     try:
         request = _request(cursor, version, read_without_session or read_topics)
     except DecodeError as error:
-        raise type(error)(f"fetch v{version} request: {error}") from None
+        raise type(error)(f"malformed fetch v{version} request: {error}") from None
     return request
 
 

@@ -82,7 +82,7 @@ class FrameReader:
         size: int = SIZE.unpack_from(buffer, position)[0]
         if not 0 <= size <= self.max_bytes:
             start = bytes(buffer[position : position + SIZE.size])
-            raise FrameError(_other_protocol_message(start) or f"frame of {size} bytes, allowed are 0 to {self.max_bytes}")
+            raise FrameError(_other_protocol_message(start) or f"the frame has {size} bytes, allowed are 0 to {self.max_bytes}")
         return size
 
 

@@ -101,7 +101,7 @@ def decode_produce(version: int, frame: Buffer, position: int = 0, *, items_max:
     try:
         request = _request(cursor, version)
     except DecodeError as error:
-        raise type(error)(f"produce v{version} request: {error}") from None
+        raise type(error)(f"malformed produce v{version} request: {error}") from None
     return request
 
 

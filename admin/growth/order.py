@@ -62,7 +62,7 @@ def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
     described = admin.topics.describe(topic)
     steps = read_steps(admin, topic)
     if not steps:
-        raise InvalidInput(f"{topic} has not grown in order")
+        raise InvalidInput(f"{topic} was never grown with --keep-order")
     step = steps[-1]
     servers = replace(admin.servers, tuning=())
     if step.ends is None:

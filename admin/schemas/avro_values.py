@@ -54,7 +54,7 @@ def native(value: Any, schema: Any, names: Names) -> Any:
             return {name: native(item, schema["values"], names) for name, item in value.items()}
         case "int" | "long", int() | float():  # the library would cut off a fraction, and write an int of any size
             if isinstance(value, bool) or value % 1 or not _is_in_range(value, kind):
-                raise ValueError(f"{json.dumps(value)} is no {kind}")
+                raise ValueError(f"{json.dumps(value)} is not a valid {kind}")
         case _, str():
             return _from_text(value, kind, schema.get("logicalType") if isinstance(schema, dict) else None)
     _refuse_number_as_decimal(value, [schema], names)

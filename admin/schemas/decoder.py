@@ -118,7 +118,7 @@ def decode_with(decode: Callable[[bytes], Value], framed: Framed) -> Value:
     try:
         return decode(framed.data)
     except Exception as error:  # the libraries raise whatever damaged data leads to
-        raise PayloadError(f"is no data of the schema {framed.schema}: {str(error) or type(error).__name__}") from error
+        raise PayloadError(f"cannot be decoded with the schema {framed.schema}: {str(error) or type(error).__name__}") from error
 
 
 class Decoder(Generic[Value]):

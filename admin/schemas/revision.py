@@ -19,7 +19,7 @@ def files_at(directory: Path, revision: str) -> dict[str, str]:
     The result is empty if the directory did not exist then. Raises AdminError if there is no such revision.
     """
     if revision.startswith("-"):
-        raise InvalidInput(f"{revision!r} is no revision of git")
+        raise InvalidInput(f"{revision!r} is not a git revision")
     if not _git(directory, "rev-parse", "--verify", "--quiet", f"{revision}^{{commit}}", is_question=True):
         raise AdminError(
             f"git does not know the revision {revision!r} in {directory}: is it fetched? A CI often fetches one commit only"

@@ -102,7 +102,7 @@ class ShareClient:
         with self._lock:
             if group not in self._memberships:
                 if len(self._memberships) >= WATCHED_GROUPS_MAX:
-                    raise InvalidInput(f"cannot read {group!r}: a client can read {WATCHED_GROUPS_MAX} queues")
+                    raise InvalidInput(f"cannot read {group!r}: a client can read at most {WATCHED_GROUPS_MAX} queues")
                 member = ShareGroupMember(self._admin, group, topic, self._context.member_id)
                 self._memberships[group] = Membership(member, choose_partitions)
             self._schedule.paused_groups.discard(group)

@@ -43,7 +43,9 @@ def create(owner: str | None, renewers: tuple[str, ...], lifetime: int | None, a
     quorumlog tokens create --lifetime 12h
     """
     if lifetime == 0:
-        raise click.BadParameter("a token must live for some time; omit the option for the longest", param_hint="--lifetime")
+        raise click.BadParameter(
+            "the lifetime of a token must be above 0; omit the option for the longest", param_hint="--lifetime"
+        )
     token = admin.tokens.create(owner=owner, renewers=renewers, lifetime_ms=lifetime)
     row = {"id": token.id, "password": token.password, "expires": utc_text(token.expires_ms)}
     print_row(row, output, columns=tuple(row))

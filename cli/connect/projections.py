@@ -128,7 +128,7 @@ def _check_unused(engine: "Engine", projection: str, version: int) -> None:
     if match is None:
         raise click.ClickException(f"{projection} has no version {version}")
     if match.is_live:
-        raise click.ClickException(f"readers use version {version} of {projection}")
+        raise click.ClickException(f"readers use version {version} of {projection}; switch them to another version first")
 
 
 @contextlib.contextmanager

@@ -87,7 +87,7 @@ def _check_with_git(directory: Path, revision: str, contents: Directory, level: 
     from quorumlog.admin.schemas.revision import files_at
 
     if revision.startswith("-"):
-        raise click.UsageError(f"{revision!r} is no revision of git")
+        raise click.UsageError(f"{revision!r} is not a git revision")
     state = of_directory(read_directory(files_at(directory, revision)))
     state = with_levels(state, dict.fromkeys(("", *contents.levels), level) if level else contents.levels)
     return check_all(contents, state, called=lambda _number: f"the schema in {revision}")

@@ -36,7 +36,7 @@ def diff(subject: str, versions: tuple[int, ...], file: Any, registry: Registry,
         raise click.UsageError("give at most OLD and NEW; with --file, only OLD")
     existing = versions_of(registry, subject, with_deleted=len(versions) == 2)
     if not file and len(existing) + len(versions) < 2:
-        raise click.ClickException(f"{subject} has only version {existing[0]}")
+        raise click.ClickException(f"{subject} has only version {existing[0]}, so there is nothing to compare")
     old_number, new_number = _versions_to_compare(versions, existing, with_file=file is not None)
     old = registry.get("subjects", subject, "versions", old_number, deleted=True)
     if file:

@@ -116,7 +116,7 @@ def drop(engine: Engine, projection: str, number: int) -> None:
     with engine.begin() as connection:
         version = _find(connection, projection, number)
         if version.is_live:
-            raise ProjectionError(f"readers use version {number} of {projection}")
+            raise ProjectionError(f"readers use version {number} of {projection}; switch them to another version first")
         values = {"projection": projection, "number": number, "consumer": consumer_of(projection, number)}
         execute(connection, "DELETE FROM quorumlog_projections WHERE projection = :projection AND version = :number", values)
         execute(connection, "DELETE FROM quorumlog_offsets WHERE consumer = :consumer", values)

@@ -176,7 +176,9 @@ class View(Mapping[str, Value_co]):
             self._check()
             position = self._entries.positions.get(partition, 0)
             if position <= offset:
-                raise TimeoutError(f"{self._topic}-{partition}: the view is at offset {position}, not behind {offset}")
+                raise TimeoutError(
+                    f"{self._topic}-{partition}: the view is at offset {position}, and has not passed offset {offset}"
+                )
 
     def _check(self) -> None:
         """Raise ViewError if the view has failed or is closed."""

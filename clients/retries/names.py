@@ -28,4 +28,6 @@ def require_names(group: str, source: str) -> None:
     """Raise RetriesError if the group and the source topic would give the retry topics invalid names."""
     longest = retry_topic(group, source, 10)
     if not NAME.fullmatch(longest):
-        raise RetriesError(f"{longest!r} is no name of a topic: use at most 249 letters, digits, dots, dashes and underscores")
+        raise RetriesError(
+            f"{longest!r} is not a valid topic name: use at most 249 letters, digits, dots, dashes and underscores"
+        )

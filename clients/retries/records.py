@@ -110,14 +110,14 @@ def _bytes(content: str | bytes | None) -> bytes | None:
     if content is None or isinstance(content, bytes):
         return content
     if not isinstance(content, str):
-        raise TypeError(f"a record consists of bytes or text, not of {type(content).__name__}")
+        raise TypeError(f"the parts of a record must be bytes or text, not {type(content).__name__}")
     return content.encode()
 
 
 def _name(name: str) -> str:
     """Validate and return the name of a topic or header. Raises TypeError or ValueError in the handler, as `_bytes` does."""
     if not isinstance(name, str):
-        raise TypeError(f"the name of a topic or a header is a text, not {type(name).__name__}")
+        raise TypeError(f"the name of a topic or a header must be a string, not {type(name).__name__}")
     if b"\0" in name.encode():
         raise ValueError(f"the name {name!r} contains a null character")
     return name

@@ -66,7 +66,7 @@ def config_of(values: Mapping[str, Any]) -> Config:
     if not NAME.fullmatch(config.name):
         raise CaptureError(f"name is {config.name!r}; allowed are up to 40 lower-case letters, digits and '_'")
     if not config.tables or any("." not in table for table in config.tables):
-        raise CaptureError('tables is a list such as ["public.orders", "billing.*"]')
+        raise CaptureError('tables must be a list such as ["public.orders", "billing.*"]')
     for name, count in (("partitions", config.partitions), ("replicas", config.replicas)):
         if count != -1 and not 1 <= count <= COUNT_MAX:
             raise CaptureError(f"{name} is {count}; allowed are 1 to {COUNT_MAX}, and -1 for the cluster's default")

@@ -123,7 +123,7 @@ def _json_of(kind: ColumnType) -> Callable[[str], str]:
 def _base64(value: object) -> str:
     if isinstance(value, bytes):
         return b64encode(value).decode()
-    raise TypeError(f"{type(value).__name__} is not in an event")
+    raise TypeError(f"a value of type {type(value).__name__} cannot be encoded in a JSON event")
 
 
 ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_base64)

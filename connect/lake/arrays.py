@@ -84,7 +84,7 @@ def widened(array: pa.Array, *, old: Kind, new: Kind) -> pa.Array:
     as_text = type_of(retyped(old, dict.fromkeys(("long", FRACTION), "string")))  # Arrow rounds correctly only from text
     result = array.cast(as_text).cast(type_of(new))
     if result.cast(as_text).cast(array.type) != array:
-        raise ValueError("a number is no double")
+        raise ValueError("a number cannot be stored as a double without loss")
     return result
 
 

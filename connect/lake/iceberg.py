@@ -79,7 +79,7 @@ class IcebergLake:
     @_with_timeout
     def __init__(self, url: str, store: LakeStore, uri: str | None, namespace: str, *, may_create: bool) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_]+", namespace):
-            raise LakeError(f"a namespace consists of letters, digits and _, unlike {namespace!r}")
+            raise LakeError(f"a namespace must consist of letters, digits and _, but is {namespace!r}")
         if re.search(r"[?#%]", store.url):
             raise LakeError(f"Iceberg names its files by URLs, so {store.url} must not contain ?, # or %")
         self._store = store

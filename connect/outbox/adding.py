@@ -91,9 +91,9 @@ def row_of(
     if key is None:
         raise ValueError("an event needs a key: it selects the partition, which recognises the event if it is sent again")
     if isinstance(key, bytes | bytearray | memoryview):
-        raise TypeError("the key of an event is text, or something that becomes text")
+        raise TypeError("the key of an event must be text or convertible to text, not bytes")
     if wrong := [name for name, value in headers.items() if not isinstance(value, str)]:
-        raise TypeError(f"header {wrong[0]!r} is no text")
+        raise TypeError(f"header {wrong[0]!r} must be a string")
     check_headers(headers.items())
     texts = {"id": event_id or str(uuid.uuid4()), "aggregatetype": topic, "aggregateid": str(key), "type": event_type}
     for name, value in texts.items():

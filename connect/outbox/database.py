@@ -322,7 +322,7 @@ def _row_of(columns: Any) -> Row:
         check_headers(record_headers)
         check_text("the key", key)
         if not TOPIC.fullmatch(topic):
-            raise ValueError("a topic has up to 249 letters, digits, '.', '_' and '-'")
+            raise ValueError("a topic name must have up to 249 letters, digits, '.', '_' and '-'")
         if not isinstance(created_ms, int):
             raise ValueError(f"created_ms is {created_ms!r}, not a whole number")
         value = payload.encode(errors="surrogateescape") if isinstance(payload, str) else payload_of(payload)

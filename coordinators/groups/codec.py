@@ -30,7 +30,7 @@ def encode_record(record: Record) -> LogRecord:
 def decode_record(key: bytes, value: bytes | None) -> Record | None:
     """Decode a record of `__consumer_offsets`. Return None for an unknown type. Raises CorruptRecord."""
     if len(key) < 2:
-        raise CorruptRecord(f"group record with a key of {len(key)} bytes")
+        raise CorruptRecord(f"a group record has a key of {len(key)} bytes; at least 2 are needed")
     key_type = int.from_bytes(key[:2], "big")
     if key_type in CONSUMER_KEY_TYPES:
         return consumer_records.decode(key_type, key, value)

@@ -387,7 +387,10 @@ class CommittedOffsets:
         if group.type_name == SHARE:
             raise ClusterError(ErrorCode.group_id_not_found, f"group {message.group_id} is a share group")
         if not group.is_empty and group.type_name == "classic" and group.protocol_type != PROTOCOL_TYPE:
-            raise ClusterError(ErrorCode.non_empty_group, f"group {message.group_id} has members of type {group.protocol_type!r}")
+            raise ClusterError(
+                ErrorCode.non_empty_group,
+                f"group {message.group_id} has members of type {group.protocol_type!r}, so its offsets cannot be deleted",
+            )
 
         def one(topic: str, item: requests.OffsetDeleteTopicPartition) -> Body:
             """Delete the offset of one partition unless the group subscribes to its topic, and return its response entry."""

@@ -115,7 +115,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> OffsetCommit | Gro
         if key_type == GROUP_METADATA_KEY_TYPE:
             return _decode_group_metadata(key, value)
     except (struct.error, UnicodeDecodeError, DecodeError) as error:
-        raise CorruptRecord(f"group record of type {key_type} with key {key[:100]!r}: {error}") from None
+        raise CorruptRecord(f"cannot decode the group record of type {key_type} with key {key[:100]!r}: {error}") from None
     return None
 
 
@@ -147,7 +147,7 @@ def _decode_offset(value: bytes) -> CommittedOffset:
         _, offset, leader_epoch, length = OFFSET_V3.unpack_from(value)
         end = OFFSET_V3.size + length
         if length < 0 or end + INT64.size != len(value):
-            raise CorruptRecord(f"offset of {len(value)} bytes, with {length} bytes of metadata")
+            raise CorruptRecord(f"an offset record has {len(value)} bytes, which does not match its {length} bytes of metadata")
         metadata = str(value[OFFSET_V3.size : end], "utf-8") if length else ""
         return CommittedOffset(offset, leader_epoch, metadata, INT64.unpack_from(value, end)[0], -1)
     return _decode_other_offset(value)

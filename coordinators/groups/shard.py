@@ -121,7 +121,9 @@ class GroupShard:
 
     def _replay_pending(self, producer_id: int, record: Record) -> None:
         if not isinstance(record, OffsetCommit):
-            raise CorruptRecord(f"a record of the transaction of producer {producer_id} that is no offset: {record}")
+            raise CorruptRecord(
+                f"the transaction of producer {producer_id} contains a record that is not an offset commit: {record}"
+            )
         self._offsets.replay_pending(producer_id, record)
 
     def _position(self, group_id: str, topic: str, partition: int) -> int | None:
@@ -151,7 +153,9 @@ class GroupShard:
         metadata_bytes = sum(len(protocol.metadata) for protocol in request.message.protocols)
         if metadata_bytes > OFFERED_RECORDS_MAX * self._context.record_bytes_max:
             # Each member's metadata stays in memory, so without a limit clients could exhaust it.
-            raise ClusterError(ErrorCode.unknown_server_error, f"{metadata_bytes} bytes of metadata in all protocols of a member")
+            raise ClusterError(
+                ErrorCode.unknown_server_error, f"the metadata of the member's protocols is too large: {metadata_bytes} bytes"
+            )
         if self._consumer.handles_classic_request(request):
             self._consumer.classic_members.join(request, now)
         else:

@@ -56,7 +56,7 @@ def decode_transaction(key: bytes, value: bytes | None) -> TransactionRecord | N
         cursor.finish()
         return TransactionRecord(transactional_id, None if value is None else _decode_value(value))
     except (struct.error, UnicodeDecodeError, DecodeError, ValueError) as error:
-        raise CorruptRecord(f"transaction record with key {key[:100]!r}: {error}") from None
+        raise CorruptRecord(f"cannot decode the transaction record with key {key[:100]!r}: {error}") from None
 
 
 def _encode_value(transaction: TransactionMetadata) -> bytes:

@@ -62,11 +62,11 @@ class TransactionShard:
 
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
         """Raise CorruptRecord, because `__transaction_state` must not contain transactional records."""
-        raise CorruptRecord(f"the state of transactions is not written in one, and producer {producer_id} did")
+        raise CorruptRecord(f"the transaction log must not contain transactional records, but has one of producer {producer_id}")
 
     def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
         """Raise CorruptRecord, because `__transaction_state` must not contain transaction markers."""
-        raise CorruptRecord(f"the state of transactions is not written in one, and one of producer {producer_id} ended there")
+        raise CorruptRecord(f"the transaction log must not contain transaction markers, but has one of producer {producer_id}")
 
     def _replay(self, record: TransactionRecord) -> None:
         if record.transaction is None:
@@ -117,7 +117,7 @@ class TransactionShard:
         if not 0 < timeout_ms <= timeout_max_ms:
             raise ClusterError(
                 ErrorCode.invalid_transaction_timeout,
-                f"a transaction timeout of {timeout_ms} ms; allowed are 1 to {timeout_max_ms}",
+                f"the transaction timeout is {timeout_ms} ms; allowed are 1 to {timeout_max_ms}",
             )
         transaction = self._transactions.get(requested.transactional_id, NEW)
         expected = requested.producer
@@ -389,7 +389,7 @@ class TransactionShard:
         if requested.producer.producer_id != transaction.producer_id:
             raise ClusterError(
                 ErrorCode.invalid_producer_id_mapping,
-                f"transactional id {requested.transactional_id!r} is of {transaction.producer_id}, not of {requested.producer}",
+                f"transactional id {requested.transactional_id!r} belongs to {transaction.producer_id}, not {requested.producer}",
             )
         if requested.producer.epoch != transaction.epoch:
             raise _fenced_error(requested, transaction)
@@ -446,7 +446,8 @@ def _checked_spare(requested: TransactionRequest, spare_id: int | None) -> int:
     """Return the unused producer id, or raise CONCURRENT_TRANSACTIONS if the caller has not supplied one."""
     if spare_id is None:  # the transaction has changed since the caller read it
         raise ClusterError(
-            ErrorCode.concurrent_transactions, f"transactional id {requested.transactional_id!r} needs a new producer id by now"
+            ErrorCode.concurrent_transactions,
+            f"transactional id {requested.transactional_id!r} has changed meanwhile and needs a new producer id",
         )
     return spare_id
 
@@ -476,5 +477,5 @@ def _misplaced(requested: TransactionRequest, transaction: TransactionMetadata) 
     """Return the INVALID_TXN_STATE error for an EndTxn that the transaction's state does not allow."""
     return ClusterError(
         ErrorCode.invalid_txn_state,
-        f"the transaction of {requested.transactional_id!r} cannot end so: it is {transaction.state.title}",
+        f"the transaction of {requested.transactional_id!r} cannot end as requested: it is {transaction.state.title}",
     )

@@ -290,7 +290,7 @@ class Http2:
     def _on_headers(self, frame: Frame) -> None:
         size = len(frame.payload)
         if size > HEADERS_BYTES_MAX:
-            raise Http2Error(f"headers of {size} bytes; allowed are {HEADERS_BYTES_MAX}", frames.ENHANCE_YOUR_CALM)
+            raise Http2Error(f"the headers have {size} bytes; allowed are {HEADERS_BYTES_MAX}", frames.ENHANCE_YOUR_CALM)
         self._headers = None if frame.flags & END_HEADERS else frame
         if self._headers is not None:
             return
@@ -340,11 +340,11 @@ class Http2:
     def _on_settings(self, settings: Mapping[int, int]) -> None:
         self._frame_bytes = settings.get(MAX_FRAME, self._frame_bytes)
         if not DEFAULT_FRAME_BYTES <= self._frame_bytes <= FRAME_BYTES_MAX:
-            raise Http2Error(f"frames of {self._frame_bytes} bytes; allowed are {DEFAULT_FRAME_BYTES} to {FRAME_BYTES_MAX}")
+            raise Http2Error(f"the frame size is {self._frame_bytes}; allowed are {DEFAULT_FRAME_BYTES} to {FRAME_BYTES_MAX}")
         if settings.get(TABLE_SIZE, DEFAULT_TABLE_BYTES) < self._encoder.header_table_size:
             self._encoder.header_table_size = settings[TABLE_SIZE]
         if settings.get(ENABLE_PUSH, 0) > 1:
-            raise Http2Error(f"the setting for server push is {settings[ENABLE_PUSH]}")
+            raise Http2Error(f"the setting for server push is {settings[ENABLE_PUSH]}; allowed are 0 and 1")
         change = _checked_window(settings.get(INITIAL_WINDOW, self._initial_send_window)) - self._initial_send_window
         self._initial_send_window += change
         for stream in self._streams.values():  # section 6.9.2
@@ -360,7 +360,7 @@ class Http2:
 
 def _checked_window(size: int) -> int:
     if size > UINT31_MAX:
-        raise Http2Error(f"a window of {size} bytes; allowed are {UINT31_MAX}", frames.FLOW_CONTROL_ERROR)
+        raise Http2Error(f"the flow-control window has {size} bytes; allowed are {UINT31_MAX}", frames.FLOW_CONTROL_ERROR)
     return size
 
 

@@ -85,7 +85,7 @@ def _size_of(prefix: Buffer) -> int:
     if is_compressed:
         raise RpcError(GrpcStatus.UNIMPLEMENTED, "compressed messages are not supported")
     if size > MESSAGE_BYTES_MAX:
-        raise RpcError(GrpcStatus.RESOURCE_EXHAUSTED, f"a message of {size} bytes; allowed are {MESSAGE_BYTES_MAX}")
+        raise RpcError(GrpcStatus.RESOURCE_EXHAUSTED, f"the message has {size} bytes; allowed are {MESSAGE_BYTES_MAX}")
     return int(size)
 
 

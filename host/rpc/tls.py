@@ -76,6 +76,6 @@ def as_file(content: bytes) -> Iterator[str]:
         os.set_blocking(writing, False)
         written = writer.write(content)
         if written != len(content):
-            raise OSError(f"a certificate or key of {len(content)} bytes; allowed are {written}")
+            raise OSError(f"the certificate or key has {len(content)} bytes; allowed are {written}")
         writer.close()
         yield f"/dev/fd/{reading}"

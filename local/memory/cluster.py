@@ -286,7 +286,7 @@ class Cluster(Controls):
             if party != CLIENTS:
                 self._machine(party)
         if source == destination:
-            raise LocalClusterError(f"a link has two different ends, not {source!r} twice")
+            raise LocalClusterError(f"a link needs two different ends, not {source!r} twice")
         return [(source, destination)] if one_way else [(source, destination), (destination, source)]
 
     def _inject(self, injection: Injection) -> Injection:

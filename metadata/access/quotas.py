@@ -50,9 +50,9 @@ def check_entity(entity: QuotaEntity) -> None:
     """
     is_client = entity.user is not None or entity.client_id is not None
     if not is_client and entity.ip is None:
-        raise ClusterError(ErrorCode.invalid_request, "a quota without an entity; allowed are user, client-id and ip")
+        raise ClusterError(ErrorCode.invalid_request, "the quota names no entity; allowed are user, client-id and ip")
     if is_client and entity.ip is not None:
-        raise ClusterError(ErrorCode.invalid_request, "a quota of an ip together with a user or client-id; it must stand alone")
+        raise ClusterError(ErrorCode.invalid_request, "a quota for an ip cannot also name a user or client-id")
     if max(len(entity.user or ""), len(entity.client_id or "")) > NAME_LENGTH_MAX:
         raise ClusterError(ErrorCode.invalid_request, f"a name is longer than {NAME_LENGTH_MAX} characters")
     if entity.ip:

@@ -103,7 +103,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         if change.value is None and change.operation is not ConfigOperation.DELETE:
             raise ClusterError(
                 ErrorCode.invalid_request,
-                f"{change.operation.name} of {change.key[:100]!r} without a value; to take it back, delete it",
+                f"{change.operation.name} of {change.key[:100]!r} needs a value; to reset the setting, delete it",
             )
         with _with_broker_error_code(resource.kind):
             setting = _alterable_setting(table, current_values, resource, change)
@@ -261,11 +261,11 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
             return BROKER_SETTINGS, image.broker_configs.get(name, {})
         case ResourceKind.GROUP:
             if not name:
-                raise ClusterError(ErrorCode.invalid_request, "the settings of a group without a name")
+                raise ClusterError(ErrorCode.invalid_request, "the group name must not be empty")
             return GROUP_SETTINGS, image.group_configs.get(name, {})
         case ResourceKind.CLIENT_METRICS:
             if not name:
-                raise ClusterError(ErrorCode.invalid_request, "the settings of a subscription of client metrics without a name")
+                raise ClusterError(ErrorCode.invalid_request, "the name of a client metrics subscription must not be empty")
             return CLIENT_METRICS_SETTINGS, image.client_metrics_configs.get(name, {})
         case ResourceKind.MIRROR:
             return MIRROR_SETTINGS, image.mirror_configs.get(name, {})
@@ -313,7 +313,7 @@ def _check_operation(setting: SettingDefinition, change: ConfigChange) -> None:
     """Refuse APPEND and SUBTRACT on a setting that is not a list. Raises INVALID_CONFIG, also for brokers."""
     if change.operation in (ConfigOperation.APPEND, ConfigOperation.SUBTRACT) and setting.type is not SettingType.LIST:
         what = "unknown here" if setting.type is SettingType.UNKNOWN else "no list"
-        raise ClusterError(ErrorCode.invalid_config, f"{setting.name[:100]} is {what}: it can be set or deleted")
+        raise ClusterError(ErrorCode.invalid_config, f"{setting.name[:100]} is {what}: it can only be set or deleted")
 
 
 def _check_cluster_only(setting: SettingDefinition, resource: ResourceChanges, change: ConfigChange) -> None:
@@ -324,7 +324,7 @@ def _check_cluster_only(setting: SettingDefinition, resource: ResourceChanges, c
     if resource.kind is not ResourceKind.BROKER:
         return
     if setting.cluster_only and resource.name != CLUSTER_DEFAULT:
-        raise ClusterError(ErrorCode.invalid_config, f"{setting.name} cannot be set for one broker, but for all brokers")
+        raise ClusterError(ErrorCode.invalid_config, f"{setting.name} cannot be set for one broker, only for all brokers")
     if setting.name == MIN_INSYNC_REPLICAS and change.operation is ConfigOperation.DELETE:
         # Without it each controller would count by its own static configuration (KIP-966 forbids this, too).
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} of all brokers can be set, but not removed")

@@ -99,7 +99,7 @@ def _compiled(regex: str) -> Any:
 def describe_client_metrics(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
     """Return the DescribeConfigs entries of a metrics subscription. One that does not exist has the defaults."""
     if not name:
-        raise ClusterError(ErrorCode.invalid_request, "the settings of a subscription of client metrics without a name")
+        raise ClusterError(ErrorCode.invalid_request, "the name of a client metrics subscription must not be empty")
     given: Mapping[str, str] = image.client_metrics_configs.get(name, {})
     settings = select_settings(CLIENT_METRICS_SETTINGS, names)
     return [

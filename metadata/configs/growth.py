@@ -43,7 +43,9 @@ def _why_malformed(steps: tuple[Step, ...]) -> str | None:
     """Return why the growth steps are inconsistent in themselves, or None if they are consistent."""
     for step in steps:
         if step.after <= step.before or step.after % step.before:
-            return f"needs a multiple of {step.before} partitions, such as {2 * step.before}; {step.after} is none"
+            return (
+                f"needs a multiple of {step.before} partitions, such as {2 * step.before}; {step.after} is not a larger multiple"
+            )
         if step.ends is not None and len(step.ends) != step.before:
             return f"has {len(step.ends)} offsets for {step.before} partitions"
     for earlier, later in pairwise(steps):

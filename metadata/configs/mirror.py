@@ -250,9 +250,9 @@ def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[s
     if any(key in image.mirror_configs[name] for key in LATER_SETTINGS):
         MIRRORED_RULES.check_level(image)
     if not NAME.fullmatch(name):
-        raise _invalid(name, "a name has 1 to 100 of a-z A-Z 0-9 . _ -")
+        raise _invalid(name, "the name must have 1 to 100 of a-z A-Z 0-9 . _ -")
     if len(image.mirror_configs) > MIRRORS_MAX:
-        raise _invalid(name, f"a cluster can have {MIRRORS_MAX} mirrors")
+        raise _invalid(name, f"a cluster can have at most {MIRRORS_MAX} mirrors")
     config = mirror_config(image.mirror_configs[name])
     _check_source(name, config)
     _check_standby_settings(image, name)

@@ -102,7 +102,7 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
     if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given):
         SUBSCRIPTION_ADDITIONS.check_level(image)
     if not NAME.fullmatch(name):
-        raise _invalid(name, "a name has 1 to 200 of a-z A-Z 0-9 . _ -")
+        raise _invalid(name, "the name must have 1 to 200 of a-z A-Z 0-9 . _ -")
     if name not in before.subscription_configs:
         _check_count(image, name)
     if missing := [key for key in (ID, TOPIC, TOPIC_ID, URL) if key not in given]:
@@ -119,18 +119,18 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
 def _check_count(image: Image, name: str) -> None:
     """Refuse a new subscription if the cluster or its tenant would have too many."""
     if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
-        raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
+        raise _invalid(name, f"a cluster can have at most {SUBSCRIPTIONS_MAX} subscriptions")
     tenant = tenants_of(image).owner(name)
     if (
         tenant is not None
         and sum(subscription.startswith(tenant.prefix) for subscription in image.subscription_configs) > TENANT_SUBSCRIPTIONS_MAX
     ):
-        raise _invalid(name, f"tenant {tenant.name!r} can have {TENANT_SUBSCRIPTIONS_MAX} subscriptions")
+        raise _invalid(name, f"tenant {tenant.name!r} can have at most {TENANT_SUBSCRIPTIONS_MAX} subscriptions")
 
 
 def _check_secrets(name: str, given: Mapping[str, str]) -> None:
     if not all(SECRET_FORM.fullmatch(given[key]) for key in SIGNING_SECRETS if key in given):
-        raise _invalid(name, "a secret is whsec_ and 24 to 64 bytes in base64")
+        raise _invalid(name, "a secret must be whsec_ and 24 to 64 bytes in base64")
     if not all(map(OLDER_SECRET_FORM.fullmatch, older := given.get(OLDER_SECRETS, "").split())):
         raise _invalid(name, f"its {OLDER_SECRETS} are not UNTIL_MS:SECRET, separated by blanks")
     if len(older) >= OLD_SECRETS_MAX:
@@ -146,7 +146,7 @@ def _check_authorization(name: str, given: Mapping[str, str]) -> None:
                 name, "its Authorization header is missing: run `quorumlog subscriptions alter NAME --authorization-file FILE`"
             )
     elif not AUTHORIZATION_FORM.fullmatch(given[AUTHORIZATION]):
-        raise _invalid(name, "an Authorization header is one line of up to 8,000 ASCII characters, such as Bearer TOKEN")
+        raise _invalid(name, "an Authorization header must be one line of up to 8,000 ASCII characters, such as Bearer TOKEN")
     elif given[AUTHORIZATION].lower().startswith("authorization:"):
         raise _invalid(name, "give only the value of the Authorization header, without its name")
     elif AUTHORIZATION_REQUIRED not in given:

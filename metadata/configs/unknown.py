@@ -88,7 +88,8 @@ def unknown_setting(name: str, current_values: Mapping[str, str], known: Mapping
         raise ClusterError(ErrorCode.invalid_config, f"{base.name} is read when a node starts, and applies to all its listeners")
     if name not in current_values and sum(key not in known for key in current_values) >= KEPT_MAX:
         raise ClusterError(
-            ErrorCode.policy_violation, f"{KEPT_MAX} settings are kept that nobody knows, and {name[:100]!r} is another"
+            ErrorCode.policy_violation,
+            f"the unknown setting {name[:100]!r} cannot be stored: the limit of {KEPT_MAX} unknown settings is reached",
         )
     return SettingDefinition(name, SettingType.UNKNOWN, "", "", name, pattern="(?s).*", form="text of at most 64 KiB")
 

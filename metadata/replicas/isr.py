@@ -40,7 +40,7 @@ def _accept(draft: Draft, node_id: NodeId, proposal: IsrProposal, accepted: Acce
     topic, state = _find(draft, proposal.topic_id, proposal.partition)
     where = f"{topic}-{proposal.partition}"
     if (topic, proposal.partition) in accepted:
-        raise ClusterError(ErrorCode.invalid_update_version, f"{where}: changed before in the same request")
+        raise ClusterError(ErrorCode.invalid_update_version, f"{where}: the request changes this partition twice")
     _check_epochs(where, node_id, proposal, state)
     _check_members(draft, where, proposal, state)
     accepted[topic, proposal.partition] = topic, state, frozenset(proposal.new_isr)
@@ -74,13 +74,13 @@ def _check_epochs(where: str, node_id: NodeId, proposal: IsrProposal, state: Par
     current = state.leader_epoch
     if proposed != current:
         code = ErrorCode.fenced_leader_epoch if proposed < current else ErrorCode.unknown_leader_epoch
-        raise ClusterError(code, f"{where}: proposed in leader epoch {proposed}, held is {current}")
+        raise ClusterError(code, f"{where}: proposed in leader epoch {proposed}, but the current one is {current}")
     if state.leader != node_id:
         raise ClusterError(ErrorCode.not_leader_or_follower, f"{where} is led by {state.leader}, not by {node_id}")
     if proposal.partition_epoch != state.partition_epoch:
         raise ClusterError(
             ErrorCode.invalid_update_version,
-            f"{where}: proposed on partition epoch {proposal.partition_epoch}, held is {state.partition_epoch}",
+            f"{where}: proposed on partition epoch {proposal.partition_epoch}, but the current one is {state.partition_epoch}",
         )
 
 
@@ -89,7 +89,7 @@ def _check_members(draft: Draft, where: str, proposal: IsrProposal, state: Parti
     if len(members) != len(proposal.new_isr) or not members <= set(state.replicas) or state.leader not in members:
         raise ClusterError(
             ErrorCode.invalid_request,
-            f"{where}: ISR {list(proposal.new_isr)}; allowed are the leader {state.leader} and others of "
+            f"{where}: ISR {list(proposal.new_isr)} is invalid; allowed are the leader {state.leader} and others of "
             f"{list(state.replicas)}, each once",
         )
     epochs = proposal.broker_epochs or (UNKNOWN_EPOCH,) * len(proposal.new_isr)

@@ -171,7 +171,10 @@ class ActiveController:
         if self._controller is None:
             raise ClusterError(ErrorCode.not_controller, "this node is not the active controller")
         if len(self._in_flight) >= IN_FLIGHT_MAX:
-            raise ClusterError(ErrorCode.throttling_quota_exceeded, f"{IN_FLIGHT_MAX} metadata changes are in flight")
+            raise ClusterError(
+                ErrorCode.throttling_quota_exceeded,
+                f"{IN_FLIGHT_MAX} metadata changes are in flight, which is the limit; try again",
+            )
         return self._controller
 
     def _note_heartbeat(self, request: Request) -> bool:
@@ -223,7 +226,7 @@ class ActiveController:
         if not self._in_flight:
             self._reload()
         raise ClusterError(
-            ErrorCode.policy_violation, f"a change of {len(command)} bytes; at most {COMMAND_BYTES_MAX} are taken at once"
+            ErrorCode.policy_violation, f"the metadata change has {len(command)} bytes; at most {COMMAND_BYTES_MAX} are allowed"
         )
 
     async def _confirm_leadership(self, *, is_urgent: bool) -> None:

@@ -89,4 +89,4 @@ def read_answer(data: bytes) -> CommittedReply:
             raise ClusterError(ErrorCode(answer.refusal.error_code), answer.refusal.message)
         return CommittedReply(decode_reply(answer.reply.SerializeToString()), answer.index)
     except (ValueError, CorruptRecord) as error:
-        raise PeerGone(f"{len(data)} bytes that are no answer: {error}") from error
+        raise PeerGone(f"cannot decode a response of {len(data)} bytes: {error}") from error

@@ -39,7 +39,7 @@ def read_change(data: bytes) -> tuple[VoterChange, float]:
     if message.kind == message.UPDATE:
         return UpdateVoter(message.node_id, message.storage_id, message.address), message.timeout_ms / 1000
     if message.kind not in (message.ADD, message.REMOVE):
-        raise PeerGone(f"{len(data)} bytes that are no change of the voters")
+        raise PeerGone(f"cannot decode {len(data)} bytes as a change of the voters")
     return (AddVoter if message.kind == message.ADD else RemoveVoter)(
         message.node_id, message.storage_id
     ), message.timeout_ms / 1000
@@ -61,5 +61,5 @@ def read_outcome(data: bytes) -> tuple[ChangeOutcome, str]:
     if message.outcome == message.NOT_LEADER:
         raise NotLeader
     if message.outcome not in message.Outcome.values():
-        raise PeerGone(f"the outcome {message.outcome} of a change of the voters, which this version does not know")
+        raise PeerGone(f"a change of the voters has the outcome {message.outcome}, which this version does not know")
     return ChangeOutcome[message.Outcome.Name(message.outcome)], message.reason

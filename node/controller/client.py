@@ -99,7 +99,7 @@ class ControllerClient:
         if len(data) > COMMAND_BYTES_MAX:
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"a change that takes {len(data)} bytes; at most {COMMAND_BYTES_MAX} are taken at once",
+                f"the metadata change has {len(data)} bytes; at most {COMMAND_BYTES_MAX} are allowed",
             )
         request_id = next(self._request_ids)
         if self._cluster.image.level >= REQUEST_IDS:

@@ -217,7 +217,7 @@ class MetadataObserver:
             case "voters":
                 self._apply_voters(update.voters)
             case None:
-                raise PeerGone("metadata of a kind that this version does not know")
+                raise PeerGone("received metadata of a kind that this version does not know")
 
     def _apply_voters(self, message: pb.VoterAddresses) -> None:
         try:
@@ -226,7 +226,7 @@ class MetadataObserver:
                 raise ValueError("there are no voters")
             self._addresses.on_voters(tuple(addresses), addresses)
         except ValueError as error:
-            raise PeerGone(f"the addresses of the voters: {error}") from error
+            raise PeerGone(f"the addresses of the voters are invalid: {error}") from error
 
 
 def _voters(addresses: VoterAddresses) -> bytes:

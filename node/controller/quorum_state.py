@@ -236,5 +236,5 @@ def read_state(data: bytes) -> QuorumState:
             for member in state.members
         )
     except ValueError as error:
-        raise PeerGone(f"{len(data)} bytes that are no answer: {error}") from error
+        raise PeerGone(f"cannot decode a response of {len(data)} bytes: {error}") from error
     return QuorumState(state.leader, state.term, state.commit_index, voters)

@@ -258,7 +258,9 @@ class LedShard(PartitionTask, Generic[ShardT]):
 
     def _limit_wait(self, answer: Answer) -> None:
         """Fail a request whose reply is left to a later operation if it still has none after PARKED_MAX_S."""
-        timeout = ClusterError(ErrorCode.rebalance_in_progress, f"nothing came of it within {PARKED_MAX_S:.0f} s")
+        timeout = ClusterError(
+            ErrorCode.rebalance_in_progress, f"the coordinator has not completed the request within {PARKED_MAX_S:.0f} s"
+        )
         handle = asyncio.get_running_loop().call_later(
             PARKED_MAX_S, lambda: None if answer.done() else answer.set_result(timeout)
         )

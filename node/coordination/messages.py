@@ -73,7 +73,7 @@ def decode_codes(data: bytes, expected: int) -> list[ErrorCode]:
     try:
         return [ErrorCode(code) for code, _ in zip(codes, range(expected), strict=True)]
     except ValueError as error:
-        raise PeerGone(f"{len(data)} bytes that are no {expected} codes: {error}") from error
+        raise PeerGone(f"cannot decode {len(data)} bytes as {expected} error codes: {error}") from error
 
 
 def encode_orders(orders: Sequence[MarkerOrder]) -> bytes:

@@ -56,7 +56,9 @@ class Replies:
         Raises COORDINATOR_NOT_AVAILABLE if too many wait.
         """
         if len(self._waiting) >= WAITING_MAX:
-            raise ClusterError(ErrorCode.coordinator_not_available, f"{WAITING_MAX} requests wait for this coordinator")
+            raise ClusterError(
+                ErrorCode.coordinator_not_available, f"{WAITING_MAX} requests wait for this coordinator, which is the limit"
+            )
         waiter = next(self._ids)
         answer = asyncio.get_running_loop().create_future()
         self._waiting[waiter] = answer

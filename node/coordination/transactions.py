@@ -175,7 +175,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         try:
             return await self._producer_ids.take(PRODUCER_ID_TIMEOUT_S)
         except ClusterError as error:
-            raise ClusterError(ErrorCode.coordinator_not_available, f"no producer id is to be had: {error}") from error
+            raise ClusterError(ErrorCode.coordinator_not_available, f"no producer id is available: {error}") from error
 
     async def _submit(self, transactional_id: str, operation: Operation, *, logs: bool = True) -> Outcome:
         """Run an operation on the shard of a transactional id, and return its outcome.

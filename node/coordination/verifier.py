@@ -169,7 +169,7 @@ def refusal(code: ErrorCode, tp: TopicPartition, *, knows_abortable: bool, knows
         sent = ErrorCode.invalid_producer_epoch
     elif code in _PASSING and not (knows_concurrent and code is ErrorCode.concurrent_transactions):
         sent = ErrorCode.not_enough_replicas  # each producer tries again, without a search for the leader (as Kafka does)
-    return ClusterError(sent, f"{tp}: its transaction's coordinator does not vouch for the batch: {code.name}")
+    return ClusterError(sent, f"{tp}: the transaction coordinator has not verified the batch: {code.name}")
 
 
 _PASSING = (*RETRIABLE_ERRORS, ErrorCode.network_exception)

@@ -53,7 +53,7 @@ def _changes(entry: requests.AlterClientQuotasEntry) -> QuotaChanges:
     """
     for key, times in Counter(change.key for change in entry.ops).items():
         if times > 1:
-            raise ClusterError(ErrorCode.invalid_request, f"{key!r} is changed {times} times")
+            raise ClusterError(ErrorCode.invalid_request, f"{key!r} is changed {times} times in one request")
     changes = tuple(QuotaChange(change.key, None if change.remove else change.value) for change in entry.ops)
     return QuotaChanges(entity_of(entry.entity), changes)
 

@@ -74,7 +74,9 @@ def _mechanism(number: int) -> ScramMechanism:
         return ScramMechanism(number)
     except ValueError:
         supported = ", ".join(f"{mechanism.value} ({mechanism.sasl_name})" for mechanism in ScramMechanism)
-        raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"SCRAM mechanism {number}; known are {supported}") from None
+        raise ClusterError(
+            ErrorCode.unsupported_sasl_mechanism, f"unknown SCRAM mechanism {number}; known are {supported}"
+        ) from None
 
 
 def _result(user: str, result: ItemResult) -> responses.AlterUserScramCredentialsResult:

@@ -55,7 +55,9 @@ class RecordsDeletion:
                 self._error_code = ErrorCode.none
                 return
             if is_internal(self.tp.topic):
-                raise ClusterError(ErrorCode.invalid_topic_exception, f"{self.tp.topic} is its coordinators' alone")
+                raise ClusterError(
+                    ErrorCode.invalid_topic_exception, f"{self.tp.topic} is an internal topic; clients cannot delete its records"
+                )
             check_unprotected(services.image, self.tp.topic, services.config.broker_defaults, "its records are needed")
             partition = services.replicas.get(self.tp, services.image)
             partition.status.check_leads()
@@ -129,7 +131,10 @@ async def _trim_remote(services: RecordServices, partition: Partition, offset: i
     """Record a tiered partition's new start offset with the controller, and return that offset. Raises ClusterError."""
     offset = partition.high_watermark if offset == HIGH_WATERMARK else offset
     if not 0 <= offset <= partition.high_watermark:
-        raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: the high watermark is {partition.high_watermark}")
+        raise ClusterError(
+            ErrorCode.offset_out_of_range,
+            f"{partition.tp}: offset {offset} is out of range; the high watermark is {partition.high_watermark}",
+        )
     if offset > partition.kept_from:
         raise ClusterError(ErrorCode.request_timed_out, f"{partition.tp}: its delayed records are not moved and uploaded yet")
     if offset > partition.log_start_offset or (offset > 0 and partition.tier.recorded is None):

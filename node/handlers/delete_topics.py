@@ -128,10 +128,10 @@ def _check_permission(services: ControllerServices, call: Call[requests.DeleteTo
 def _check(name: str | None, topic_id: UUID, times_named: int, ways_named: int) -> None:
     """Raise INVALID_REQUEST if a topic has both a name and an id, has neither, or is requested twice, as Kafka does."""
     if name is None and topic_id == NO_TOPIC_ID:
-        raise ClusterError(ErrorCode.invalid_request, "a topic with neither name nor id")
+        raise ClusterError(ErrorCode.invalid_request, "a topic to delete needs a name or an id")
     if name is not None and topic_id != NO_TOPIC_ID:
         raise ClusterError(
-            ErrorCode.invalid_request, f"topic {name[:249]!r} with the id {topic_id}; only one of the two is taken"
+            ErrorCode.invalid_request, f"topic {name[:249]!r} is also named by the id {topic_id}; give only one of the two"
         )
     if times_named > 1 or ways_named > 1:
         raise ClusterError(ErrorCode.invalid_request, f"topic {name[:249] if name is not None else topic_id!s} is named twice")

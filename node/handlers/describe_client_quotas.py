@@ -57,21 +57,21 @@ def _parse_filter(components: Sequence[requests.DescribeClientQuotasComponent]) 
         kind = component.entity_type
         field = FIELDS.get(component.entity_type)
         if not kind:
-            raise ClusterError(ErrorCode.invalid_request, "a filter for an entity without a type")
+            raise ClusterError(ErrorCode.invalid_request, "the entity type of a quota filter must not be empty")
         if field is None:
             raise ClusterError(ErrorCode.unsupported_version, f"{kind!r} has no quotas; allowed are {', '.join(FIELDS)}")
         if field in wanted:
             raise ClusterError(ErrorCode.invalid_request, f"the filter has two components for {kind}")
         wanted[field] = _wanted_name(kind, component.match_type, component.match)
     if "ip" in wanted and len(wanted) > 1:
-        raise ClusterError(ErrorCode.invalid_request, "a filter for an ip together with a user or client-id; it must stand alone")
+        raise ClusterError(ErrorCode.invalid_request, "a filter for an ip cannot also name a user or client-id")
     return wanted
 
 
 def _wanted_name(kind: str, match_type: int, match: str | None) -> str | None:
     """Return the entity name that a filter component requires, or None if any name matches. Raises INVALID_REQUEST."""
     if match_type not in (EXACT, DEFAULT, ANY):
-        raise ClusterError(ErrorCode.invalid_request, f"match type {match_type} for {kind}; allowed are {EXACT} to {ANY}")
+        raise ClusterError(ErrorCode.invalid_request, f"unknown match type {match_type} for {kind}; allowed are {EXACT} to {ANY}")
     if (match is None) == (match_type == EXACT):
         expected = "needs a name" if match_type == EXACT else "takes no name"
         raise ClusterError(ErrorCode.invalid_request, f"match type {match_type} for {kind} {expected}")

@@ -98,7 +98,7 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
         return describe_loggers(services, name, names)
     if resource.resource_type == GROUP:
         if not name:
-            raise ClusterError(ErrorCode.invalid_request, "the settings of a group without a name")
+            raise ClusterError(ErrorCode.invalid_request, "the group name must not be empty")
         return describe_group_config(image, name, defaults, names=names, node_id=services.config.node_id)
     if resource.resource_type == CLIENT_METRICS:
         return describe_client_metrics(image, name, names=names)

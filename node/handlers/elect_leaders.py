@@ -27,7 +27,7 @@ async def handle_elect_leaders(services: ControllerServices, call: Call[requests
     results = []
     kind = call.message.election_type if call.version >= 1 else PREFERRED
     if kind not in (PREFERRED, UNCLEAN):
-        error = ClusterError(ErrorCode.invalid_request, f"election type {kind}; allowed are {PREFERRED} and {UNCLEAN}")
+        error = ClusterError(ErrorCode.invalid_request, f"unknown election type {kind}; allowed are {PREFERRED} and {UNCLEAN}")
         return {"error_code": error.code, "replica_election_results": _results(_refused(wanted, error))}
     async for part, reply in submit_in_parts(
         services,

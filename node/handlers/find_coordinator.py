@@ -75,7 +75,7 @@ def _coordinator(services: CoordinatorServices, key_type: int) -> GroupCoordinat
         return services.transactions
     raise ClusterError(
         ErrorCode.invalid_request,
-        f"coordinator type {key_type}; there are those of groups ({GROUP}) and transactions ({TRANSACTION})",
+        f"unknown coordinator type {key_type}; there are those of groups ({GROUP}) and transactions ({TRANSACTION})",
     )
 
 

@@ -53,7 +53,7 @@ def _change(config: requests.IncrementalAlterConfigsResourceConfig) -> ConfigCha
     except ValueError:
         allowed = ", ".join(f"{valid.value} {valid.name}" for valid in ConfigOperation)
         raise ClusterError(
-            ErrorCode.invalid_request, f"operation {config.config_operation} on {config.name}; allowed are {allowed}"
+            ErrorCode.invalid_request, f"unknown operation {config.config_operation} on {config.name}; allowed are {allowed}"
         ) from None
     return ConfigChange(config.name, operation, config.value)
 

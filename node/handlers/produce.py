@@ -195,7 +195,7 @@ class Appends:
             check_fresh(services)
         if is_internal(tp.topic):
             raise ClusterError(
-                ErrorCode.invalid_topic_exception, f"{tp.topic} is written by its coordinators, and by nobody else"
+                ErrorCode.invalid_topic_exception, f"{tp.topic} is an internal topic; only its coordinators can write to it"
             )
 
     def _led_partition(self, outcome: ProducedBatch, records: Buffer | None) -> tuple[Partition, Buffer]:
@@ -203,7 +203,7 @@ class Appends:
         services = self.services
         tp = outcome.tp
         if records is None:
-            raise ClusterError(ErrorCode.invalid_record, f"no records for {tp}")
+            raise ClusterError(ErrorCode.invalid_record, f"the request has no records for {tp}")
         partition = services.replicas.get(tp, services.image)
         if self._call.version < ZSTD_FROM and _attributes(records) & COMPRESSION_MASK == Compression.ZSTD:
             # A client of such a version could not read what it writes (KIP-110).

@@ -64,7 +64,9 @@ def _request_of(
     else:
         direction = DIRECTIONS.get(update.upgrade_type)
     if direction is None:
-        raise ClusterError(ErrorCode.invalid_request, f"upgrade type {update.upgrade_type}; allowed are {sorted(DIRECTIONS)}")
+        raise ClusterError(
+            ErrorCode.invalid_request, f"unknown upgrade type {update.upgrade_type}; allowed are {sorted(DIRECTIONS)}"
+        )
     return UpdateLevel(wanted_level, direction, validate_only=call.version > 0 and call.message.validate_only)
 
 

@@ -164,7 +164,7 @@ async def _body(request: HttpRequest) -> bytes:
     async for piece in request.stream():
         size += len(piece)
         if size > BODY_BYTES_MAX:
-            raise RegistryError(RegistryErrorCode.SCHEMA_TOO_LARGE, f"A request can have {BODY_BYTES_MAX} bytes.")
+            raise RegistryError(RegistryErrorCode.SCHEMA_TOO_LARGE, f"A request can have at most {BODY_BYTES_MAX} bytes.")
         pieces.append(piece)
     return b"".join(pieces)
 

@@ -80,7 +80,9 @@ class Authenticator:
         """
         if mechanism not in self.mechanisms:
             enabled = ", ".join(self.mechanisms)
-            raise ClusterError(ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r}; enabled are {enabled}")
+            raise ClusterError(
+                ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r} is not enabled; enabled are {enabled}"
+            )
         session.begin(mechanism, self._exchange(mechanism), is_bare=is_bare)
 
     def _exchange(self, mechanism: str) -> Exchange:
@@ -178,7 +180,7 @@ class Authenticator:
         Many attempts from one address therefore cannot keep the clients at other addresses waiting.
         """
         if len(message) > MESSAGE_BYTES_MAX:
-            raise AuthenticationFailed(f"a message of {len(message)} bytes; allowed are {MESSAGE_BYTES_MAX}")
+            raise AuthenticationFailed(f"the SASL message has {len(message)} bytes; allowed are {MESSAGE_BYTES_MAX}")
         lock = self._locks_by_host.setdefault(host, asyncio.Lock())
         await lock.acquire()
         work = asyncio.ensure_future(self._worker.run(partial(session.step, message)))

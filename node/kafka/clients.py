@@ -150,12 +150,14 @@ class ClientConnections:
         """Close connections, those without progress for the longest time first, until both budgets are kept."""
         while self.requests.is_exceeded:
             self.requests.owners[0].refuse(
-                f"requests of {self.requests.bytes} bytes are held for all clients, and it stands still"
+                f"the buffered requests of all clients exceed the limit ({self.requests.bytes} bytes), and this one is stalled"
             )
         if self.answers.is_exceeded:
             self._refresh_answers()
         while self.answers.is_exceeded:
-            self.answers.owners[0].refuse(f"answers of {self.answers.bytes} bytes are held for all clients, and it takes none")
+            self.answers.owners[0].refuse(
+                f"the responses to all clients exceed the limit ({self.answers.bytes} bytes), and this client is not reading"
+            )
 
     def _refresh_answers(self) -> None:
         """Recount the unread response bytes of each connection, at most once in REFRESH_S."""

@@ -188,7 +188,7 @@ class FetchSessions:
         if uses_topic_ids != session.uses_topic_ids:
             raise ClusterError(
                 ErrorCode.fetch_session_topic_id_error,
-                f"fetch session {session.id} began with topic {'ids' if session.uses_topic_ids else 'names'}",
+                f"fetch session {session.id} began with topic {'ids' if session.uses_topic_ids else 'names'}, and must keep them",
             )
         return session
 

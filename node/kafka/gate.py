@@ -32,7 +32,7 @@ class Gate:
         session = client.sasl
         assert session is not None, client
         if session.failure:
-            raise BadRequest("a request after its authentication had failed")
+            raise BadRequest("the client sent a request after its authentication had failed")
         if session.is_bare and session.is_under_way:
             client.is_pipelining_paused = True
             return self._answer_bare(frame, client)
@@ -47,11 +47,13 @@ class Gate:
         Expiry is judged at the time of arrival, because a request may have waited behind others.
         """
         if session.authenticated is None:
-            raise BadRequest(f"{api_name(api_key)} before the client has authenticated")
+            raise BadRequest(f"{api_name(api_key)} is not allowed before the client has authenticated")
         if received_at >= session.ends_at:
-            raise BadRequest(f"{api_name(api_key)} after the session has ended: the client has not authenticated again")
+            raise BadRequest(
+                f"the client sent {api_name(api_key)} after the session has ended: the client has not authenticated again"
+            )
         if not self._authenticator.is_in_force(session.authenticated):
-            raise BadRequest(f"{api_name(api_key)} after the user, or its delegation token, was deleted")
+            raise BadRequest(f"the client sent {api_name(api_key)} after the user, or its delegation token, was deleted")
 
     async def _answer_bare(self, frame: memoryview, client: Client) -> EncodedResponse:
         """Answer a SASL message that has no Kafka header (SaslHandshake v0).

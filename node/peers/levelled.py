@@ -98,4 +98,4 @@ def _from_older(older: OlderFormat | None, data: bytes) -> bytes:
     try:
         return data if older is None else older.read(data).SerializeToString()
     except (struct.error, DecodeError, ValueError, TypeError, AttributeError) as error:
-        raise PeerGone(f"{len(data)} bytes that are no message of this method: {error}") from error
+        raise PeerGone(f"cannot decode {len(data)} bytes as a message of this method: {error}") from error

@@ -14,4 +14,4 @@ def parsed(kind: type[M], data: bytes) -> M:
     try:
         return kind.FromString(data)
     except DecodeError as error:
-        raise PeerGone(f"{len(data)} bytes that are no {kind.__name__}: {error}") from error
+        raise PeerGone(f"cannot decode {len(data)} bytes as {kind.__name__}: {error}") from error

@@ -32,7 +32,7 @@ def decode_leader_message(data: bytes) -> Sections:
     """Parse a leader's message into its sections, each with its record batches as a view into `data`. Raises BadMessage."""
     view = memoryview(data)
     if view.nbytes < LENGTH.size:
-        raise BadMessage(f"{len(data)} bytes are no message")
+        raise BadMessage(f"a replication message of {len(data)} bytes is too short")
     end = LENGTH.size + LENGTH.unpack_from(data)[0]
     try:
         message = LeaderMessage.FromString(data[LENGTH.size : end])
@@ -44,5 +44,5 @@ def decode_leader_message(data: bytes) -> Sections:
         end = end + section.size
         sections.append((section, view[start:end]))
     if end != view.nbytes:
-        raise BadMessage(f"{len(data)} bytes, but header and sections say otherwise")
+        raise BadMessage(f"the replication message has {len(data)} bytes, which does not match the sizes in its header")
     return sections

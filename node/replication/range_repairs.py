@@ -131,7 +131,10 @@ class RangeRepairs(PartitionListener):
         if next(entries.offsets(first_needed, corrupt.end_offset), None) is not None:
             raise ClusterError(ErrorCode.policy_violation, f"{partition.tp}: delayed records depend on {corrupt}")
         if corrupt.epoch_before > corrupt.epoch_after >= 0:  # the range may be valid, and the batch before it wrong
-            raise ClusterError(ErrorCode.corrupt_message, f"{partition.tp}: the leader epochs around {corrupt} fall")
+            raise ClusterError(
+                ErrorCode.corrupt_message,
+                f"{partition.tp}: the leader epochs around {corrupt} decrease, so the damage may lie before that range",
+            )
         repair = self._repairs[partition]
         repair.given_up.append(corrupt)
         repair.problem = ""

@@ -272,7 +272,7 @@ class ReplicaSender:
 
     def _find(self, begin: Begin) -> Partition:
         if len(begin.topic_id) != UUID_BYTES:
-            raise ClusterError(ErrorCode.invalid_request, f"a topic id of {len(begin.topic_id)} bytes")
+            raise ClusterError(ErrorCode.invalid_request, f"the topic id has {len(begin.topic_id)} bytes instead of {UUID_BYTES}")
         partition = self._replicas.find((uuid_of(begin.topic_id), begin.partition))
         if partition is None or partition.role is not ReplicaRole.LEADER:
             raise ClusterError(

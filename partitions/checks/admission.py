@@ -69,7 +69,7 @@ def validate_batch(
     if received > config.max_message_bytes:
         raise _too_large(tp, received, config)
     if size > received:
-        raise _invalid(tp, f"{received} bytes of records are the beginning of a batch of {size}")
+        raise _invalid(tp, f"the batch is truncated: {received} of its {size} bytes were received")
     try:
         check_crc(records[:size], header)
     except CorruptBatch as error:
@@ -77,11 +77,14 @@ def validate_batch(
     if size < received:
         raise _invalid(tp, f"{received} bytes of records hold more than a batch of {size}; exactly one is allowed")
     if header.record_count != header.last_offset_delta + 1 or header.record_count < 1:
-        raise _invalid(tp, f"{header.record_count} records with a last offset delta of {header.last_offset_delta}")
+        raise _invalid(
+            tp,
+            f"the record count {header.record_count} must be positive and match the last offset delta {header.last_offset_delta}",
+        )
     if attributes & CONTROL:
         raise _invalid(tp, "a client may not write control batches")
     if attributes & TRANSACTIONAL and header.producer_id < 0:
-        raise _invalid(tp, "a transactional batch without a producer id")
+        raise _invalid(tp, "a transactional batch needs a producer id")
     if attributes & COMPRESSION_MASK:
         _check_compressed(tp, records, header.compression)
     elif header.record_count * RECORD_BYTES_MIN > size - HEADER_SIZE:
@@ -91,10 +94,11 @@ def validate_batch(
     if by_coordinator:
         return
     if header.base_offset:
-        raise _invalid(tp, f"base offset {header.base_offset}; a producer begins at 0")
+        raise _invalid(tp, f"the base offset of a produced batch must be 0, not {header.base_offset}")
     if header.producer_id >= 0 and (header.producer_epoch < 0 or header.base_sequence < 0):
         raise _invalid(
-            tp, f"producer {header.producer_id} with epoch {header.producer_epoch} and sequence {header.base_sequence}"
+            tp,
+            f"producer {header.producer_id} sent a negative epoch ({header.producer_epoch}) or sequence ({header.base_sequence})",
         )
 
 
@@ -125,7 +129,7 @@ def validate_fetched_batches(
         header = read_header(view, position)
         end = position + header.batch_length + LENGTH_OVERHEAD
         if end > view.nbytes:
-            raise BatchError(f"batch of {header.size} bytes at {position}, but only {view.nbytes - position} are there")
+            raise BatchError(f"truncated batch of {header.size} bytes at {position}, but only {view.nbytes - position} are there")
         check_crc(view[position:end], header)
         if expected < header.base_offset and (header.base_offset <= high_watermark or header.leader_epoch < leader_epoch):
             expected = header.base_offset
@@ -172,7 +176,7 @@ def _too_large(tp: TopicPartition, size: int, config: TopicConfig) -> ClusterErr
 def _check_compressed(tp: TopicPartition, records: Buffer, compression: int) -> None:
     """Refuse an unknown compression type, and lz4 frames that would permanently stop Kafka's Java consumers."""
     if compression > COMPRESSION_MAX:
-        raise _invalid(tp, f"compression type {compression}, the greatest is {COMPRESSION_MAX}")
+        raise _invalid(tp, f"unknown compression type {compression}, the greatest is {COMPRESSION_MAX}")
     if compression == Compression.LZ4:
         try:
             check_lz4_frame(memoryview(records)[HEADER_SIZE:])

@@ -120,7 +120,7 @@ def _check_recompressed(tp: TopicPartition, size: int, config: TopicConfig) -> N
     if size > config.max_message_bytes:
         raise ClusterError(
             ErrorCode.message_too_large,
-            f"{tp}: a batch of {size} bytes as {config.compression_type}, max.message.bytes is {config.max_message_bytes}",
+            f"{tp}: the batch has {size} bytes as {config.compression_type}, but max.message.bytes is {config.max_message_bytes}",
         )
 
 

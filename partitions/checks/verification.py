@@ -73,7 +73,7 @@ class Verifications:
             if guard is not None and not guard.has_ended:
                 raise ClusterError(
                     ErrorCode.concurrent_transactions,
-                    f"the answer about the transaction of producer {producer_id}, epoch {epoch}, came too late to count",
+                    f"the verification of the transaction of producer {producer_id}, epoch {epoch}, is out of date",
                 )
             raise ClusterError(
                 ErrorCode.invalid_txn_state,
@@ -82,7 +82,7 @@ class Verifications:
         if sequence > verifying.lowest_sequence:
             raise ClusterError(
                 ErrorCode.out_of_order_sequence_number,
-                f"producer {producer_id} sent sequence {sequence}, and {verifying.lowest_sequence} was here before it",
+                f"producer {producer_id} sent sequence {sequence}, but must first resend sequence {verifying.lowest_sequence}",
             )
 
     def forget(self, producer_id: int) -> None:

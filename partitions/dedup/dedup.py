@@ -196,7 +196,7 @@ def events_of(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content:
     idempotency key.
     """
     if header.record_count > RECORDS_MAX:
-        raise BatchError(f"{header.record_count} records in a batch; at most {RECORDS_MAX} are read")
+        raise BatchError(f"the batch has {header.record_count} records; at most {RECORDS_MAX} can be checked for duplicates")
     data = bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
     marked = records_with_event_ids(data, header) if EVENT_ID in data else []
     ids = [hashed(event_id) if event_id else None for _, event_id, _, _ in marked]

@@ -124,7 +124,7 @@ def kind_of(batch: Buffer, header: BatchHeader) -> EntryType:
         ((key, _),) = keys_and_values(batch, header, decompressed_bytes_max=header.size)
         return EntryType(_KEY.unpack(key or b"")[1])
     except (struct.error, ValueError) as error:
-        raise BatchError(f"the entry of delayed records at offset {header.base_offset}: {error}") from error
+        raise BatchError(f"the entry of delayed records at offset {header.base_offset} is invalid: {error}") from error
 
 
 def build_entry(entry: DelayEntry, wall_ms: int, compression: Compression = Compression.NONE) -> bytes:
@@ -152,7 +152,7 @@ def read_entry(batch: Buffer) -> DelayEntry:
             return DelayEntry(kind, outcomes=list(_OUTCOME.iter_unpack(value)))
         return DelayEntry(kind, offsets=[offset for (offset,) in _OFFSET.iter_unpack(value)])
     except (struct.error, ValueError) as error:
-        raise BatchError(f"the entry of delayed records at offset {header.base_offset}: {error}") from error
+        raise BatchError(f"the entry of delayed records at offset {header.base_offset} is invalid: {error}") from error
 
 
 def floor_in(batch: Buffer) -> Offset | None:

@@ -142,7 +142,7 @@ def _header(
     if header.base_offset != offset and not _is_after_gap(segment, header.base_offset, offset):
         raise DamagedBatch(segment, position, offset, f"the batch there begins at offset {header.base_offset}")
     if header.leader_epoch < leader_epoch:
-        raise DamagedBatch(segment, position, offset, f"epoch {header.leader_epoch} behind epoch {leader_epoch}")
+        raise DamagedBatch(segment, position, offset, f"the leader epoch decreases from {leader_epoch} to {header.leader_epoch}")
     if position + header.size > segment.size:
         raise DamagedBatch(segment, position, offset, f"a batch of {header.size} bytes is cut after {segment.size - position}")
     return header
@@ -159,7 +159,7 @@ def _check_crc(segment: Segment, prefix: memoryview, position: int, offset: Offs
         crc = crc32c(piece, crc)
         cursor = cursor + len(piece)
     if crc != header.crc:
-        raise DamagedBatch(segment, position, offset, f"CRC-32C {crc:#010x}, the header says {header.crc:#010x}")
+        raise DamagedBatch(segment, position, offset, f"wrong checksum: CRC-32C {crc:#010x}, the header says {header.crc:#010x}")
 
 
 def read_from(

@@ -189,7 +189,7 @@ class ProducerStates:
         if producer_epoch < state.epoch or (is_repeated and producer_id in self.transactions):
             raise ClusterError(
                 ErrorCode.invalid_producer_epoch,
-                f"a marker of epoch {producer_epoch} for producer {producer_id}, whose epoch is {state.epoch}",
+                f"the marker's epoch {producer_epoch} is too old for producer {producer_id}, whose epoch is {state.epoch}",
             )
         if coordinator_epoch < state.coordinator_epoch:
             raise ClusterError(

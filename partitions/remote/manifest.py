@@ -308,5 +308,5 @@ def tables(view: memoryview, layouts: Sequence[struct.Struct], counts: Sequence[
         unpacked.append(list(layout.iter_unpack(view[position : position + count * layout.size])))
         position += count * layout.size
     if position != len(view):
-        raise struct.error(f"tables of {position} bytes in {len(view)} bytes")
+        raise struct.error(f"its tables need {position} bytes, but it has {len(view)}")
     return unpacked

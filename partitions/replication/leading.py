@@ -49,7 +49,8 @@ class Leader:
             raise ClusterError(ErrorCode.leader_not_available, f"{status.tp}: node {status.node_id} is giving up its leadership")
         if not 0 <= position.flushed_offset <= position.fetch_offset:
             raise ClusterError(
-                ErrorCode.invalid_request, f"{status.tp}: flushed to {position.flushed_offset} of {position.fetch_offset}"
+                ErrorCode.invalid_request,
+                f"{status.tp}: the flushed offset {position.flushed_offset} is not between 0 and {position.fetch_offset}",
             )
         if position.fetch_offset < log.local_start_offset:
             return OutOfRange(self._start_of_new_replica(follower))

@@ -140,7 +140,7 @@ def _sized(size: int) -> Read:
 def _bytes(data: bytes, position: int, _effort: Effort) -> int:
     size, position = _number(data, position)
     if size < 0:
-        raise AvroMismatch(f"a length of {size}")
+        raise AvroMismatch(f"the length {size} is negative")
     return _within(data, position + size)
 
 
@@ -148,7 +148,7 @@ def _string(data: bytes, position: int, _effort: Effort) -> int:
     size, position = _number(data, position)
     end = position + size
     if size < 0:
-        raise AvroMismatch(f"a length of {size}")
+        raise AvroMismatch(f"the length {size} is negative")
     if end > len(data):
         raise IndexError(end)
     try:
@@ -169,7 +169,7 @@ def _enum(count: int) -> Read:
     def read(data: bytes, position: int, _effort: Effort) -> int:
         index, position = _number(data, position)
         if not 0 <= index < count:
-            raise AvroMismatch(f"symbol {index} of an enum with {count}")
+            raise AvroMismatch(f"an enum with {count} symbols has no symbol {index}")
         return position
 
     return read
@@ -179,7 +179,7 @@ def _union(branches: list[Read]) -> Read:
     def read(data: bytes, position: int, effort: Effort) -> int:
         index, position = _number(data, position)
         if not 0 <= index < len(branches):
-            raise AvroMismatch(f"branch {index} of a union with {len(branches)}")
+            raise AvroMismatch(f"a union with {len(branches)} branches has no branch {index}")
         return branches[index](data, position, effort)
 
     return read

@@ -27,14 +27,14 @@ def check_new(schema: AvroType) -> None:
         seen.add(id(current))
         check_depth(list(current.properties.values()), VALUE_DEPTH_MAX + 1)
         if current.name is not None and not all(map(_is_name, filter(None, current.name.namespace.split(".")))):
-            raise AvroError(f"{current.name.namespace[:100]!r} is no namespace: names with dots between them")
+            raise AvroError(f"{current.name.namespace[:100]!r} is not a valid namespace: use names with dots between them")
         for name in (
             *([current.name.simple] if current.name else ()),
             *current.symbols,
             *(field.name for field in current.fields),
         ):
             if not _is_name(name):
-                raise AvroError(f'"{name[:100]}" is no name: letters, digits and underscores, and no digit first')
+                raise AvroError(f'"{name[:100]}" is not a valid name: use letters, digits and underscores, and no digit first')
         for field in current.fields:
             _check_field(field, defaults)
             pending.append(field.type)

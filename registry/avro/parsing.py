@@ -125,7 +125,7 @@ class _Parser:
         if kind in ("array", "map"):
             key = "items" if kind == "array" else "values"
             if key not in data:
-                raise AvroError(f"{kind} without {key}")
+                raise AvroError(f"the {kind} type needs the attribute {key!r}")
             return AvroType(kind, inner=(self._type(data[key], namespace),), properties=properties)
         return self._named(kind, namespace)
 

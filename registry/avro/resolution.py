@@ -38,7 +38,7 @@ def incompatibilities(reader: AvroType, writer: AvroType) -> list[Incompatibilit
     try:
         return _Resolution().compare(reader, writer, ())
     except TooMuchWork:
-        raise AvroError(f"The schemas need more than {STEPS_MAX} steps.") from None
+        raise AvroError(f"Comparing the schemas needs more than {STEPS_MAX} steps.") from None
 
 
 class _Branches:

@@ -67,7 +67,7 @@ def incompatibilities(reader: SchemaShape, writer: SchemaShape, *, is_lenient: b
     try:
         return _Comparison(is_lenient=is_lenient).compare(reader, writer, "#/")
     except TooMuchWork:
-        raise TooComplex(f"The schemas need more than {STEPS_MAX} steps.") from None
+        raise TooComplex(f"Comparing the schemas needs more than {STEPS_MAX} steps.") from None
 
 
 class _Comparison:

@@ -32,7 +32,7 @@ class JsonSchema:
         self._value = _loaded(text)
         self._others = {name: _referenced(referenced_text) for name, referenced_text in referenced}
         if not isinstance(self._value, dict | bool):
-            raise JsonSchemaError("a schema is an object, true or false")
+            raise JsonSchemaError("a schema must be an object, true or false")
         check_schema(self._value)
 
     @staticmethod

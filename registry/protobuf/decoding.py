@@ -62,7 +62,7 @@ def likely_message(file: FileDescriptor, indexes: Sequence[int], data: bytes) ->
             decoded.append(GetMessageClass(kind).FromString(data))
             decoded[-1].DiscardUnknownFields()
     if not decoded:
-        raise ValueError(f"the data are no {kinds[0].full_name}")
+        raise ValueError(f"the data cannot be decoded as {kinds[0].full_name}")
     return decoded[0] if len(decoded) == 1 else max(decoded, key=lambda message: len(message.SerializePartialToString()))
 
 

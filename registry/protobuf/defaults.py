@@ -23,7 +23,7 @@ def default_text(value: Value, kind: str) -> str:
     try:
         number = float(value.text)
     except ValueError:
-        raise ProtobufError(f"the default {value.text[:40]} is no number") from None
+        raise ProtobufError(f"the default {value.text[:40]} is not a number") from None
     if kind == "double":
         return f"{number:.15g}" if float(f"{number:.15g}") == number else f"{number:.17g}"
     return float_text(number)

@@ -103,7 +103,7 @@ class _Linker:
         if name in self._others or is_builtin(name):
             return self._others.get(name)
         if not self._others:
-            raise ProtobufError(f'the import "{name}" is no reference')
+            raise ProtobufError(f'the import "{name}" is not among the references of the schema')
         return tuple(reference for reference in self._others if self._added.get(reference, True) is not None)
 
 

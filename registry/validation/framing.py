@@ -35,7 +35,7 @@ def read_indexes(data: bytes, position: int) -> tuple[tuple[int, ...], int]:
         if count == 0:
             return FIRST, position
         if not 0 < count <= INDEXES_MAX:
-            raise NotFramed(f"has {count} indexes of a Protobuf message")
+            raise NotFramed(f"has {count} indexes of a Protobuf message; allowed are 1 to {INDEXES_MAX}")
         indexes = []
         for _ in range(count):
             index, position = _number(data, position)

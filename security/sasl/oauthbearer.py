@@ -46,7 +46,7 @@ def public_keys(document: Any) -> KeySet:
 def verify_jwt(token: str, keys: KeySet, rules: TokenRules, *, now_ms: int) -> Authenticated:
     """Verify a JWT's signature, claims and scopes, and return its principal and expiry. Raise AuthenticationFailed if invalid."""
     if len(token) > TOKEN_LENGTH_MAX:
-        raise AuthenticationFailed(f"a token of {len(token)} characters; allowed are {TOKEN_LENGTH_MAX}")
+        raise AuthenticationFailed(f"the token has {len(token)} characters; allowed are {TOKEN_LENGTH_MAX}")
     claims = _signed_claims(token, keys)
     _check_claims(claims, rules, now_ms // 1000)
     _check_scopes(claims.get(rules.scope_claim), rules.scopes)

@@ -161,7 +161,7 @@ def test_a_number_for_a_decimal_is_refused_with_the_string_to_write_instead(is_o
 
 @pytest.mark.parametrize(("kind", "text"), [("long", "1.5"), ("long", "true"), ("int", "2147483648"), ("long", "NaN")])
 def test_a_value_that_is_no_integer_of_avro_is_refused(kind, text):
-    with pytest.raises(PayloadError, match=f"{text} is no {kind}"):
+    with pytest.raises(PayloadError, match=f"{text} is not a valid {kind}"):
         Encoder("s", 1, AvroCodec(f'"{kind}"', {})).encode(text.encode())
 
 

@@ -99,4 +99,4 @@ def test_the_report_option_writes_a_report_file(run: Run, path: Path) -> None:
     assert "lost-write" in path.with_suffix(".html").read_text(encoding="utf-8")
     result = run("check", path, "--report", path.with_suffix(".txt"))
     assert result.exit_code == 2
-    assert "a report is an .html or a .png file" in result.output
+    assert "a report must be an .html or a .png file" in result.output

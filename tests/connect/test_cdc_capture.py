@@ -96,7 +96,7 @@ def test_positions_are_checked() -> None:
     [
         ({"tables": ["public.*"]}, "name is missing"),
         ({"name": "a b"}, "name is 'a b'; allowed are"),
-        ({"tables": ["orders"]}, "tables is a list such as"),
+        ({"tables": ["orders"]}, "tables must be a list such as"),
         ({"tables": "public.orders"}, "expected is a list of texts"),
         ({"table": []}, "there is no setting 'table'; allowed are name, tables"),
         ({"partitions": True}, "partitions is True; expected is a number"),

@@ -28,7 +28,7 @@ def test_a_join_with_more_metadata_than_could_be_logged_is_refused() -> None:
     """
     shard = GroupShard(Image("c"), config_of=lambda _: GroupConfig(), new_uuid=lambda: UUID(int=1))
     shard.limit_records(1_000)
-    with pytest.raises(ClusterError, match="4001 bytes of metadata") as refused:
+    with pytest.raises(ClusterError, match="metadata of the member's protocols is too large: 4001 bytes") as refused:
         shard.join(join_of(4_000, 1), 0.0, 0)
     assert refused.value.code is ErrorCode.unknown_server_error
     assert shard.join(join_of(*[1_000] * OFFERED_RECORDS_MAX), 0.0, 0).records

@@ -66,7 +66,7 @@ def test_damaged_data_is_refused(data):
 
 def test_a_float_does_not_become_infinite():
     assert codec("float").encode(b"3.4028235e38") == b"\xff\xff\x7f\x7f"
-    with pytest.raises(ValueError, match="is no float"):
+    with pytest.raises(ValueError, match="is not a valid float"):
         codec("float").encode(b"1e39")
 
 

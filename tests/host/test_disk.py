@@ -223,7 +223,7 @@ def test_no_path_leaves_the_root(disk: RealDisk, path: str) -> None:
 
 def test_the_root_cannot_be_deleted(disk: RealDisk) -> None:
     """Deleting the empty path raises ValueError instead of removing the entire data directory."""
-    with pytest.raises(ValueError, match="not for deleting"):
+    with pytest.raises(ValueError, match="must not be deleted"):
         disk.delete("")
 
 

@@ -116,7 +116,7 @@ def test_a_directory_does_not_load_obstore(tmp_path):
         ('gs://a/b?service_account={"private_key":"hunter2"}', "option service_account"),
         ("s3://a/b?endpoint=http://127.0.0.1:1&virtual_hosted_style_request=True", "endpoint as http://a.HOST"),
         ("s3://a/b?endpoint=http://127.0.0.1:1/a/", "endpoint without /a"),
-        ("s3://a/b/../c", "a prefix consists"),
+        ("s3://a/b/../c", "the prefix must consist"),
         ("file://bucket/a", "file:///path"),
     ],
 )

@@ -188,7 +188,7 @@ def test_an_older_level_has_no_probations(controller_of):
 
 
 def test_a_report_of_an_earlier_process_is_refused(controller_of):
-    with pytest.raises(ClusterError, match="came with epoch 9"):
+    with pytest.raises(ClusterError, match="sent epoch 9"):
         controller_of(cluster()).decide(ReportSlowNode(3, 9, Evidence(1, Symptom.ACKNOWLEDGMENTS, 250, 50)), 0.1)
 
 

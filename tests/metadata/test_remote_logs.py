@@ -38,7 +38,7 @@ def extend(controller: Controller, remote: RemoteLog, after: RemoteLog | None = 
 def test_a_former_leader_records_nothing() -> None:
     controller = controller_of()
     for request in (ExtendRemote(TOPIC_ID, 0, 3, -1, -1, FIRST), TrimRemote(TOPIC_ID, 0, 3, 5)):
-        with pytest.raises(ClusterError, match="sent in leader epoch 3, held is 4"):
+        with pytest.raises(ClusterError, match="sent in leader epoch 3, but the current one is 4"):
             controller.decide(request, 0.0)
     assert not controller.image.remotes
 

@@ -198,7 +198,7 @@ def test_protobuf_messages_are_chosen_by_their_indexes() -> None:
     assert fits(schema, b"\x0a\x01a", 0, 1)
     assert fits(schema, b"\x0a\x01a", 0, 0), "the map has the same encoding"
     assert schema.mismatch(b"", (0, 1), Effort(ENOUGH)) == "a required field of A.B is missing"
-    assert schema.mismatch(b"\x0a\x09a", (0, 1), Effort(ENOUGH)) == "the data are no A.B"
+    assert schema.mismatch(b"\x0a\x09a", (0, 1), Effort(ENOUGH)) == "the data cannot be decoded as A.B"
     assert schema.mismatch(b"", (5,), Effort(ENOUGH)) == "the schema has no message [5]"
 
 

@@ -126,7 +126,10 @@ def test_a_descriptor_means_the_same_as_its_text() -> None:
         ("message M { string a = 1 }", "line 1, column 26"),
         ('syntax = "proto3"; message M { string a = 1; string b = 1; }', "duplicate field number"),
         ('syntax = "proto3"; message M { Unknown a = 1; }', "couldn't resolve name 'Unknown'"),
-        ('syntax = "proto3"; import "other.proto"; message M {}', 'the import "other.proto" is no reference'),
+        (
+            'syntax = "proto3"; import "other.proto"; message M {}',
+            'the import "other.proto" is not among the references of the schema',
+        ),
         ("abcd", "neither the text of a schema nor a descriptor"),
         ("message M {" * 97 + "}" * 97, "more than 96 types"),
     ],

@@ -70,7 +70,7 @@ def test_values_begin_with_the_id_of_a_schema_of_the_topic() -> None:
     }
     for compression in Compression:
         assert scene.refused(IDS, *(Record(value=value) for value in values), compression=compression) == found
-    wrong = {5: "The value does not fit its schema: id: a length of -32."}
+    wrong = {5: "The value does not fit its schema: id: the length -32 is negative."}
     assert scene.refused(PAYLOADS, *(Record(value=value) for value in values)) == found | wrong
 
 

@@ -124,7 +124,7 @@ def test_quotas_are_set_with_units_and_deleted_one_by_one(api):
         ({"key": "request_percent"}, "request_percentage"),
         ({"value": "nan"}, "a number above 0"),
         ({"value": "0"}, "a number above 0"),
-        ({"value": "half"}, "is no number"),
+        ({"value": "half"}, "is not a number"),
     ],
 )
 def test_a_quota_that_would_not_work_is_refused(api, changes, expected):

@@ -109,7 +109,10 @@ def test_partitions_are_added_after_a_warning(api, admin):
     admin.topics.create("grown", partitions=2, configs={"cleanup.policy": "compact"})
     warnings = api.post("topic/partitions/preview", {"count": 4}, name="grown")["warnings"]
     assert "a key may belong to another partition" in warnings[0] and "compacted" in warnings[-1]
-    assert "would not be more" in api.post("topic/partitions/preview", {"count": 2}, name="grown", expect=409)["error"]["message"]
+    assert (
+        "the new count must be higher"
+        in api.post("topic/partitions/preview", {"count": 2}, name="grown", expect=409)["error"]["message"]
+    )
     assert api.get("topic", name="grown")["summary"]["partitions"] == 2
     api.post("topic/partitions", {"count": 4}, name="grown")
     assert api.get("topic", name="grown")["summary"]["partitions"] == 4

@@ -165,7 +165,7 @@ def test_long_texts_are_refused(version: int) -> None:
     """Strings over 32,767 bytes are refused, as in Kafka, even in versions with a varint length."""
     longest = codec.encode_request(METADATA, version, {"topics": [{"name": "x" * 32767}]})
     assert len(codec.decode_request(METADATA, version, longest).topics[0].name) == 32767
-    with pytest.raises(EncodeError, match="text of 32768 bytes, allowed are 32767"):
+    with pytest.raises(EncodeError, match="the text has 32768 bytes, allowed are 32767"):
         codec.encode_request(METADATA, version, {"topics": [{"name": "x" * 32768}]})
     with pytest.raises(DecodeError, match="name has 32768 bytes, allowed are 32767"):
         codec.decode_request(METADATA, 9, b"\x02" + unsigned_varint(32769) + b"x" * 40000)

@@ -167,7 +167,7 @@ def test_mutations_are_refused_or_read(version: int) -> None:
         try:
             assert isinstance(decode_fetch(version, frame), FetchRequest)
         except DecodeError as error:
-            assert str(error).startswith(f"fetch v{version} request: ")
+            assert str(error).startswith(f"malformed fetch v{version} request: ")
 
 
 @pytest.mark.parametrize("count", [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\x07", b"\xff\x01"])

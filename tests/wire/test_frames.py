@@ -39,7 +39,7 @@ def test_frames_can_arrive_byte_by_byte() -> None:
 def test_hostile_sizes_are_refused(size: int, cut: int) -> None:
     """A negative or excessive frame size raises FrameError, even if the size prefix arrives in pieces."""
     prefix = size.to_bytes(4, "big", signed=True)
-    with pytest.raises(FrameError, match=f"frame of {size} bytes, allowed are 0 to 10"):
+    with pytest.raises(FrameError, match=f"the frame has {size} bytes, allowed are 0 to 10"):
         reader = FrameReader(10)
         reader.receive(prefix[:cut])
         reader.receive(prefix[cut:])

@@ -137,7 +137,7 @@ def test_mutations_are_refused_or_read(version: int) -> None:
         try:
             assert isinstance(decode_produce(version, frame), ProduceRequest)
         except DecodeError as error:
-            assert str(error).startswith(f"produce v{version} request: ")
+            assert str(error).startswith(f"malformed produce v{version} request: ")
 
 
 @pytest.mark.parametrize("count", [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\x07", b"\xff\x01"])

@@ -106,7 +106,7 @@ class AvroJson:
                 return {name: self._to_native(item, schema["values"], effort) for name, item in value.items()}
             case "record" | "error", dict():
                 return self._record(value, schema, effort)
-        raise ValueError(f"{_describe(value)} is no {self._name(schema)}")
+        raise ValueError(f"{_describe(value)} is not a valid {self._name(schema)}")
 
     def _record(self, value: dict[str, Any], schema: dict[str, Any], effort: Effort) -> dict[str, Any]:
         if unknown := value.keys() - {field["name"] for field in schema["fields"]}:

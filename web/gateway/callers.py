@@ -84,7 +84,7 @@ class Caller(LoggedInClient):
 
     def topic(self, name: str) -> Topic:
         if not re.fullmatch(TOPIC_NAME, name):
-            raise NotFound(f"{name!r} is no name of a topic")
+            raise NotFound(f"{name!r} is not a valid topic name")
         return self.admin.topics.describe(name)
 
     def close(self) -> None:

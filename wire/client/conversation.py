@@ -91,7 +91,7 @@ class Conversation:
         api, version, correlation_id, _ = self._sent
         received_id, position = read_response_header(frame, api, version)
         if received_id != correlation_id:
-            raise DecodeError(f"the response to request {received_id}; expected was {correlation_id}")
+            raise DecodeError(f"received the response to request {received_id} instead of request {correlation_id}")
         # Kafka's clients ignore bytes after a response, and the mock cluster of librdkafka sends one.
         return decode_response(api, version, frame, position, allows_rest=True)
 

@@ -52,7 +52,7 @@ def decompress(compression: int, data: Buffer, *, bytes_max: int) -> Buffer:
         case Compression.ZSTD:
             return _unframe("zstd", data, bytes_max)
         case _:
-            raise BatchError(f"compression {compression}, known are 0 to {max(Compression)}")
+            raise BatchError(f"unknown compression {compression}, known are 0 to {max(Compression)}")
 
 
 def compress(compression: Compression, data: bytes, *, level: int | None = None) -> bytes:
@@ -86,7 +86,7 @@ def check_lz4_frame(data: memoryview) -> None:
         raise BatchError(f"{len(data)} bytes are no lz4 frame")
     flags = data[LZ4_FLAGS]
     if not flags & LZ4_INDEPENDENT:
-        raise BatchError("an lz4 frame whose blocks depend on each other, which consumers of Apache Kafka cannot read")
+        raise BatchError("the blocks of the lz4 frame depend on each other, which consumers of Apache Kafka cannot read")
     position = LZ4_HEADER_BYTES + (8 if flags & LZ4_CONTENT_SIZE else 0)
     checksum_bytes = 4 if flags & LZ4_BLOCK_CHECKSUMS else 0
     while position + LZ4_SIZE.size <= len(data):
@@ -97,14 +97,14 @@ def check_lz4_frame(data: memoryview) -> None:
             break
         position += size + checksum_bytes
     else:
-        raise BatchError("an lz4 frame without its end mark")
+        raise BatchError("the lz4 frame lacks its end mark")
     if position != len(data):
-        raise BatchError(f"an lz4 frame that ends at byte {position} of {len(data)}")
+        raise BatchError(f"the lz4 frame ends at byte {position}, but the data has {len(data)} bytes")
 
 
 def _within(data: Buffer, bytes_max: int) -> Buffer:
     if len(data) > bytes_max:
-        raise BatchError(f"{len(data)} bytes of records, allowed are {bytes_max}")
+        raise BatchError(f"the batch has {len(data)} bytes of records, allowed are {bytes_max}")
     return data
 
 
@@ -124,7 +124,7 @@ def _unframe(name: str, data: Buffer, bytes_max: int) -> Buffer:
         except cramjam.DecompressionError as error:
             # Only the error's text distinguishes a full buffer from damage, so a damaged frame is retried a few times too.
             if output_bytes == bytes_max:
-                raise BatchError(f"{name}, damaged or of more than {bytes_max} bytes: {error}") from None
+                raise BatchError(f"the {name} data is damaged or expands to more than {bytes_max} bytes: {error}") from None
         output_bytes = min(output_bytes * ROOM_GROWTH, bytes_max)
 
 

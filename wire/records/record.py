@@ -57,7 +57,7 @@ def iterate_records(batch: Buffer, header: BatchHeader, *, decompressed_bytes_ma
     records, if their number differs from the header's, one is damaged, or they decompress to more than `decompressed_bytes_max`.
     """
     if header.size > len(batch):
-        raise BatchError(f"batch of {header.size} bytes, but only {len(batch)} are there")
+        raise BatchError(f"truncated batch of {header.size} bytes, but only {len(batch)} are there")
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     records = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
     cursor = Cursor(records)
@@ -263,7 +263,7 @@ def _read_fields(cursor: Cursor, header: BatchHeader) -> Record:
     timestamp = header.base_timestamp + cursor.signed_varlong("timestamp delta")
     offset_delta = cursor.signed_varint("offset delta")
     if not 0 <= offset_delta <= header.last_offset_delta:
-        raise DecodeError(f"offset delta {offset_delta}, allowed are 0 to {header.last_offset_delta}")
+        raise DecodeError(f"invalid offset delta {offset_delta}, allowed are 0 to {header.last_offset_delta}")
     return Record(
         offset=header.base_offset + offset_delta,
         timestamp=header.max_timestamp if header.is_log_append_time else timestamp,
@@ -291,7 +291,7 @@ def _read_header(cursor: Cursor) -> Header:
 def _read_bytes(cursor: Cursor, name: str) -> bytes | None:
     length = cursor.signed_varint(name)
     if length < -1:
-        raise DecodeError(f"{name} has length {length}")
+        raise DecodeError(f"{name} has the invalid length {length}")
     return None if length < 0 else cursor.blob(length, name)
 
 

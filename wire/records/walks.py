@@ -58,7 +58,7 @@ def contents_of(data: Buffer, record_count: int, *, read_all: bool) -> RecordsSu
         if last is not None:
             return _joined(first, last)
     if record_count > RECORDS_MAX:
-        raise BatchError(f"{record_count} records in a batch, of which all must be read; at most {RECORDS_MAX} are")
+        raise BatchError(f"the batch has {record_count} records that must all be checked; at most {RECORDS_MAX} are allowed")
     contents = _read(bytes(data) if len(data) <= COPIED_BYTES_MAX else data, 0, 0, record_count)
     if contents.end != len(data):
         raise BatchError(f"{len(data) - contents.end} bytes follow the {record_count} records")
@@ -101,7 +101,7 @@ def _read(data: Buffer, position: int, first: int, count: int) -> RecordsSummary
             if offset != delta + delta:
                 is_numbered = False
                 if offset > UINT32_MAX:
-                    raise BatchError(f"an offset delta of more than 32 bits at byte {start}")
+                    raise BatchError(f"the offset delta at byte {start} has more than 32 bits")
             key_length = data[position]
             if key_length == NULL:
                 has_keys = False
@@ -124,7 +124,7 @@ def _read(data: Buffer, position: int, first: int, count: int) -> RecordsSummary
             if position != end or end > size or length & 1:
                 raise BatchError(f"the record at byte {start} has {end - start} bytes, its fields take {position - start}")
     except IndexError:
-        raise BatchError(f"the record at byte {start} goes beyond the end, or has a number without one") from None
+        raise BatchError(f"the record at byte {start} is truncated, or has an unterminated varint") from None
     return RecordsSummary(oldest, newest, has_keys, is_numbered, count, position)
 
 
@@ -145,7 +145,7 @@ def _skip_bytes(data: Buffer, position: int) -> int:
     else:
         size, position = (size >> 1) ^ -(size & 1), position + 1
     if size < 0:
-        raise BatchError(f"a length of {size} at byte {position}")
+        raise BatchError(f"the length {size} at byte {position} is negative")
     return position + size
 
 
@@ -153,7 +153,7 @@ def _skip_headers(data: Buffer, position: int, end: int) -> int:
     """Return the position after the headers of a record, whose count is at `position`."""
     count, position = varint(data, position)
     if not 0 <= count <= end - position:
-        raise BatchError(f"{count} headers in {end - position} bytes")
+        raise BatchError(f"a record cannot have {count} headers in {end - position} bytes")
     for _ in range(count):
         position = _skip_bytes(data, position)  # the key, which may not be null
         position = position + 1 if data[position] == NULL else _skip_bytes(data, position)
@@ -242,7 +242,9 @@ def records_with_event_ids(data: bytes, header: BatchHeader, name: bytes = EVENT
             if count:
                 headers_left -= count
                 if count < 0 or headers_left < 0:
-                    raise BatchError(f"batch at offset {header.base_offset} has {count} headers in a record")
+                    raise BatchError(
+                        f"batch at offset {header.base_offset} has {count} headers in a record, which is negative or too many"
+                    )
                 event_id, position = _last_id(data, position, count, name)
             if position != end or not previous < delta <= header.last_offset_delta:
                 raise BatchError(f"batch at offset {header.base_offset} is damaged behind byte {start}")

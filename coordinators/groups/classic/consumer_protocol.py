@@ -106,7 +106,7 @@ def write_assignment(partitions: Mapping[str, tuple[int, ...]], version: int, us
 def _version(cursor: Cursor) -> int:
     version = cursor.int16("version")
     if version < 0:
-        raise DecodeError(f"version {version} of the consumer protocol")
+        raise DecodeError(f"the consumer protocol has the negative version {version}")
     return version
 
 

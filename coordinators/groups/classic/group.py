@@ -101,7 +101,7 @@ class ClassicGroup:
             return  # a tool, or a consumer with manually assigned partitions
         if generation < 0 and member_id == "" and instance_id is None:
             raise ClusterError(
-                ErrorCode.unknown_member_id, f"group {self.group_id} has members: offsets are committed by one of them"
+                ErrorCode.unknown_member_id, f"group {self.group_id} has members, so only a member can commit offsets"
             )
         self.check_member(member_id, instance_id)
         self.check_generation(generation)

@@ -180,7 +180,7 @@ def _check_names_protocol(request: GroupRequest[requests.SyncGroup]) -> None:
     if request.version >= NAMED_PROTOCOL_VERSION and None in (message.protocol_type, message.protocol_name):
         raise ClusterError(
             ErrorCode.inconsistent_group_protocol,
-            f"a sync of group {message.group_id} names type {message.protocol_type} and protocol {message.protocol_name}",
+            f"SyncGroup for {message.group_id} lacks its protocol type or name: {message.protocol_type}, {message.protocol_name}",
         )
 
 
@@ -189,5 +189,5 @@ def _check_protocol(group: ClassicGroup, message: requests.SyncGroup) -> None:
         if sent is not None and expected is not None and sent != expected:
             raise ClusterError(
                 ErrorCode.inconsistent_group_protocol,
-                f"group {group.group_id} follows {expected!r}, and its member names {sent!r}",
+                f"group {group.group_id} uses the protocol {expected!r}, but its member names {sent!r}",
             )

@@ -68,9 +68,12 @@ class Joins:
         if group is not None and group.type_name == SHARE:
             raise ClusterError(ErrorCode.inconsistent_group_protocol, f"group {message.group_id} is a share group")
         if group is not None and not group.is_empty:
-            raise ClusterError(ErrorCode.inconsistent_group_protocol, f"{group.type_name} group {message.group_id} has members")
+            raise ClusterError(
+                ErrorCode.inconsistent_group_protocol,
+                f"{group.type_name} group {message.group_id} has members, so a classic member cannot join",
+            )
         if message.member_id != "":
-            raise ClusterError(ErrorCode.unknown_member_id, f"there is no group {message.group_id} to return to")
+            raise ClusterError(ErrorCode.unknown_member_id, f"there is no group {message.group_id} for the member to rejoin")
         ClassicGroup(message.group_id).check_protocols(message.protocol_type, protocols_of(request))
         for record in group.tombstones() if group is not None else ():  # an empty consumer or streams group
             self._buffer.log(record)
@@ -209,7 +212,7 @@ class Joins:
 
 def check_group_id(group_id: str) -> None:
     if group_id == "":
-        raise ClusterError(ErrorCode.invalid_group_id, "a group has a name: the group id is empty")
+        raise ClusterError(ErrorCode.invalid_group_id, "the group id is empty")
 
 
 def check_session_timeout(context: Context, request: GroupRequest[requests.JoinGroup]) -> None:
@@ -217,7 +220,9 @@ def check_session_timeout(context: Context, request: GroupRequest[requests.JoinG
     min_ms, max_ms = config.group_min_session_timeout_ms, config.group_max_session_timeout_ms
     requested = request.message.session_timeout_ms
     if not min_ms <= requested <= max_ms:
-        raise ClusterError(ErrorCode.invalid_session_timeout, f"session timeout {requested} ms, allowed are {min_ms} to {max_ms}")
+        raise ClusterError(
+            ErrorCode.invalid_session_timeout, f"the session timeout is {requested} ms; allowed are {min_ms} to {max_ms}"
+        )
 
 
 def protocols_of(request: GroupRequest[requests.JoinGroup]) -> Protocols:

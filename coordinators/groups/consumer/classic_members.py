@@ -244,7 +244,8 @@ def _check_protocol(member: ConsumerMember, classic: ClassicMemberMetadata, requ
     for sent, expected in ((message.protocol_type, PROTOCOL_TYPE), (message.protocol_name, protocol)):
         if sent is not None and sent != expected:
             raise ClusterError(
-                ErrorCode.inconsistent_group_protocol, f"member {member.member_id} follows {expected!r}, and now names {sent!r}"
+                ErrorCode.inconsistent_group_protocol,
+                f"member {member.member_id} joined with the protocol {expected!r}, but now names {sent!r}",
             )
 
 

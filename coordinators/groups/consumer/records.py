@@ -204,7 +204,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ConsumerRecord | N
         record = _decode_record(key_type, cursor, None if value is None else _open_value(value))
         cursor.finish()
     except DecodeError as error:
-        raise CorruptRecord(f"group record of type {key_type} with key {key[:100]!r}: {error}") from None
+        raise CorruptRecord(f"cannot decode the group record of type {key_type} with key {key[:100]!r}: {error}") from None
     return record
 
 

@@ -110,7 +110,7 @@ class PositionStore:
             pb.Position(partition_count=self._initial_partition_count(group, topic))
         )
         if request.leader_epoch < max(state.leader_epoch, current.totals.leader_epoch):
-            raise ClusterError(ErrorCode.fenced_leader_epoch, f"leader epoch {request.leader_epoch} is over")
+            raise ClusterError(ErrorCode.fenced_leader_epoch, f"leader epoch {request.leader_epoch} is out of date")
         progress = current.progress()
         if progress is not None:
             answer.progress.CopyFrom(progress)

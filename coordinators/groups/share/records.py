@@ -98,7 +98,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
             record = ShareGroupEpoch(group_id, _parsed(pb.Group, value))
         cursor.finish()
     except (DecodeError, message.DecodeError) as error:
-        raise CorruptRecord(f"share group record of type {key_type} with key {key[:100]!r}: {error}") from None
+        raise CorruptRecord(f"cannot decode the share group record of type {key_type} with key {key[:100]!r}: {error}") from None
     return record
 
 

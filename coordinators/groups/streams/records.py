@@ -143,7 +143,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> StreamsRecord:
         cursor.finish()
         record: StreamsRecord = kind(*ids, None if value is None else _decode_value(_FORMATS[kind][1], value))
     except DecodeError as error:
-        raise CorruptRecord(f"group record of type {key_type} with key {key[:100]!r}: {error}") from None
+        raise CorruptRecord(f"cannot decode the group record of type {key_type} with key {key[:100]!r}: {error}") from None
     return record
 
 

@@ -157,7 +157,9 @@ def _check_subtopology(part: Subtopology) -> None:
             refuse_topology(f"changelog {topic.name} requests {topic.partitions} partitions, but gets one for each task")
     for topic in part.repartition_sources:
         if topic.partitions < 0:
-            refuse_topology(f"repartition topic {topic.name} requests {topic.partitions} partitions")
+            refuse_topology(
+                f"repartition topic {topic.name} requests {topic.partitions} partitions; the number must not be negative"
+            )
     for group in part.copartition_groups:
         for indexes, topics in ((group.sources, part.sources), (group.repartition_sources, part.repartition_sources)):
             if group.patterns or not all(0 <= index < len(topics) for index in indexes):

@@ -125,7 +125,9 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             if request.can_repeat:
                 return None
             return RegistryResponse.of_error(
-                RegistryError(RegistryErrorCode.FORWARDING_FAILED, f"It is unknown whether node {leader} did it: {error}")
+                RegistryError(
+                    RegistryErrorCode.FORWARDING_FAILED, f"It is unknown whether node {leader} has applied the request: {error}"
+                )
             )
         subjects = tuple(subject.decode(errors="surrogatepass") for subject in answer.about)
         return RegistryResponse(answer.status, answer.body, subjects) if answer.status else None
@@ -230,7 +232,7 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             if not records or request.can_repeat:
                 return None
             return RegistryResponse.of_error(
-                RegistryError(RegistryErrorCode.TIMED_OUT, f"It is unknown whether this is done: {outcome}")
+                RegistryError(RegistryErrorCode.TIMED_OUT, f"It is unknown whether the request was applied: {outcome}")
             )
         if not records and not self._is_fresh():
             return None  # nothing had to be committed, so nothing else would stop a leader that was replaced

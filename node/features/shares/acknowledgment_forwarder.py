@@ -134,10 +134,12 @@ class AcknowledgmentForwarder:
             kind is not AcknowledgeType.RELEASE and (kind is not AcknowledgeType.REJECT or replay_number) for _, _, kind in ranges
         ):
             raise ClusterError(
-                ErrorCode.invalid_request, "an operator can release or reject locked records, and release dead ones"
+                ErrorCode.invalid_request, "an operator can only release or reject locked records, and release dead ones"
             )
         if replay_number and sum(end - first for first, end, _ in ranges) > REPLAYED_RECORDS_MAX:
-            raise ClusterError(ErrorCode.invalid_request, f"a request can replay {REPLAYED_RECORDS_MAX} records of a partition")
+            raise ClusterError(
+                ErrorCode.invalid_request, f"a request can replay at most {REPLAYED_RECORDS_MAX} records of a partition"
+            )
         return self._in_background(partial(_intervene, self._load(group_id, partition), ranges, replay_number))
 
     def purge(self, group_id: str, partition: Partition, ranges: Sequence[Acknowledgment]) -> Stored:

@@ -75,7 +75,7 @@ class ShareSession:
         """
         new = dict.fromkeys([partition_id for partition_id in added if partition_id not in self.wanted])
         if len(self.wanted) + len(new) > PARTITIONS_MAX:
-            raise ClusterError(ErrorCode.invalid_request, f"a share session can have {PARTITIONS_MAX} partitions")
+            raise ClusterError(ErrorCode.invalid_request, f"a share session can have at most {PARTITIONS_MAX} partitions")
         self.wanted |= new
         for partition_id in forgotten:
             self.wanted.pop(partition_id, None)
@@ -117,7 +117,9 @@ class ShareSessions:
         if session is None:
             raise ClusterError(ErrorCode.share_session_not_found, f"member {member_id} has no share session on this node")
         if epoch not in (session.epoch, FINAL_EPOCH):
-            raise ClusterError(ErrorCode.invalid_share_session_epoch, f"the epoch is {epoch}; expected is {session.epoch}")
+            raise ClusterError(
+                ErrorCode.invalid_share_session_epoch, f"the share session epoch is {epoch}; expected {session.epoch}"
+            )
         session.epoch = session.epoch % EPOCH_MAX + 1
         if session.client is not client:
             self._remove(session)

@@ -116,7 +116,9 @@ def _check_may_copy_tenants(services: ControllerServices, client: Client, mirror
 def _check_topic_name(name: str) -> None:
     """Raise ClusterError if a topic name is empty or invalid. As in Kafka, the code differs from that of an unknown topic."""
     if not name:
-        raise ClusterError(ErrorCode.invalid_request, "the settings of a topic without a name; all topics' are those of brokers")
+        raise ClusterError(
+            ErrorCode.invalid_request, "the topic name must not be empty; the defaults of all topics are broker settings"
+        )
     check_name(name)
 
 

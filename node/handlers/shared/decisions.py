@@ -55,7 +55,9 @@ async def submit_in_parts(
         remaining_s = deadline - begun_at
         try:
             if remaining_s <= 0:
-                raise ClusterError(ErrorCode.request_timed_out, f"not begun within {timeout_s:.1f} s: request less at once")
+                raise ClusterError(
+                    ErrorCode.request_timed_out, f"the change was not begun within {timeout_s:.1f} s: request less at once"
+                )
             request = request_of(part)
             if index_before_delay is not None:
                 services.controller.check_not_stale(request, index_before_delay)

@@ -142,7 +142,7 @@ class PendingProduceResponse:
                 self._services.writes.traffic.refused[outcome.tp.topic] += len(error.record_errors)
             if self._acks == NONE:
                 if error is not None:  # the only way to notify a producer that expects no response
-                    raise BadRequest(f"produce with acks=0: {error}")
+                    raise BadRequest(f"produce with acks=0 has failed: {error}")
             elif error is None or not error.code.retriable:
                 name, topic_id = outcome.topic
                 self._client.unacknowledged.on_settled((name or topic_id, outcome.tp.partition), outcome.successor)

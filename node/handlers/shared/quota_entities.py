@@ -22,7 +22,9 @@ def entity_of(parts: Iterable[requests.AlterClientQuotasEntryEntity]) -> QuotaEn
         if field in names_by_field:
             raise ClusterError(ErrorCode.invalid_request, f"the {part.entity_type} is named twice")
         if part.entity_name == "":
-            raise ClusterError(ErrorCode.invalid_request, f"the name of the {part.entity_type} is empty; null stands for each")
+            raise ClusterError(
+                ErrorCode.invalid_request, f"the name of the {part.entity_type} is empty; use null for the default"
+            )
         names_by_field[field] = DEFAULT_ENTITY if part.entity_name is None else part.entity_name
     return QuotaEntity(**names_by_field)
 

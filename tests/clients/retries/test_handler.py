@@ -83,7 +83,7 @@ def test_a_misconfigured_handler_is_refused_before_any_record(world: RetrySimula
 
     with pytest.raises(retries.RetriesError, match="await"):
         billing.run({})
-    with pytest.raises(retries.RetriesError, match="is no name of a topic"):
+    with pytest.raises(retries.RetriesError, match="is not a valid topic name"):
         retries.Handler("billing service").on("orders")(print)
 
 

@@ -53,7 +53,7 @@ def test_a_tenant_cannot_take_all_subscriptions_of_the_cluster():
 
     image = replay(replace(Image("c"), level=SUBSCRIPTIONS.level), ConfigRecord(ResourceKind.TENANT, "shop", "prefix", "shop."))
     full = reduce(created, [f"shop.{number}" for number in range(TENANT_SUBSCRIPTIONS_MAX)], image)
-    with pytest.raises(ClusterError, match="tenant 'shop' can have 100 subscriptions"):
+    with pytest.raises(ClusterError, match="tenant 'shop' can have at most 100 subscriptions"):
         created(full, "shop.more")
     assert len(created(created(full, "shop.0"), "bank.0").subscription_configs) == TENANT_SUBSCRIPTIONS_MAX + 1
 
@@ -138,7 +138,7 @@ def test_the_controller_refuses_what_would_evade_the_checks():
             ({"state": "running"}, "must give topic again"),
             ({"topic": "other"}, "cannot change"),
             ({"topic": "orders", "id": "0" * 32}, "exists already"),
-            ({"topic": "orders", "signing.secret": "hunter2"}, r"'s': a secret is whsec_ and 24 to 64 bytes in base64 \("),
+            ({"topic": "orders", "signing.secret": "hunter2"}, r"'s': a secret must be whsec_ and 24 to 64 bytes in base64 \("),
             ({"topic": "orders", "signing.secret": None, "state": "running"}, "has no secret"),
             ({"topic": "orders", "url": "http://a.test:99999/"}, "needs a host"),
             ({"topic": "orders", "url": "http://a.test/\r\nb"}, "without blanks"),

@@ -68,7 +68,7 @@ def test_a_subscription_is_described_while_it_exists(controller_of: ControllerOf
 @pytest.mark.parametrize(
     ("name", "settings", "code", "message"),
     [
-        ("", {"metrics": "*"}, ErrorCode.invalid_request, "without a name"),
+        ("", {"metrics": "*"}, ErrorCode.invalid_request, "name of a client metrics subscription must not be empty"),
         ("a", {"interval_ms": "99"}, ErrorCode.invalid_config, "expected a whole number from 100 to 3600000"),
         ("a", {"match": "client_source_port=1"}, ErrorCode.invalid_config, "selectors are client_instance_id, client_id"),
         ("a", {"match": "client_id=("}, ErrorCode.invalid_config, "match `(` is not a valid regular expression"),

@@ -107,7 +107,7 @@ def test_a_change_that_does_not_fit_into_the_log_is_refused(monkeypatch: pytest.
     async def play(stage: ControllerHarness) -> None:
         refused = stage.submit("a" * 200)
         await turns()
-        with pytest.raises(ClusterError, match="at most 100 are taken") as error:
+        with pytest.raises(ClusterError, match="at most 100 are allowed") as error:
             await refused
         assert error.value.code is ErrorCode.policy_violation
         task = stage.submit("b")

@@ -316,7 +316,8 @@ def _seek(request: Request, instance: Instance, offsets: dict[TopicPartition, in
     for partition, log in (topics.watermarks(offsets) if offsets else {}).items():
         if offsets[partition] < log.start:  # librdkafka would apply auto.offset.reset, and `latest` skips all records
             raise GatewayError(
-                GatewayErrorCode.OUT_OF_RANGE, f"{partition} begins at offset {log.start}; not at {offsets[partition]}"
+                GatewayErrorCode.OUT_OF_RANGE,
+                f"{partition} begins at offset {log.start}, so it has no offset {offsets[partition]}",
             )
         offsets[partition] = min(offsets[partition], log.end)  # other proxies accept an offset beyond the end
     ends = topics.offsets(times, LATEST, committed=committed) if times else {}

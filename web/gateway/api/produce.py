@@ -182,7 +182,7 @@ def _encoded(batch: Batch[Any], part: str, encode: Callable[[bytes], bytes]) -> 
 
 def _headers(headers: Sequence[Header]) -> list[tuple[str, Any]]:
     if any("\0" in header.key for header in headers):
-        raise GatewayError(422, "the key of a header has the character 0")
+        raise GatewayError(422, "the key of a header must not contain a null character")
     return [(header.key, header.value) for header in headers]
 
 

@@ -282,7 +282,7 @@ def _spans(caller: Caller, starts: Mapping[TopicPartition, str]) -> dict[TopicPa
         if not log.start <= exact[partition] <= log.end:
             raise GatewayError(
                 GatewayErrorCode.OUT_OF_RANGE,
-                f"{partition} begins at offset {log.start} and ends at {log.end}; not at {exact[partition]}",
+                f"{partition} begins at offset {log.start} and ends at {log.end}, so it has no offset {exact[partition]}",
             )
     ranges = {
         partition: Span(exact[partition], max(exact[partition], log.end)) for partition, log in spans(caller.admin, exact).items()

@@ -68,7 +68,7 @@ async def test_each_offset_and_time_reads_as_without_tiering(seed: int, settings
         for timestamp in (*range(0, 5_000, 250), *range(4_900, 5_010, 10)):
             assert await stage.search(tiered.reader.search_time(timestamp)) == at_once(twin.reader.search_time(timestamp))
         assert await stage.search(tiered.reader.search_max_time()) == at_once(twin.reader.search_max_time())
-    with pytest.raises(ClusterError, match="offset 30, the log has 31 to"):
+    with pytest.raises(ClusterError, match="offset 30 is out of range; the log has 31 to"):
         await stage.read(tiered, 30)
 
 

@@ -63,7 +63,7 @@ def set_quota(viewer: Viewing, wanted: NewQuota) -> Quota:
     if "ip" in entity and len(entity) > 1:
         raise InvalidInput("an address has quotas of its own: name it without a user and a client id")
     if not 0 < value < math.inf:
-        raise InvalidInput(f"a quota is a number above 0, not {wanted.value!r}")
+        raise InvalidInput(f"a quota must be a number above 0, not {wanted.value!r}")
     if not wanted.as_written:
         entity = as_node_knows(entity)
         refuse_misspelling(misspelling(entity))
