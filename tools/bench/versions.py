@@ -3,6 +3,7 @@
 The speed of a shared machine can halve from one minute to the next. Turns of a second meet nearly the same machine.
 """
 
+import os
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -16,6 +17,7 @@ import click
 from quorumlog.testing import LocalCluster
 from tests.cluster.leaders import active_controller, wait_in_sync
 from tests.cluster.raw import create, describe
+from tests.support.waiting import wait_until
 from tools.bench.hot_path import PARTITIONS, TOPIC, produce
 from tools.bench.meters import cpu_s, resident_mib
 
@@ -61,9 +63,18 @@ def _compare(case: str, sides: Sequence[Side], measure: Callable[[Side], Figures
 
 
 def _start(command: list[str]) -> Figures:
+    """Measure the first start of three nodes. The CPU time includes `format`, whether or not that is a process of its own."""
     began = time.monotonic()
+    earlier_s = _ended_children_s()
     with LocalCluster(nodes=3, node_command=command) as cluster:
-        return {"s until ready": time.monotonic() - began, "CPU s": _used_s(cluster), "MiB": resident_mib(_pids(cluster))}
+        took_s = time.monotonic() - began
+        used_s = _used_s(cluster) + _ended_children_s() - earlier_s
+        return {"s until ready": took_s, "CPU s": used_s, "MiB": resident_mib(_pids(cluster))}
+
+
+def _ended_children_s() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 def _recover(command: list[str]) -> Figures:
@@ -82,20 +93,12 @@ def _recover(command: list[str]) -> Figures:
         cluster.start(victim)
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
         start_s = time.monotonic() - began
-        _wait_until(lambda: victim in leaders())
+        wait_until(lambda: victim in leaders(), timeout_s=FAILOVER_S_MAX, pause_s=POLL_S)
         time.sleep(TURN_S)
         began = time.monotonic()
         cluster.kill(victim)
-        _wait_until(lambda: leaders().isdisjoint({victim, -1}))
+        wait_until(lambda: leaders().isdisjoint({victim, -1}), timeout_s=FAILOVER_S_MAX, pause_s=POLL_S)
         return {"s until in sync": start_s, "ms until new leaders": 1000 * (time.monotonic() - began)}
-
-
-def _wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + FAILOVER_S_MAX
-    while not condition():
-        if time.monotonic() > deadline:
-            raise click.ClickException(f"the leaders have not changed within {FAILOVER_S_MAX:g} s")
-        time.sleep(POLL_S)
 
 
 def _load(rate: int, size: int, cluster: LocalCluster) -> Figures:
