@@ -89,9 +89,9 @@ class Round:
 
     def _attempt(self, planned: ScheduledFault) -> None:
         self._screen.doing(planned.fault.name)
-        self._record_failure_of(lambda: self._make(planned), planned.fault.name)
+        self._record_failure_of(lambda: self._inject(planned), planned.fault.name)
 
-    def _make(self, planned: ScheduledFault) -> None:
+    def _inject(self, planned: ScheduledFault) -> None:
         if _is_long_slowdown(planned.fault):  # its waits are compared with a time that no earlier fault affects
             self._stage.wait_in_sync(IN_SYNC_S)
             time.sleep(WAITS_S)
@@ -116,7 +116,7 @@ class Round:
             waits_s=self._waits(fault, begin, struck_at) if others else None,
         )
         self.course.made.append(made)
-        self._judge(made, fault)
+        self._check_latency(made, fault)
 
     def _wait_ready(self) -> None:
         """Wait until all nodes that are not lost serve clients.
@@ -147,7 +147,7 @@ class Round:
         self._wait_ready()
         self.course.in_sync_s = self._stage.wait_in_sync(IN_SYNC_S)
 
-    def _judge(self, made: FaultMeasurement, fault: Fault) -> None:
+    def _check_latency(self, made: FaultMeasurement, fault: Fault) -> None:
         if made.others_silence_s is not None and made.others_silence_s > FAILOVER_S:
             waited = f"held up what the others lead for {made.others_silence_s:.1f} s"
             self.course.complaints.append(f"{made.name} of {made.struck}, at {made.begin:.1f} s, {waited}")

@@ -53,7 +53,7 @@ def network() -> Iterator[NamespaceNetwork]:
 
 
 def probe_connection(network: NamespaceNetwork, asker: int | None, asked: int) -> str:
-    """Connect to node `probe_connection` from node `asker`, or from the clients if that is None; return "reached" or "silence"."""
+    """Connect to node `asked` from node `asker`, or from the clients if that is None; return "reached" or "silence"."""
     place = network.command_prefix(asker) if asker else []
     command = [*place, sys.executable, "-I", "-S", "-c", CONNECT, network.address(asked)]
     return subprocess.run(command, capture_output=True, text=True, timeout=20, check=True).stdout.strip()

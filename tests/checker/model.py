@@ -46,7 +46,9 @@ class ModelCluster:
         log.append((offset, value))
         return offset
 
-    def tell(self, process: int, kind: str, outcome: Outcome, *steps: Send | Poll, keys: tuple[str, ...] = ()) -> None:
+    def record_operation(
+        self, process: int, kind: str, outcome: Outcome, *steps: Send | Poll, keys: tuple[str, ...] = ()
+    ) -> None:
         now = float(len(self.history))
         self.history.append(Operation(process, kind, now, now + 0.5, outcome, steps, keys))
 
@@ -58,14 +60,14 @@ class ModelCluster:
         happens = outcome is Outcome.OK or (outcome is Outcome.UNKNOWN and self.rng.random() < 0.5)
         offset = self.append(key, value) if happens else None
         has_offset = outcome is Outcome.OK and self.rng.random() < 0.8
-        self.tell(process, "send", outcome, Send(key, value, offset if has_offset else None))
+        self.record_operation(process, "send", outcome, Send(key, value, offset if has_offset else None))
 
     def two_batches(self) -> None:
         """Interleave two producers' batches in one partition, which causes the allowed anomaly int-send-skip."""
         key, values = self.key(), [self.value() for _ in range(4)]
         sends = [Send(key, value, self.append(key, value)) for value in values]
-        self.tell(0, "send", Outcome.OK, sends[0], sends[2])
-        self.tell(1, "send", Outcome.OK, sends[1], sends[3])
+        self.record_operation(0, "send", Outcome.OK, sends[0], sends[2])
+        self.record_operation(1, "send", Outcome.OK, sends[1], sends[3])
 
     def read(self, process: int, key: str) -> Poll:
         place = self.places.get((process, key), 0)
@@ -83,9 +85,11 @@ class ModelCluster:
         poll = self.read(process, key)
         if outcome is Outcome.FAIL:
             self.places[process, key] = place
-            self.tell(process, "poll", outcome)
+            self.record_operation(process, "poll", outcome)
         else:
-            self.tell(process, "poll", outcome, *((poll,) if outcome is Outcome.OK or self.rng.random() < 0.5 else ()))
+            self.record_operation(
+                process, "poll", outcome, *((poll,) if outcome is Outcome.OK or self.rng.random() < 0.5 else ())
+            )
 
     def assign(self, process: int) -> None:
         """Assign random partitions to the process, rewinding all other partitions and some of the assigned ones."""
@@ -93,7 +97,7 @@ class ModelCluster:
         for key in KEYS:
             if key not in keys or self.rng.random() < 0.3:
                 self.places[process, key] = 0
-        self.tell(process, "assign", Outcome.OK, keys=keys)
+        self.record_operation(process, "assign", Outcome.OK, keys=keys)
 
     def rebalance(self, process: int) -> None:
         """Rewind the subscriber to the start of a random partition, as a rebalance can."""
@@ -106,10 +110,10 @@ class ModelCluster:
         place = self.places.get((process, source), 0)
         poll = self.read(process, source)
         if outcome is Outcome.OK:
-            self.tell(process, "txn", outcome, poll, Send(target, value, self.append(target, value)))
+            self.record_operation(process, "txn", outcome, poll, Send(target, value, self.append(target, value)))
         else:
             self.places[process, source] = place
-            self.tell(process, "txn", outcome, poll, Send(target, value))
+            self.record_operation(process, "txn", outcome, poll, Send(target, value))
 
     def step(self) -> None:
         rng = self.rng
@@ -128,7 +132,7 @@ class ModelCluster:
 
     def run(self, steps: int) -> None:
         for process in SUBSCRIBERS:
-            self.tell(process, "subscribe", Outcome.OK, keys=("x", "y"))
+            self.record_operation(process, "subscribe", Outcome.OK, keys=("x", "y"))
         for _ in range(steps):
             self.step()
 
@@ -140,10 +144,10 @@ class ModelCluster:
         self.settle()
         for process in FINAL_READERS:
             for key, log in self.logs.items():
-                self.tell(process, "assign", Outcome.OK, keys=(key,))
+                self.record_operation(process, "assign", Outcome.OK, keys=(key,))
                 for begin in range(0, len(log), POLL_MAX):
-                    self.tell(process, "poll", Outcome.OK, Poll(key, tuple(log[begin : begin + POLL_MAX])))
-                self.tell(process, "poll", Outcome.OK, Poll(key))
+                    self.record_operation(process, "poll", Outcome.OK, Poll(key, tuple(log[begin : begin + POLL_MAX])))
+                self.record_operation(process, "poll", Outcome.OK, Poll(key))
 
 
 def is_planter(process: int) -> bool:
@@ -194,8 +198,8 @@ def _at_random(cluster: ModelCluster) -> tuple[str, int]:
 def two_values(cluster: ModelCluster, process: int) -> None:
     key, number = _at_random(cluster)
     value = cluster.value()
-    cluster.tell(process, "send", Outcome.UNKNOWN, Send(key, value))
-    cluster.tell(process, "poll", Outcome.OK, Poll(key, ((cluster.logs[key][number][0], value),)))
+    cluster.record_operation(process, "send", Outcome.UNKNOWN, Send(key, value))
+    cluster.record_operation(process, "poll", Outcome.OK, Poll(key, ((cluster.logs[key][number][0], value),)))
 
 
 def one_value_twice(cluster: ModelCluster, process: int) -> None:
@@ -206,80 +210,82 @@ def one_value_twice(cluster: ModelCluster, process: int) -> None:
 def failed_but_there(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     cluster.append(key, value)
-    cluster.tell(process, "send", Outcome.FAIL, Send(key, value))
+    cluster.record_operation(process, "send", Outcome.FAIL, Send(key, value))
 
 
 def own_send(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     offset = cluster.append(key, value)
-    cluster.tell(process, "txn", Outcome.OK, Send(key, value, offset), Poll(key, ((offset, value),)))
+    cluster.record_operation(process, "txn", Outcome.OK, Send(key, value, offset), Poll(key, ((offset, value),)))
 
 
 def lost(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
     offset = cluster.append(key, value)
     cluster.logs[key].pop()
-    cluster.tell(process, "send", Outcome.OK, Send(key, value, offset))
+    cluster.record_operation(process, "send", Outcome.OK, Send(key, value, offset))
     cluster.logs[key].append((offset + 1, behind := cluster.value()))
-    cluster.tell(process, "send", Outcome.OK, Send(key, behind, offset + 1))
+    cluster.record_operation(process, "send", Outcome.OK, Send(key, behind, offset + 1))
 
 
 def tail_lost(cluster: ModelCluster, process: int) -> None:
     key, value = cluster.key(), cluster.value()
-    cluster.tell(process, "send", Outcome.OK, Send(key, value, cluster.logs[key][-1][0] + 1))
+    cluster.record_operation(process, "send", Outcome.OK, Send(key, value, cluster.logs[key][-1][0] + 1))
     cluster.read_all()
 
 
 def edited_polls(*edit: Callable[[list[Record]], list[list[Record]]]) -> Callable[[ModelCluster, int], None]:
     """Return a function that takes four consecutive records, applies `edit`, and records each resulting list as a poll."""
 
-    def tell(cluster: ModelCluster, process: int) -> None:
+    def record_operation(cluster: ModelCluster, process: int) -> None:
         key = cluster.key()
         begin = cluster.rng.randrange(len(cluster.logs[key]) - 3)
         for records in edit[0](cluster.logs[key][begin : begin + 4]):
-            cluster.tell(process, "poll", Outcome.OK, Poll(key, tuple(records)))
+            cluster.record_operation(process, "poll", Outcome.OK, Poll(key, tuple(records)))
 
-    return tell
+    return record_operation
 
 
 def skip_while_subscribed(cluster: ModelCluster, process: int) -> None:
-    cluster.tell(process, "subscribe", Outcome.OK, keys=("x", "y"))
+    cluster.record_operation(process, "subscribe", Outcome.OK, keys=("x", "y"))
     edited_polls(lambda four: [four[:1], four[2:]])(cluster, process)
 
 
 def reversed_batch(cluster: ModelCluster, process: int) -> None:
     key = cluster.key()
     sends = [Send(key, value, cluster.append(key, value)) for value in (cluster.value(), cluster.value())]
-    cluster.tell(process, "send", Outcome.OK, *reversed(sends))
+    cluster.record_operation(process, "send", Outcome.OK, *reversed(sends))
 
 
 def reversed_sends(cluster: ModelCluster, process: int) -> None:
     reversed_batch(cluster, process)
     both = cluster.history.pop()
     for step in both.steps:
-        cluster.tell(process, "send", Outcome.OK, step)
+        cluster.record_operation(process, "send", Outcome.OK, step)
 
 
 def crossed_writes(cluster: ModelCluster, process: int) -> None:
     a, b, c, d = (cluster.value() for _ in range(4))
     first, second = cluster.append("x-0", a), cluster.append("x-0", b)
-    cluster.tell(process, "send", Outcome.OK, Send("x-0", a, first), Send("y-0", d, (offset := cluster.append("y-0", c)) + 1))
+    cluster.record_operation(
+        process, "send", Outcome.OK, Send("x-0", a, first), Send("y-0", d, (offset := cluster.append("y-0", c)) + 1)
+    )
     cluster.logs["y-0"].append((offset + 1, d))
-    cluster.tell(next(cluster.planters), "send", Outcome.OK, Send("x-0", b, second), Send("y-0", c, offset))
+    cluster.record_operation(next(cluster.planters), "send", Outcome.OK, Send("x-0", b, second), Send("y-0", c, offset))
 
 
 def crossed_reads(cluster: ModelCluster, process: int) -> None:
     a, b = cluster.value(), cluster.value()
     first, second = cluster.append("x-0", a), cluster.append("y-0", b)
-    cluster.tell(process, "txn", Outcome.OK, Send("x-0", a, first), Poll("y-0", ((second, b),)))
-    cluster.tell(next(cluster.planters), "txn", Outcome.OK, Send("y-0", b, second), Poll("x-0", ((first, a),)))
+    cluster.record_operation(process, "txn", Outcome.OK, Send("x-0", a, first), Poll("y-0", ((second, b),)))
+    cluster.record_operation(next(cluster.planters), "txn", Outcome.OK, Send("y-0", b, second), Poll("x-0", ((first, a),)))
 
 
 def read_and_overtaken(cluster: ModelCluster, process: int) -> None:
     a, b, c = cluster.value(), cluster.value(), cluster.value()
     first, second, third = cluster.append("x-0", a), cluster.append("y-0", b), cluster.append("y-0", c)
-    cluster.tell(process, "txn", Outcome.OK, Send("x-0", a, first), Send("y-0", c, third))
-    cluster.tell(next(cluster.planters), "txn", Outcome.OK, Poll("x-0", ((first, a),)), Send("y-0", b, second))
+    cluster.record_operation(process, "txn", Outcome.OK, Send("x-0", a, first), Send("y-0", c, third))
+    cluster.record_operation(next(cluster.planters), "txn", Outcome.OK, Poll("x-0", ((first, a),)), Send("y-0", b, second))
 
 
 # A lost write is unseen too when there are final reads, and whoever reads past it skips it.

@@ -38,7 +38,9 @@ class TransactionalCluster(ModelCluster):
         self.instant += 1
         return float(self.instant)
 
-    def tell(self, process: int, kind: str, outcome: Outcome, *steps: Send | Poll, keys: tuple[str, ...] = ()) -> None:
+    def record_operation(
+        self, process: int, kind: str, outcome: Outcome, *steps: Send | Poll, keys: tuple[str, ...] = ()
+    ) -> None:
         now = self.now()
         self.history.append(Operation(process, kind, now, now + 0.5, outcome, steps, keys))
 
@@ -72,7 +74,7 @@ class TransactionalCluster(ModelCluster):
         self.decided.append(transaction)
         return transaction
 
-    def mark(self, transaction: Transaction, key: str) -> None:
+    def write_marker(self, transaction: Transaction, key: str) -> None:
         """Write the transaction's marker to one partition, which removes its records there if it has aborted."""
         values = transaction.values.pop(key)
         if not transaction.is_commit:
@@ -102,9 +104,9 @@ class TransactionalCluster(ModelCluster):
         elif process not in self.open:
             self.begin(process)
         else:
-            self.go_on(process)
+            self.continue_transaction(process)
 
-    def go_on(self, process: int) -> None:
+    def continue_transaction(self, process: int) -> None:
         chance = self.rng.random()
         if chance < 0.5:
             self.write(process, self.key())
@@ -121,7 +123,7 @@ class TransactionalCluster(ModelCluster):
     def write_random_marker(self) -> None:
         transaction = self.rng.choice(self.decided)
         if transaction.values:
-            self.mark(transaction, self.rng.choice(sorted(transaction.values)))
+            self.write_marker(transaction, self.rng.choice(sorted(transaction.values)))
         else:
             self.decided.remove(transaction)
 
@@ -131,7 +133,7 @@ class TransactionalCluster(ModelCluster):
             self.end(process, Outcome.FAIL, is_commit=False)
         for transaction in self.decided:
             for key in sorted(transaction.values):
-                self.mark(transaction, key)
+                self.write_marker(transaction, key)
         self.decided.clear()
 
 
@@ -158,9 +160,9 @@ def _torn_transaction(outcome: Outcome) -> Callable[[ModelCluster, int], None]:
     def tear(cluster: ModelCluster, process: int) -> None:
         torn, (first, second) = _open_two_partition_transaction(cluster, process)
         transaction = torn.end(process, outcome, is_commit=True)
-        torn.mark(transaction, first)
+        torn.write_marker(transaction, first)
         transaction.is_commit = False
-        torn.mark(transaction, second)
+        torn.write_marker(transaction, second)
 
     return tear
 
@@ -180,7 +182,7 @@ def _failed_but_committed(cluster: ModelCluster, process: int) -> None:
 def _seen_early(cluster: ModelCluster, process: int) -> None:
     """Plant a poll that reads a record of a transaction that is still open."""
     early, (key, _) = _open_two_partition_transaction(cluster, process)
-    early.tell(next(early.planters), "poll", Outcome.OK, Poll(key, (early.logs[key][-1],)))
+    early.record_operation(next(early.planters), "poll", Outcome.OK, Poll(key, (early.logs[key][-1],)))
     early.end(process, Outcome.OK, is_commit=True)
 
 

@@ -32,7 +32,7 @@ from tests.support.waiting import wait_until
 
 
 def what_fills_the_disks(run: Run, cluster: Cluster) -> None:
-    """The space of each node; for a topic with records of five days, how large retention lets it become."""
+    """`disk usage` shows each node's space, and forecasts that a topic with half its retention period filled will double."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     settings = ("--replication-factor", 3, "--config", f"retention.ms={10 * 86_400_000}")
     assert run("topics", "create", "aged", "--partitions", 1, *settings, *at).exit_code == 0
@@ -52,7 +52,7 @@ def what_fills_the_disks(run: Run, cluster: Cluster) -> None:
 
 
 def settings_of_all_brokers_at_once(run: Run, cluster: Cluster) -> None:
-    """They apply to each broker; a name that no broker knows is kept with a warning; a wrong value changes nothing."""
+    """`--all-brokers` changes a setting on every broker, warns about an unknown name, and refuses an invalid value."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     every = ("configs", "alter", "broker", "--all-brokers", *at)
 
@@ -73,7 +73,7 @@ def settings_of_all_brokers_at_once(run: Run, cluster: Cluster) -> None:
 
 
 def a_hot_partition_and_a_better_key(run: Run, cluster: Cluster) -> None:
-    """Orders keyed by country: the heavy country is named, and the customer proposed; keyed by customer, all is even."""
+    """For orders keyed by country, `partitions hot` names the hot key and proposes the customer, which spreads evenly."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     orders = "\n".join(json.dumps(order.fields) for order in made_up_orders(4000))
     for topic, key in (("by-country", "country"), ("by-customer", "customer")):
@@ -90,7 +90,7 @@ def a_hot_partition_and_a_better_key(run: Run, cluster: Cluster) -> None:
 
 
 def health_names_what_is_missing(run: Run, cluster: Cluster) -> None:
-    """The exit status for scripts, the node and its partitions for people; --wait ends as soon as everything is in sync."""
+    """`cluster health` exits with 1 and names a dead node and its partitions; `--wait` succeeds after the recovery."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     settings = ("--replication-factor", 3, "--config", "min.insync.replicas=3")
     assert run("topics", "create", "healthy", *settings, *at).exit_code == 0
@@ -113,7 +113,7 @@ def health_names_what_is_missing(run: Run, cluster: Cluster) -> None:
 
 
 def a_partition_is_explained(run: Run, cluster: Cluster) -> None:
-    """While a throttle holds up its move, while its only node is down, and when all is well."""
+    """`cluster explain` describes a healthy partition, one with a throttled move, and one whose only node is down."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
 
     def causes() -> str:
@@ -141,7 +141,10 @@ def a_partition_is_explained(run: Run, cluster: Cluster) -> None:
 
 
 def a_backup_continues_and_is_restored(run: Run, cluster: Cluster) -> None:
-    """Twice interrupted: each committed record comes back once, in order and whole, and a group goes on at the same record."""
+    """After an interrupted backup and an interrupted restore, each committed record is restored once, in order.
+
+    A group's restored offset points to the same record as before.
+    """
     servers = cluster.bootstrap_servers
     at, topic = ("--bootstrap-server", servers), ("--topic", "kept")
     settings = ("--config", "message.timestamp.type=CreateTime", "--config", "retention.ms=86400000")
@@ -207,7 +210,7 @@ def a_backup_continues_and_is_restored(run: Run, cluster: Cluster) -> None:
 
 
 def a_topic_is_copied(run: Run, cluster: Cluster) -> None:
-    """Into a new topic like the old one; then the last records again, behind the others."""
+    """`copy` creates a target topic with the source's settings and records, and a second copy appends to it."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     succeed(run, "topics", "create", "first", "--partitions", PARTITIONS, "--config", "segment.ms=60000", *at)
     fill(cluster.bootstrap_servers, "first")
@@ -230,7 +233,7 @@ def a_topic_is_copied(run: Run, cluster: Cluster) -> None:
 
 
 def the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> None:
-    """The example as it is there, with short delays. Its dead letters are shown, and replayed once."""
+    """The example in docs/features/retries.md runs with shortened delays, and its dead-letter record can be replayed."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "orders", "--partitions", 2, *at).exit_code == 0
     charged: list[str] = []
@@ -278,7 +281,7 @@ def the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> None:
 
 
 def a_backup_notices_what_the_cluster_loses(run: Run, cluster: Cluster) -> None:
-    """Records that are deleted before they are read are reported; a truncated log, or a refused record, ends the command."""
+    """A backup reports records that were deleted before it read them, and stops at a truncated log or a refused record."""
     servers = Servers(cluster.bootstrap_servers)
     at, notes = ("--bootstrap-server", cluster.bootstrap_servers), list[str]()
     succeed(run, "topics", "create", "losing", "--partitions", 1, "--config", "max.message.bytes=20000", *at)
@@ -304,7 +307,7 @@ def a_backup_notices_what_the_cluster_loses(run: Run, cluster: Cluster) -> None:
 
 
 def what_holds_a_group_back(run: Run, cluster: Cluster) -> None:
-    """list has the lag and its age; explain names the member with the lag, and when it last committed, for both protocols."""
+    """For both group protocols, `groups list` shows the lag and its age, and `groups explain` names the lagging member."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     assert run("topics", "create", "slow", "--partitions", 2, *at).exit_code == 0
     assert run("produce", "slow", *at, text="\n".join(map(str, range(50)))).exit_code == 0

@@ -80,13 +80,13 @@ class Programs:
     def start(self, name: str) -> Client:
         return Client(name, PROGRAMS[name](self._peer.access), self._logs / f"{name}.log")
 
-    def stage(self, client: Client) -> ClientScenario:
+    def new_scenario(self, client: Client) -> ClientScenario:
         return ClientScenario(client, self._peer, lambda: self.start(client.name))
 
 
 def run_scenarios(programs: Programs, clients: Sequence[Client], chosen: Chosen, rounds: int) -> list[Cell]:
     def run(client: Client) -> list[Cell]:
-        return [_run(programs.stage(client), scenario) for scenario in SCENARIOS * rounds if chosen(scenario.title)]
+        return [_run(programs.new_scenario(client), scenario) for scenario in SCENARIOS * rounds if chosen(scenario.title)]
 
     with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
         return [cell for cells in pool.map(run, clients) for cell in cells]
@@ -168,7 +168,7 @@ def run_faults(
     cells: list[Cell] = []
     find_a_coordinator(peer)
     for scenario in faults.SCENARIOS:
-        participants = [_participant(programs.stage(client), scenario) for client in clients]
+        participants = [_participant(programs.new_scenario(client), scenario) for client in clients]
         if scenario is faults.LEADER:
             participants += [
                 FaultParticipant(name, partial(tool_faults.WORKS[name], bench, VICTIM)) for name, bench in benches.items()

@@ -52,10 +52,10 @@ class ClientScenario:
         """Wait until every node's metadata has leaders for all `partitions` of the topic, since a client may query any node."""
         for address in self.peer.bootstrap_servers.split(","):
             wait_until(
-                lambda: _count_led_partitions(address, topic) == partitions,
+                lambda address=address: _count_led_partitions(address, topic) == partitions,
                 f"{address} knows the leaders of {topic}",
                 timeout_s=WAIT_S,
-            )  # noqa: B023
+            )
 
     def name(self, name: str) -> str:
         return f"{self._prefix}-{name}"

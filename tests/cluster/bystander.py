@@ -54,7 +54,7 @@ class Bystander:
             pause_s=0.01,
         )
 
-    def judge(self, *, since: int = 0, median_s: float = 0.5, worst_s: float = 5.0) -> None:
+    def assert_undisturbed(self, *, since: int = 0, median_s: float = 0.5, worst_s: float = 5.0) -> None:
         """Assert that the client saw no error, and that its median and slowest round trips are within the limits."""
         assert not self.complaints, self.complaints
         took = self.round_trips_s[since:]

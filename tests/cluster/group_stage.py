@@ -165,9 +165,9 @@ class Members:
         with process.stdout:
             for line in process.stdout:
                 if line.endswith("\n"):  # a member can be killed in the middle of a line
-                    self._hear(number, line.split())
+                    self._record_event(number, line.split())
 
-    def _hear(self, number: int, words: list[str]) -> None:
+    def _record_event(self, number: int, words: list[str]) -> None:
         match words[0]:
             case "read":
                 self.readings.append(Reading(time.monotonic(), number, *map(int, words[1:])))

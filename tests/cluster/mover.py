@@ -48,7 +48,7 @@ class Mover:
 
     def _run(self) -> None:
         while not self._stop.is_set():
-            instance = threading.Thread(target=self._live, daemon=True)
+            instance = threading.Thread(target=self._run_instance, daemon=True)
             instance.start()
             moved, since = self.moved, time.monotonic()
             while instance.is_alive() and time.monotonic() - since < STUCK_S:
@@ -56,7 +56,7 @@ class Mover:
                 if self.moved != moved:
                     moved, since = self.moved, time.monotonic()
 
-    def _live(self) -> None:
+    def _run_instance(self) -> None:
         try:
             self._move()
         except kafka.errors.KafkaError as error:

@@ -145,7 +145,8 @@ def report(engine: Engine, produced: Counter[int], faults: Counter[str], ended: 
         twice = connection.exec_driver_sql("SELECT count(*) - count(DISTINCT (part, record)) FROM effects").scalar_one()
         offsets = once.offsets_of(connection, GROUP)
     print(
-        f"{produced.total()} records, {effects.total()} effects, {twice} twice, sums {'equal' if effects == produced else 'DIFFER'}"
+        f"{produced.total()} records, {effects.total()} effects, {twice} twice, "
+        f"sums {'equal' if effects == produced else 'DIFFER'}"
     )
     print(f"{dict(faults)}; {ended} consumers started again; offsets {offsets}")
     return effects == produced and twice == 0

@@ -59,7 +59,7 @@ class Service:
                 str(number).encode(),
                 partition=number % PARTITIONS,
                 headers={"event-id": f"payment-{number}"},
-                on_delivery=partial(self._told, number),
+                on_delivery=partial(self._on_delivery, number),
             )
             self._producer.poll(0)
 
@@ -68,7 +68,7 @@ class Service:
         assert self.failed == []
         return self.places
 
-    def _told(self, number: int, error: object, message: Message) -> None:
+    def _on_delivery(self, number: int, error: object, message: Message) -> None:
         if error is not None:
             self.failed.append(str(error))
         partition, offset = message.partition(), message.offset()

@@ -122,7 +122,7 @@ def nobody_notices(cluster: LocalCluster, bystander: Bystander, memory: MemoryMo
     assert {node.node_id: cluster.pid(node.node_id) for node in cluster.nodes} == memory.pids
     cluster.wait_ready(timeout_s=5)  # a single probe gives up after a second
     assert not bugs_in(cluster)
-    bystander.judge(since=before)
+    bystander.assert_undisturbed(since=before)
     assert memory.growth() < GROWTH_BYTES_MAX, f"{memory.growth() >> 20} MiB more"
 
 

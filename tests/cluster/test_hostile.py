@@ -56,7 +56,7 @@ def nobody_notices(cluster: Cluster, bystander: Bystander) -> Iterator[None]:
     bystander.wait_round_trips(10)
     cluster.wait_ready(timeout_s=5)
     assert not bugs_in(cluster)
-    bystander.judge(since=before)
+    bystander.assert_undisturbed(since=before)
 
 
 @pytest.fixture(scope="module")

@@ -50,7 +50,7 @@ def tls_settings(authority: Authority) -> dict[str, Any]:
 
 
 def client_settings(authority: Authority, files: Files) -> dict[str, Any]:
-    """As tests.support.events takes them."""
+    """Return a client's mutual TLS settings, as keyword arguments for the helpers in `tests.support.events`."""
     return {
         "security_protocol": "ssl",
         "ssl_ca_location": str(authority.file),

@@ -134,7 +134,7 @@ class OutboxSimulation:
                 if fault >= 0.05 and not process.sending.is_over:
                     self.deliver(process.sending)
                     return
-                result = self.answer(process.sending, fault)
+                result = self.publish_result(process.sending, fault)
                 process.sending = None
             case _:
                 result = Failed("no connection") if fault < 0.05 else self.database(process, step)
@@ -207,7 +207,7 @@ class OutboxSimulation:
         if row not in log:  # its event id is known
             log.append(row)
 
-    def answer(self, sending: Sending, fault: float) -> Published:
+    def publish_result(self, sending: Sending, fault: float) -> Published:
         """Return the publish result that the relay sees. A fault loses some acknowledgements and leaves batches in flight."""
         if sending.refused:
             return Published(tuple(sending.acknowledged), "refused", is_refused=True)

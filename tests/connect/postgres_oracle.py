@@ -230,7 +230,8 @@ class Application:
                 f"{alter} ALTER {name} TYPE {column.kind} USING {self.value(column)}",
                 f"{alter} ALTER n TYPE bigint",
                 f"{alter} ALTER {name} DROP NOT NULL",
-                f"UPDATE {table} SET {name} = {self.value(WritableColumn(name, column.kind, True))}; {alter} ALTER {name} SET NOT NULL",
+                f"UPDATE {table} SET {name} = {self.value(WritableColumn(name, column.kind, True))}; "
+                f"{alter} ALTER {name} SET NOT NULL",
                 f"{alter} ALTER g SET EXPRESSION AS (n * 3)" if self.version >= 17 else f"{alter} ALTER g DROP EXPRESSION",
                 f"{alter} ADD h int GENERATED ALWAYS AS (id + 1) STORED",
             ]

@@ -51,10 +51,10 @@ class Script:
             getattr(self, f"_{verb}")([word for word in words if "=" not in word], named)
             self.trace += [f"  log {_format_record(record)}" for record in self.bench.log[logged:]]
             for answer in self.bench.answers[answered:]:
-                self._hear(answer)
+                self._on_response(answer)
         return [UUID.sub(r"\1", line) for line in self.trace]
 
-    def _hear(self, answer: Answer) -> None:
+    def _on_response(self, answer: Answer) -> None:
         client, message = self._clients[answer.waiter], answer.message
         if answer.api_key == JOIN and message.error_code in (ErrorCode.none, ErrorCode.member_id_required):
             self._ids[client], self._generations[client] = message.member_id, message.generation_id

@@ -73,68 +73,77 @@ class GroupShardFuzzer:
 
     def step(self) -> None:
         requests = (self._join, self._join, self._sync, self._sync, self._heartbeat, self._heartbeat, self._leave)
-        others = (self._beat, self._beat, self._beat, self._commit, self._fetch, self._delete, self._write, self._end)
-        self.rng.choice((*requests, *others, self._pass, self._pass, self._change, self._fail_over, self._look))()
+        others = (
+            self._beat,
+            self._beat,
+            self._beat,
+            self._commit,
+            self._fetch,
+            self._delete,
+            self._commit_in_transaction,
+            self._end,
+        )
+        self.rng.choice((*requests, *others, self._pass, self._pass, self._change, self._fail_over, self._describe_all))()
 
-    def _one(self, *values: Any) -> Any:
+    def _pick(self, *values: Any) -> Any:
         return self.rng.choice(values)
 
     def _member_fields(self, epoch: str = "", instance: str = "group_instance_id", **fields: Any) -> dict[str, Any]:
         """Return request fields that identify a recent member, sometimes with a wrong epoch or instance id."""
         group_id, member_id, number, instance_id = self.rng.choice(self.told[-1:] * 6 + self.told[-4:] * 2 + self.told[:3])
         if self.rng.random() < 0.1:
-            number = self._one(-2, -1, 0, number - 1, number + 1)
+            number = self._pick(-2, -1, 0, number - 1, number + 1)
         if self.rng.random() < 0.05:
-            instance_id = self._one(None, "i1", "i2")
+            instance_id = self._pick(None, "i1", "i2")
         numbered = {epoch: number} if epoch else {}
         return {"group_id": group_id, "member_id": member_id, instance: instance_id, **numbered, **fields}
 
     def _metadata(self) -> bytes:
         names = self.rng.sample(["a", "b", "none"], self.rng.randint(0, 2))
-        return self._one(b"", b"\0", subscription_bytes(names, {}), subscription_bytes(names, {"a": [0, 7]}))  # type: ignore[no-any-return]
+        return self._pick(b"", b"\0", subscription_bytes(names, {}), subscription_bytes(names, {"a": [0, 7]}))  # type: ignore[no-any-return]
 
     def _join(self) -> None:
-        names = self._one(["range"], ["range", "sticky"], ["sticky", "range"], ["sticky", "range"], ["other"], [])
+        names = self._pick(["range"], ["range", "sticky"], ["sticky", "range"], ["sticky", "range"], ["other"], [])
         body = self._member_fields(
-            session_timeout_ms=self._one(*[6_000, 30_000] * 5, 1),
-            rebalance_timeout_ms=self._one(-1, 0, 5_000),
-            protocol_type=self._one(*["consumer"] * 9, "connect", ""),
+            session_timeout_ms=self._pick(*[6_000, 30_000] * 5, 1),
+            rebalance_timeout_ms=self._pick(-1, 0, 5_000),
+            protocol_type=self._pick(*["consumer"] * 9, "connect", ""),
             protocols=[{"name": name, "metadata": self._metadata()} for name in names],
         )
         if self.rng.random() < 0.3:
-            body |= {"member_id": "", "group_instance_id": self._one(None, "i1", "i2")}
-        self._ask(JOIN, self._one(5, 9), body, self._timed(self.shard.join))
+            body |= {"member_id": "", "group_instance_id": self._pick(None, "i1", "i2")}
+        self._ask(JOIN, self._pick(5, 9), body, self._timed(self.shard.join))
 
     def _sync(self) -> None:
         body = self._member_fields(
             "generation_id",
-            protocol_type=self._one(*["consumer"] * 9, "connect"),
-            protocol_name=self._one("range", "sticky"),
+            protocol_type=self._pick(*["consumer"] * 9, "connect"),
+            protocol_name=self._pick("range", "sticky"),
             assignments=[{"member_id": identity[1], "assignment": self._assignment()} for identity in self.told[-3:]],
         )
-        self._ask(SYNC, self._one(3, 3, 3, 5), body, self._timed(self.shard.sync))
+        self._ask(SYNC, self._pick(3, 3, 3, 5), body, self._timed(self.shard.sync))
 
     def _assignment(self) -> bytes:
         none, data = b"\xff\xff\xff\xff", b"\0\0\0\1x"
-        held = b"\0\0" + b"\0\0\0\1" + b"\0\1a" + b"\0\0\0\1" + self._one(0, 1, 9).to_bytes(4, "big")
-        return self._one(b"", b"\0", held + none, held + none, held + data)  # type: ignore[no-any-return]
+        held = b"\0\0" + b"\0\0\0\1" + b"\0\1a" + b"\0\0\0\1" + self._pick(0, 1, 9).to_bytes(4, "big")
+        return self._pick(b"", b"\0", held + none, held + none, held + data)  # type: ignore[no-any-return]
 
     def _heartbeat(self) -> None:
         self._ask(HEARTBEAT, 4, self._member_fields("generation_id"), self.shard.heartbeat)
 
     def _leave(self) -> None:
-        leaving = [self._member_fields() for _ in range(self._one(0, 1, 2))]
+        leaving = [self._member_fields() for _ in range(self._pick(0, 1, 2))]
         members = [{name: member[name] for name in ("member_id", "group_instance_id")} for member in leaving]
         self._ask(LEAVE, 5, {"group_id": "g", "members": members}, self._timed(self.shard.leave))
 
     def _beat(self) -> None:
-        names, regex = self._one(None, [], ["a"], ["a", "b"], ["none"]), self._one(None, None, None, "", "a.*", "(")
-        owned = self._one(None, [], [], [{"topic_id": topic_id("a"), "partitions": self._one([0], [0, 1], [9])}])
+        names, regex = self._pick(None, [], ["a"], ["a", "b"], ["none"]), self._pick(None, None, None, "", "a.*", "(")
+        owned = self._pick(None, [], [], [{"topic_id": topic_id("a"), "partitions": self._pick([0], [0, 1], [9])}])
         fields = {
-            "rebalance_timeout_ms": self._one(-1, 5_000, 5_000),
+            "rebalance_timeout_ms": self._pick(-1, 5_000, 5_000),
             "subscribed_topic_names": names,
             "subscribed_topic_regex": regex,
-            "server_assignor": self._one(None, None, None, "uniform", "range", "other"),
+            "server_assignor": self._pick(None, None, None, "uniform", "range", "other"),
             "topic_partitions": owned,
         }
         body = self._member_fields("member_epoch", "instance_id", **fields)
@@ -145,12 +154,12 @@ class GroupShardFuzzer:
                 "subscribed_topic_names": ["a", "b"],
                 "topic_partitions": [],
             }
-            body |= joins | {"member_id": self._one("m1", "m2", "m3"), "instance_id": self._one(None, "i1", "i2")}
+            body |= joins | {"member_id": self._pick("m1", "m2", "m3"), "instance_id": self._pick(None, "i1", "i2")}
         self._ask(CONSUMER_HEARTBEAT, 1, body, self.shard.consumer_heartbeat)
 
     def _offsets(self) -> list[dict[str, Any]]:
-        place = {"partition_index": self._one(0, 1, 9), "committed_offset": self.rng.randint(0, 9), "committed_leader_epoch": -1}
-        return [{"name": self._one("a", "b", "none"), "partitions": [place | {"committed_metadata": self._one("", "x", None)}]}]
+        place = {"partition_index": self._pick(0, 1, 9), "committed_offset": self.rng.randint(0, 9), "committed_leader_epoch": -1}
+        return [{"name": self._pick("a", "b", "none"), "partitions": [place | {"committed_metadata": self._pick("", "x", None)}]}]
 
     def _commit(self) -> None:
         body = self._member_fields("generation_id_or_member_epoch", topics=self._offsets())
@@ -159,9 +168,9 @@ class GroupShardFuzzer:
     def _fetch(self) -> None:
         member = self._member_fields("member_epoch")
         del member["group_instance_id"]
-        topics = self._one(None, [{"name": "a", "partition_indexes": [0, 9]}])
+        topics = self._pick(None, [{"name": "a", "partition_indexes": [0, 9]}])
         body = {"groups": [member | {"topics": topics}], "require_stable": False}
-        stable = self._one(True, False)
+        stable = self._pick(True, False)
 
         def fetch(request: GroupRequest, now: float) -> ShardResult:
             (one,) = request.message.groups
@@ -180,31 +189,31 @@ class GroupShardFuzzer:
                 lambda one, _: self.shard.delete_group(group_id, one.waiter),
             )
         else:
-            topics = [{"name": self._one("a", "none"), "partitions": [{"partition_index": 0}]}]
+            topics = [{"name": self._pick("a", "none"), "partitions": [{"partition_index": 0}]}]
             self._ask(OFFSET_DELETE, 0, {"group_id": group_id, "topics": topics}, self.shard.delete_offsets)
 
-    def _write(self) -> None:
+    def _commit_in_transaction(self) -> None:
         """Send a random TxnOffsetCommit request for one of two producers."""
-        producer = self._one(1, 2)
+        producer = self._pick(1, 2)
         of_producer = {"transactional_id": "t", "producer_id": producer, "producer_epoch": 0}
         body = self._member_fields("generation_id", topics=self._offsets(), **of_producer)
         writer = TransactionalWriter(producer, 0, None)
         self._ask(TXN_COMMIT, 3, body, lambda one, _: self.shard.commit_in_transaction(one, writer, self.wall_ms))
 
     def _end(self) -> None:
-        producer, is_commit = self._one(1, 2), self._one(True, False)
+        producer, is_commit = self._pick(1, 2), self._pick(True, False)
         self.shard.replay_end(producer, is_commit=is_commit)
         self.log.append((producer, is_commit))
 
     def _pass(self) -> None:
-        end = self.now + self._one(0.5, 0.5, 3.0, 3.0, 10.0, 40.0)
+        end = self.now + self._pick(0.5, 0.5, 3.0, 3.0, 10.0, 40.0)
         while (deadline := self.shard.next_deadline()) <= end:
             self.now = max(self.now, deadline)
             self._take(self.shard.tick(self.now, self.wall_ms))
         self.now = end
 
     def _change(self) -> None:
-        name = self._one("a", "b", "c")
+        name = self._pick("a", "b", "c")
         deleted = [name] if name in self.topics and self.rng.random() < 0.3 else []
         if deleted:
             del self.topics[name]
@@ -217,7 +226,7 @@ class GroupShardFuzzer:
         self.shard = self._replayed()
         self._take(self.shard.on_loaded(self.image, self.now, self.wall_ms))
 
-    def _look(self) -> None:
+    def _describe_all(self) -> None:
         for group in self.shard.groups():
             self.shard.describe(group["group_id"])
             self.shard.describe_consumer(group["group_id"])

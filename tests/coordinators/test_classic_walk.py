@@ -32,7 +32,7 @@ class Client:
     followers: tuple[str, ...] = ()
     wants: int = JOIN
 
-    def hear(self, answer: Answer) -> None:
+    def on_response(self, answer: Answer) -> None:
         message = answer.message
         if message.error_code in (ErrorCode.unknown_member_id, ErrorCode.fenced_instance_id):
             self.member_id, self.generation, self.wants = "", -1, JOIN
@@ -67,21 +67,21 @@ class Walk:
     def step(self) -> None:
         client = self.rng.choice(self.clients)
         if self.rng.random() < 0.9:
-            self.go_on(client)
+            self.follow_protocol(client)
         else:
-            self.stray(client)
-        self.hear()
+            self.act_randomly(client)
+        self.on_response()
         self.check()
 
-    def go_on(self, client: Client) -> None:
+    def follow_protocol(self, client: Client) -> None:
         """Send the client's next request in the protocol, or advance the clock if it still awaits a response."""
         if any(self.asked[waiter] is client for waiter in self.bench.open):
             self.bench.passes(0.7)
         else:
             {JOIN: self.join, SYNC: self.sync, HEARTBEAT: self.heartbeat}[client.wants](client)
 
-    def stray(self, client: Client) -> None:
-        actions = [self.join, self.sync, self.heartbeat, self.leave, self.restart, self.passes, self.shift]
+    def act_randomly(self, client: Client) -> None:
+        actions = [self.join, self.sync, self.heartbeat, self.leave, self.restart, self.passes, self.reload_with_random_limit]
         self.rng.choices(actions, weights=[4, 4, 4, 1, 1, 4, 1])[0](client)
 
     def join(self, client: Client) -> None:
@@ -124,7 +124,7 @@ class Walk:
     def passes(self, _: Client) -> None:
         self.bench.passes(self.rng.choice((0.5, 3.0, 7.0)))
 
-    def shift(self, _: Client) -> None:
+    def reload_with_random_limit(self, _: Client) -> None:
         self.bench.configure(group_max_size=self.rng.choice((3, 100, 100)))
         self.bench.reload()
 
@@ -139,10 +139,10 @@ class Walk:
         group = self.bench.context.groups.get("g")
         return group.state_name if group is not None else "none"
 
-    def hear(self) -> None:
+    def on_response(self) -> None:
         for answer in self.bench.answers[self.heard_count :]:
             client = self.asked[answer.waiter]
-            client.hear(answer)
+            client.on_response(answer)
             if answer.api_key == SYNC and answer.message.error_code == ErrorCode.none:
                 self.check_exclusive(self.synced_generation[answer.waiter], client, answer.message.assignment.decode())
         self.heard_count = len(self.bench.answers)
@@ -194,7 +194,7 @@ def test_a_walk_ends_with_nothing_left(seed: int) -> None:
     for _ in range(STEPS):
         walk.step()
     walk.bench.passes(2_000)
-    walk.hear()
+    walk.on_response()
     walk.check()
     assert walk.bench.open == {}
     assert len(walk.bench.context.timers) == 0

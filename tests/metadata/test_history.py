@@ -85,7 +85,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
 
     # --- one decision: the controller's image, the log's and a snapshot's are the same
 
-    def take(self, decision: ControllerResult) -> None:
+    def apply_decision(self, decision: ControllerResult) -> None:
         before = self.machine.image
         command = encode_records(decision.records)
         assert decode_batch(command)[0] == decision.records
@@ -132,12 +132,12 @@ class ControllerStateMachine(RuleBasedStateMachine):
     def is_balanced(self) -> bool:
         return DATA_ENABLE in self.machine.image.broker_configs.get(CLUSTER_DEFAULT, {})
 
-    def ask(self, request: Request) -> ControllerResult | None:
+    def submit(self, request: Request) -> ControllerResult | None:
         try:
             decision = self.controller.decide(request, self.now, NO_DATA)
         except ClusterError:
             return None
-        self.take(decision)
+        self.apply_decision(decision)
         return decision
 
     def log(self, key: Key, node: int) -> Log:
@@ -153,7 +153,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
     def begin(self) -> None:
         for node in (1, 2, 3):
             self.come_back(node, ready=True)
-        self.ask(CreateTopics((NewTopic("a", 1, 3), NewTopic("b", 1, 2))))
+        self.submit(CreateTopics((NewTopic("a", 1, 3), NewTopic("b", 1, 2))))
 
     @rule(node=NODES, ready=st.sampled_from([True, True, True, False]))
     def come_back(self, node: int, ready: bool) -> None:
@@ -164,7 +164,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
         if known is None or known.storage_id != storage:
             self.incomplete |= {key for key, state in partitions(self.controller.image).items() if node in state.replicas}
         address = Endpoint("localhost", 1)
-        if self.ask(RegisterBroker(node, incarnation, storage, address, address)) is not None:
+        if self.submit(RegisterBroker(node, incarnation, storage, address, address)) is not None:
             self.running.add(node)
             assert not self.controller.image.is_live(node)
         if ready:
@@ -177,12 +177,12 @@ class ControllerStateMachine(RuleBasedStateMachine):
         if fresh_disk:
             self.disks[node] = next(self.numbers)
         if noticed:
-            self.take(self.controller.on_process_gone(node, self.now))
+            self.apply_decision(self.controller.on_process_gone(node, self.now))
 
     @rule(node=NODES, want_shutdown=st.sampled_from([False, False, False, True]))
     def heartbeat(self, node: int, want_shutdown: bool) -> None:
         if node in self.running:
-            self.ask(BrokerHeartbeat(node, self.epoch(node), caught_up=True, want_shutdown=want_shutdown))
+            self.submit(BrokerHeartbeat(node, self.epoch(node), caught_up=True, want_shutdown=want_shutdown))
 
     @rule(seconds=st.sampled_from([0.1, 1.0, 2.0, 400.0]))
     def let_time_pass(self, seconds: float) -> None:
@@ -190,10 +190,10 @@ class ControllerStateMachine(RuleBasedStateMachine):
         end = self.now + seconds
         for _ in range(8):
             self.now = min(end, max(self.now + 0.001, self.controller.next_deadline()))
-            self.take(self.controller.tick(self.now))
+            self.apply_decision(self.controller.tick(self.now))
             for node in sorted(self.running):
                 self.heartbeat(node, want_shutdown=False)
-                self.ask(ReportLoads(node, self.epoch(node), ()))
+                self.submit(ReportLoads(node, self.epoch(node), ()))
         self.now = end
 
     @rule()
@@ -208,7 +208,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
     def alter_min_isr(self, name: str, value: str) -> None:
         kind = ResourceKind.TOPIC if name else ResourceKind.BROKER
         change = ConfigChange("min.insync.replicas", ConfigOperation.SET, value)
-        self.ask(AlterConfigs((ResourceChanges(kind, name, (change,)),)))
+        self.submit(AlterConfigs((ResourceChanges(kind, name, (change,)),)))
 
     @rule(data=st.data())
     def administer(self, data: st.DataObject) -> None:
@@ -223,16 +223,16 @@ class ControllerStateMachine(RuleBasedStateMachine):
     def unregister(self, data: st.DataObject) -> None:
         node = data.draw(NODES)
         if node not in self.running:
-            self.ask(UnregisterBroker(node))
+            self.submit(UnregisterBroker(node))
 
     def create_topic(self, data: st.DataObject) -> None:
-        self.ask(CreateTopics((NewTopic(data.draw(TOPICS), 1, data.draw(st.integers(1, 4))),)))
+        self.submit(CreateTopics((NewTopic(data.draw(TOPICS), 1, data.draw(st.integers(1, 4))),)))
 
     def grow_topic(self, data: st.DataObject) -> None:
-        self.ask(CreatePartitions((NewPartitions(data.draw(TOPICS), 2),)))
+        self.submit(CreatePartitions((NewPartitions(data.draw(TOPICS), 2),)))
 
     def delete_topic(self, data: st.DataObject) -> None:
-        self.ask(DeleteTopics((TopicReference("b"),)))
+        self.submit(DeleteTopics((TopicReference("b"),)))
 
     @rule(
         node=NODES, key=st.sampled_from(NODE_LISTS), operation=st.sampled_from([ConfigOperation.APPEND, ConfigOperation.SUBTRACT])
@@ -240,20 +240,20 @@ class ControllerStateMachine(RuleBasedStateMachine):
     def take_out_of_service(self, node: int, key: str, operation: ConfigOperation) -> None:
         """Drain or decommission a node, or return it to service."""
         change = ConfigChange(key, operation, str(node))
-        self.ask(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
+        self.submit(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
 
     @rule(operation=st.sampled_from([ConfigOperation.SET, ConfigOperation.SET, ConfigOperation.DELETE]))
     def balance(self, operation: ConfigOperation) -> None:
         """Enable or disable automatic replica balancing."""
         self.is_reassigning = True
         change = ConfigChange(DATA_ENABLE, operation, "true")
-        self.ask(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
+        self.submit(AlterConfigs((ResourceChanges(ResourceKind.BROKER, "", (change,)),)))
         self.is_reassigning = False
 
     def elect(self, data: st.DataObject) -> None:
         preferred = data.draw(st.booleans())
         self.unclean_allowed = not preferred
-        self.ask(ElectLeaders(preferred))
+        self.submit(ElectLeaders(preferred))
         self.unclean_allowed = False
 
     @rule(data=st.data())
@@ -263,7 +263,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
         name, key = data.draw(st.sampled_from([(name, key) for key, name in sorted(names(image).items(), key=str)]))
         target = data.draw(st.none() | st.lists(NODES, min_size=1, max_size=4, unique=True).map(tuple))
         self.is_reassigning = True
-        self.ask(AlterReassignments((Reassignment(name, key[1], target),)))
+        self.submit(AlterReassignments((Reassignment(name, key[1], target),)))
         self.is_reassigning = False
         state = partitions(self.controller.image)[key]
         if target is None:
@@ -273,7 +273,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
 
     def allocate_producer_ids(self, data: st.DataObject) -> None:
         node = data.draw(NODES)
-        decision = self.ask(AllocateProducerIds(node, self.epoch(node)))
+        decision = self.submit(AllocateProducerIds(node, self.epoch(node)))
         if decision is not None:
             assert isinstance(decision.reply, AllocateProducerIdsReply)
             assert decision.reply.first == self.producer_ids
@@ -344,7 +344,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
             broker_epochs=tuple(self.epoch(member) for member in members),
         )
         self.proposed = members
-        decision = self.ask(AlterIsr(state.leader, self.epoch(state.leader), (asked,)))
+        decision = self.submit(AlterIsr(state.leader, self.epoch(state.leader), (asked,)))
         self.proposed = ()
         assert decision is not None and isinstance(decision.reply, AlterIsrReply)
         (result,) = decision.reply.partitions
@@ -359,7 +359,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
         node = data.draw(st.sampled_from(state.replicas))
         if node not in self.running:
             return
-        decision = self.ask(ReportDamage(node, self.epoch(node), state.topic_id, state.partition))
+        decision = self.submit(ReportDamage(node, self.epoch(node), state.topic_id, state.partition))
         if decision is not None:
             assert isinstance(decision.reply, ReportDamageReply)
             if decision.reply.excluded:
@@ -394,7 +394,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
             del held[len(held) // 2 :]
         # Record numbers rise with leader epochs.
         torn_tail = TornTail(node, held[-1] if held else -1, len(held))
-        decision = self.ask(ReportDamage(node, self.epoch(node), *key, torn_tail))
+        decision = self.submit(ReportDamage(node, self.epoch(node), *key, torn_tail))
         assert decision is not None and isinstance(decision.reply, ReportDamageReply)
         after = decision.reply.state
         assert decision.reply.excluded == (node not in (*after.isr, *after.elr))

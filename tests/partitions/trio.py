@@ -394,7 +394,7 @@ class Trio:
             while self.to_controller:
                 self.decide()
             self.check()
-            if self.is_whole():
+            if self.has_converged():
                 return
         raise AssertionError(f"not whole again: {self.state} {[self.partition_of(n).follower.position() for n in NODES]}")
 
@@ -402,7 +402,7 @@ class Trio:
         stream = self.nodes[n].stream
         return stream is not None and self.nodes[stream.leader].serving.get(n) is stream
 
-    def is_whole(self) -> bool:
+    def has_converged(self) -> bool:
         partitions = [self.partition_of(n) for n in NODES]
         ends = {p.log_end_offset for p in partitions} | {p.high_watermark for p in partitions}
         return self.state.isr == NODES and len(ends) == 1

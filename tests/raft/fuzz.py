@@ -216,7 +216,7 @@ class RaftFuzzRun:
                 count = rng.choice([1, 1, 2, 5])
                 self._on(destination, lambda s=source, d=destination, n=count: cluster.deliver(s, d, n))  # type: ignore[misc]
         if rng.random() < load:
-            self._use()
+            self._propose_or_read()
         self._inject_fault(rng.random() / chaos)
         if self._replacing is not None and self._replacing.random() < REPLACE_CHANCE:
             self._replace_disk(self._replacing.choice(cluster.members))
@@ -289,7 +289,7 @@ class RaftFuzzRun:
             del queue[place]
             queue.append(frame)
 
-    def _use(self) -> None:
+    def _propose_or_read(self) -> None:
         leaders = self.cluster.leaders()
         if not leaders:
             return

@@ -102,9 +102,9 @@ class Machine:
 
     def _begin(self) -> None:
         assert self.process is not None
-        self._life = self._world.loop.create_task(self._live(self.process), name=self.process.name)
+        self._life = self._world.loop.create_task(self._start_node(self.process), name=self.process.name)
 
-    async def _live(self, process: Process) -> None:
+    async def _start_node(self, process: Process) -> None:
         try:
             node = Node(self._config(), self._host(), on_fatal=lambda error: self._on_fatal(process, error))
             if steps_max := self._world.plan.options.steps_per_turn:

@@ -38,7 +38,7 @@ def test_the_next_controller_completes_the_fail_over(monkeypatch: pytest.MonkeyP
             world.loop.call_at(5.5, note_left, context=world._outside)
             machine = world.machines[world.loop.running_node_id]
             if dies:
-                world._fell(machine, power=True)
+                world._kill_soon(machine, power=True)
             else:
                 assert machine.node is not None
                 machine.node.quorum.transfer_leadership()

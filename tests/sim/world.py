@@ -313,7 +313,7 @@ class SimulatedCluster:
         await self._until(self._conditions.no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
         await self._until_in_sync()  # links still lose messages, so a late write can have taken a follower out of the ISR
         self.watch.finish(self._sight())
-        self._judge()
+        self._check_history()
         await asyncio.gather(*(machine.stop(STOP_WITHIN_S) for machine in self.machines.values()))
         self.note("all nodes have stopped")
 
@@ -348,7 +348,7 @@ class SimulatedCluster:
     def _check_shards(self) -> None:
         self.note(f"{self._shards.finish(self._sight())} shards are those of their logs")
 
-    def _judge(self) -> None:
+    def _check_history(self) -> None:
         verdict = check(self.history)
         if not verdict.is_clean:
             anomaly = verdict.anomalies[0]
@@ -487,7 +487,7 @@ class SimulatedCluster:
                 self.sprung[step] += 1
                 victim = here if trap.victim == HERE else self._coordinator(here)
                 self.note(f"node {victim.node_id} falls as node {here.node_id} comes to: {step}")
-                self._fell(victim, power=trap.power)
+                self._kill_soon(victim, power=trap.power)
                 return victim is here
         return False
 
@@ -497,7 +497,7 @@ class SimulatedCluster:
         state = None if image is None else image.partition(TRANSACTIONS_TOPIC, 0)
         return otherwise if state is None else self.machines.get(state.leader, otherwise)
 
-    def _fell(self, machine: Machine, *, power: bool) -> None:
+    def _kill_soon(self, machine: Machine, *, power: bool) -> None:
         """Kill the node as soon as the current callback returns. The node's own code may call this."""
         if machine.process is None or machine.process.is_dead:
             return

@@ -127,10 +127,10 @@ class Engine(ABC):
         place.directory.mkdir(parents=True, exist_ok=True)
         self.place = place
         self.seen: dict[str, list[OutputRecord]] = {}  # by topic, what was read of it while it was written
-        self.instances = self.made()
+        self.instances = self.create_instances()
 
     @abstractmethod
-    def made(self) -> list[Instance]:
+    def create_instances(self) -> list[Instance]:
         """Return the application's processes, not yet started. Raise LackingError if a required program is missing."""
 
     def lines_in(self, told: Sequence[OutputRecord]) -> int:
@@ -184,7 +184,7 @@ class KafkaStreams(Engine):
     instance_names = ("streams-1", "streams-2")
     settings: ClassVar = STREAMS_SETTINGS
 
-    def made(self) -> list[Instance]:
+    def create_instances(self) -> list[Instance]:
         self.version = cache.kafka_version()
         source = HERE / "java"
         command = [cache.java(), *JVM, *LOGGING, "-cp", f"{cache.java_classes(source)}:{cache.classpath(source)}", "Streams"]
@@ -234,7 +234,7 @@ class PythonEngine(Engine):
 
     package: str  # the requirement that has the engine's version
 
-    def made(self) -> list[Instance]:
+    def create_instances(self) -> list[Instance]:
         requirements, name = HERE / self.name / "requirements.txt", f"{self.name}-1"
         self.version = re.findall(rf"^{self.package}==(.+)$", requirements.read_text(), re.MULTILINE)[0]
         [topic] = self.outputs.values()
@@ -273,7 +273,7 @@ class SingleJvmEngine(Engine):
     jvm: ClassVar[tuple[str, ...]]
     topic: str
 
-    def made(self) -> list[Instance]:
+    def create_instances(self) -> list[Instance]:
         source, name = HERE / self.directory, f"{self.directory}-1"
         self.version = next(jar.split(":")[2] for jar in cache.pinned_jars(source) if f":{self.core}:" in jar)
         own = {

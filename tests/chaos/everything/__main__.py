@@ -76,7 +76,7 @@ def play(
         if course.complaints:
             return course.complaints
         screen.say("the drill begins")
-        drill.travel()
+        drill.switch_clusters()
         screen.say(f"the second cluster has taken over, with {len(work.waiting_timers())} timers that still wait")
         differences = stop_and_compare_replicas(context, [ledger.topic.name for ledger in work.ledgers], course)
         return course.complaints + differences + work.resume(drill.bootstrap)

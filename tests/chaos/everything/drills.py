@@ -31,7 +31,7 @@ class Drill(ABC):
         """Set up what the drill needs before any fault is injected."""
 
     @abstractmethod
-    def travel(self) -> None:
+    def switch_clusters(self) -> None:
         """Move the topics to the second cluster, and stop the source cluster. The clients must have stopped."""
 
     def close(self) -> None:
@@ -51,7 +51,7 @@ class Promotion(Drill):
         selection = ["--topics", f"{PREFIX}.*", "--groups", f"{PREFIX}.*", "--schemas"]
         quorumlog(self.bootstrap, "mirror", "create", "standby", "--source", self._source.bootstrap, *selection)
 
-    def travel(self) -> None:
+    def switch_clusters(self) -> None:
         quorumlog(self.bootstrap, "mirror", "verify", "standby")
         quorumlog(self.bootstrap, "mirror", "promote", "standby", "--yes")
         self._source.stop()
@@ -66,7 +66,7 @@ class Restore(Drill):
     def prepare(self) -> None:
         """Do nothing, because the source cluster uploads to its bucket without any setup."""
 
-    def travel(self) -> None:
+    def switch_clusters(self) -> None:
         for topic in self._topics:
             if Feature.TIERS not in topic and Feature.COMPACTION not in topic:  # the bucket would lack its records
                 tier(self._source.bootstrap, topic)

@@ -11,7 +11,7 @@ from tests.chaos.faults.rolling import MoveLeadership, RollingRestart, RollingUp
 from tests.chaos.faults.sickness import SlowDisk, SlowLink, Stutter
 from tests.chaos.faults.topics import TopicChurn
 
-__all__ = ["FAULTS", "Fault", "Struck"]
+__all__ = ["FAULTS", "Fault", "FaultImpact"]
 
 FAULTS: dict[str, type[Fault]] = {
     fault.name: fault

@@ -49,7 +49,7 @@ class MemberSession:
         self._consumer = Consumer({**settings, "on_commit": self._on_commit})
         self._consumer.subscribe([topic], on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_revoke)
 
-    def turn(self) -> None:
+    def poll_and_commit(self) -> None:
         """Poll and process the available records, and commit their offsets if a commit is due."""
         # One by one: `consume` can revoke a partition and then return its records, whose commit would set the next owner back.
         for number in range(RECORDS_MAX):
@@ -109,7 +109,7 @@ class MemberSession:
         self._silent_since |= dict.fromkeys(keys, time.monotonic())
         self._uncommitted = self._uncommitted.difference(keys) | {key for key in keys if not self._watch.is_committed(key)}
         self._has_stale_records |= not self._prefetched.isdisjoint(keys)
-        self._watch.told(self._name, keys)
+        self._watch.on_assigned(self._name, keys)
 
     def _on_revoke(self, _consumer: Consumer, places: list[TopicPartition]) -> None:
         """Forget the state of revoked or lost partitions, and record that this member no longer owns them.
@@ -169,7 +169,7 @@ class GroupMember(threading.Thread):
         life = MemberSession(name, self._watch, self._topic, self._settings)
         try:
             while not (self._ending.is_set() or life.is_broken or time.monotonic() > until):
-                life.turn()
+                life.poll_and_commit()
         finally:
             life.close()
 
@@ -192,14 +192,14 @@ class CommittedOffsetPoller(threading.Thread):
             consumer = Consumer(self._settings)
             try:
                 while not self._ending.wait(ASK_EVERY_S):
-                    self._ask(consumer)
-                self._ask(consumer)
+                    self._fetch_committed(consumer)
+                self._fetch_committed(consumer)
             finally:
                 close(consumer)
         except BaseException as error:
             self.failure = error
 
-    def _ask(self, consumer: Consumer) -> None:
+    def _fetch_committed(self, consumer: Consumer) -> None:
         asked_at = self._watch.now()
         wanted = [TopicPartition(topic, number) for topic, number in self._watch.keys]
         try:

@@ -56,7 +56,7 @@ class GroupWatch:
 
     # --- owning
 
-    def told(self, member: str, keys: Iterable[Key]) -> None:
+    def on_assigned(self, member: str, keys: Iterable[Key]) -> None:
         """Record that the partitions were added to the member's assignment, before it fetches their committed offsets."""
         with self._lock:
             for key in keys:
@@ -66,7 +66,7 @@ class GroupWatch:
                 told = partial(
                     self._book.on_partitions_granted, member, [key], node_id=EVERYBODY, asked_at=LONG_AGO, now=self.now()
                 )
-                self._judge(told)
+                self._run_check(told)
 
     def given_up(self, member: str, keys: Iterable[Key] | None = None) -> None:
         """Record that the member no longer owns these partitions, or any partition if `keys` is None."""
@@ -102,7 +102,7 @@ class GroupWatch:
         with self._lock:
             now = self.now()
             for key, offset in offsets.items():
-                self._judge(partial(self._book.on_commit, key, token, offset, is_of_member=True, now=now))
+                self._run_check(partial(self._book.on_commit, key, token, offset, is_of_member=True, now=now))
             return now
 
     def committed(self, member: str, token: str, offsets: Mapping[Key, int], asked_at: float) -> None:
@@ -114,7 +114,7 @@ class GroupWatch:
                     self._resent.setdefault(key, {})[token] = offset
                 self._book.on_committed(key, token, generation=-1, asked_at=asked_at, now=self.now())
                 self._acknowledged[key] = max(self._acknowledged.get(key, 0), offset)
-            self._judge(lambda: self._book.on_ownership_confirmed(member, node_id=EVERYBODY, asked_at=asked_at))
+            self._run_check(lambda: self._book.on_ownership_confirmed(member, node_id=EVERYBODY, asked_at=asked_at))
 
     def is_committed(self, key: Key) -> bool:
         """Return whether the coordinator has accepted any commit for this partition."""
@@ -126,7 +126,7 @@ class GroupWatch:
         with self._lock:
             if token in self._resent.get(key, {}):
                 return
-            self._judge(lambda: self._book.on_fetched(key, token, offset, asked_at=asked_at, now=self.now()))
+            self._run_check(lambda: self._book.on_fetched(key, token, offset, asked_at=asked_at, now=self.now()))
 
     # --- the end
 
@@ -143,7 +143,7 @@ class GroupWatch:
     def finish(self) -> list[str]:
         """Run the final checks, and return a message for each violation in the group."""
         with self._lock:
-            self._judge(self._book.finish)
+            self._run_check(self._book.finish)
             return [f"group {self.name}: {complaint}" for complaint in self.complaints]
 
     def unprocessed(self, operations: Iterable[Operation]) -> list[str]:
@@ -158,7 +158,7 @@ class GroupWatch:
         ]
         return [f"group {self.name}: {len(missed)} acknowledged records were never processed: {missed[:3]}"] if missed else []
 
-    def _judge(self, judged: Callable[[], object]) -> None:
+    def _run_check(self, judged: Callable[[], object]) -> None:
         try:
             judged()
         except Violation as violation:

@@ -50,7 +50,7 @@ def test_a_partition_that_is_revoked_behind_its_records_is_not_committed(monkeyp
     life = group_members.MemberSession("a", GroupWatch("g", "t", 2, time.monotonic), "t", {})
     consumer.on_assign(consumer, [TopicPartition("t", 0), TopicPartition("t", 1)])
     consumer.queue += [record(0, 0), record(1, 0), record(1, 1), lambda: consumer.on_revoke(consumer, [TopicPartition("t", 1)])]
-    life.turn()
+    life.poll_and_commit()
     assert consumer.commits == [(0, 1)]
 
 
@@ -65,7 +65,7 @@ def test_only_a_client_that_may_have_fetched_a_revoked_partition_is_replaced(mon
     monkeypatch.setattr(group_members, "name_in", lambda _key, _value: "name")
 
     def another_member_commits(name, offset):
-        watch.told(name, watch.keys)
+        watch.on_assigned(name, watch.keys)
         watch.processed(name, ("t", 0), [(offset, "name")])
         watch.committed(name, name, {("t", 0): offset + 1}, watch.committing(name, {("t", 0): offset + 1}))
         watch.given_up(name)
@@ -75,9 +75,9 @@ def test_only_a_client_that_may_have_fetched_a_revoked_partition_is_replaced(mon
     life = group_members.MemberSession("a", watch, "t", {})
     consumer.on_assign(consumer, places)
     consumer.queue += [record(0, 0)] * (first_assignment == "reads a record") + [lambda: consumer.on_revoke(consumer, places)]
-    life.turn()
+    life.poll_and_commit()
     another_member_commits("c", int(watch.is_committed(("t", 0))))
     consumer.queue += [lambda: consumer.on_assign(consumer, places), record(0, 0)]
-    life.turn()
+    life.poll_and_commit()
     assert life.is_broken == (first_assignment == "looks up the first offset")
     assert any("a begins at offset 0" in one for one in watch.complaints) != life.is_broken

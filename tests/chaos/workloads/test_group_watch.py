@@ -36,11 +36,11 @@ def commit(watch: GroupWatch, member: str, token: str, offset: int) -> None:
 
 def test_a_clean_handover_of_a_partition_is_accepted(watch: GroupWatch) -> None:
     """A partition's new owner may start at the previous owner's committed offset, and reread uncommitted records."""
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0, 1, 2)
     commit(watch, "a", "a.1", 2)
     watch.given_up("a", [KEY])
-    watch.told("b", [KEY])
+    watch.on_assigned("b", [KEY])
     read(watch, "b", 2, 3)
     commit(watch, "b", "b.1", 4)
     watch.on_offset_fetched(KEY, "b.1", 4, watch.now())
@@ -54,7 +54,7 @@ def test_two_simultaneous_owners_are_reported(watch: GroupWatch) -> None:
     A member that has not committed since may have been removed from the group.
     """
     for member in ("a", "b"):
-        watch.told(member, [KEY])
+        watch.on_assigned(member, [KEY])
     read(watch, "a", 0)
     read(watch, "b", 0)
     commit(watch, "b", "b.1", 1)
@@ -64,17 +64,17 @@ def test_two_simultaneous_owners_are_reported(watch: GroupWatch) -> None:
 
 
 def test_starting_below_the_committed_offset_is_reported(watch: GroupWatch) -> None:
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0, 1)
     commit(watch, "a", "a.1", 2)
     watch.given_up("a")
-    watch.told("b", [KEY])
+    watch.on_assigned("b", [KEY])
     read(watch, "b", 0)
     assert watch.finish() == ["group g: b begins at offset 0 of t-0, of which 2 was committed before"]
 
 
 def test_starting_beyond_the_processed_records_is_reported(watch: GroupWatch) -> None:
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 3)
     assert watch.finish() == ["group g: a begins at offset 3 of t-0, of which all was processed below 0 only"]
 
@@ -82,13 +82,13 @@ def test_starting_beyond_the_processed_records_is_reported(watch: GroupWatch) ->
 @pytest.mark.parametrize("offset", [0, 1, 3])
 def test_a_skipped_or_repeated_offset_is_reported(watch: GroupWatch, offset: int) -> None:
     """A member that skips or repeats an offset without a new assignment is reported."""
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0, 1, offset)
     assert watch.finish() == [f"group g: a reads offset {offset} of t-0 where 2 comes next"]
 
 
 def test_a_commit_beyond_the_processed_records_is_reported(watch: GroupWatch) -> None:
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0)
     commit(watch, "a", "a.1", 2)
     assert "nothing-is-skipped" in watch.finish()[0]
@@ -96,7 +96,7 @@ def test_a_commit_beyond_the_processed_records_is_reported(watch: GroupWatch) ->
 
 def test_a_lost_commit_is_reported(watch: GroupWatch) -> None:
     """A violation is reported if an offset fetch after an accepted commit returns an older commit, or none."""
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0, 1)
     commit(watch, "a", "a.1", 1)
     commit(watch, "a", "a.2", 2)
@@ -108,7 +108,7 @@ def test_a_lost_commit_is_reported(watch: GroupWatch) -> None:
 
 def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
     """A slow commit may reappear after a newer one, because its first copy may have been stuck in a broken connection."""
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0, 1, 2)
     asked_at = watch.committing("a.1", {KEY: 1})
     watch.now()
@@ -117,14 +117,14 @@ def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
     commit(watch, "a", "a.2", 3)
     watch.on_offset_fetched(KEY, "a.1", 1, watch.now())
     watch.given_up("a")
-    watch.told("b", [KEY])
+    watch.on_assigned("b", [KEY])
     read(watch, "b", 1)
     assert watch.finish() == []
 
 
 def test_missing_reports_unprocessed_before_uncommitted_offsets(watch: GroupWatch) -> None:
     """`missing` reports a partition's unprocessed records first, and otherwise its uncommitted ones."""
-    watch.told("a", [KEY, OTHER])
+    watch.on_assigned("a", [KEY, OTHER])
     read(watch, "a", 0, 1)
     assert watch.missing({KEY: 3, OTHER: 0}) == "t-0 is processed to offset 2 of 3"
     assert watch.missing({KEY: 2, OTHER: 0}) == "t-0 is committed to offset 0 of 2"
@@ -132,7 +132,7 @@ def test_missing_reports_unprocessed_before_uncommitted_offsets(watch: GroupWatc
 
 def test_an_acknowledged_record_that_no_member_processed_is_reported(watch: GroupWatch) -> None:
     """An unprocessed record is reported only if it was acknowledged and belongs to the group's topic."""
-    watch.told("a", [KEY])
+    watch.on_assigned("a", [KEY])
     read(watch, "a", 0)
     sends = [("t-0", "v0", Outcome.OK), ("t-0", "v1", Outcome.OK), ("t-0", "v2", Outcome.UNKNOWN), ("u-0", "v3", Outcome.OK)]
     operations = [Operation(0, "send", 0.0, 1.0, outcome, (Send(key, value),)) for key, value, outcome in sends]

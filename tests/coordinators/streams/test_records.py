@@ -1,4 +1,4 @@
-"""Records of streams groups are, byte for byte, those of Apache Kafka: the classes of its 4.4.0 wrote the expected bytes."""
+"""Tests that streams group records are encoded byte for byte as by the classes of Apache Kafka 4.4.0."""
 
 import pytest
 

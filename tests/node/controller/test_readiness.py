@@ -29,7 +29,7 @@ class ReadinessHarness:
     def show(self, *partitions: PartitionState) -> None:
         self.image: Image = image_of(partitions=partitions)
 
-    def lack(self) -> str:
+    def reason(self) -> str:
         return self.readiness.unready_reason() or ""
 
 
@@ -39,7 +39,7 @@ BEHIND = state((1, 2, 3), (1, 2))
 
 def test_a_young_cluster_without_partitions_is_ready() -> None:
     """A registered node is ready at once if the cluster has no partitions."""
-    assert ReadinessHarness().lack() == ""
+    assert ReadinessHarness().reason() == ""
 
 
 @pytest.mark.parametrize(
@@ -53,32 +53,32 @@ def test_a_young_cluster_without_partitions_is_ready() -> None:
 def test_a_node_outside_the_cluster_is_not_ready(trouble: FakeSession, words: str) -> None:
     """A node is not ready while it is unregistered, fenced, or unable to reach a controller."""
     stage = ReadinessHarness(WHOLE)
-    assert stage.lack() == ""
+    assert stage.reason() == ""
     stage.readiness = Readiness(3, trouble, lambda: stage.image)  # type: ignore[arg-type]
-    assert words in stage.lack()
+    assert words in stage.reason()
 
 
 def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
     """A node becomes ready only when all its replicas are in the ISR, so that the next node can safely stop."""
     other = replace(BEHIND, partition=1)
     stage = ReadinessHarness(BEHIND, other, replace(WHOLE, partition=2))
-    assert stage.lack() == "catching up: 2 replicas here are not in sync yet, events-1 among them"
+    assert stage.reason() == "catching up: 2 replicas here are not in sync yet, events-1 among them"
     stage.show(BEHIND, replace(WHOLE, partition=1))
-    assert stage.lack() == "catching up: 1 replica here is not in sync yet, events-0 among them"
+    assert stage.reason() == "catching up: 1 replica here is not in sync yet, events-0 among them"
     stage.show(WHOLE, replace(BEHIND, partition=1))
-    assert "events-1" in stage.lack(), "one that fell behind meanwhile counts"
+    assert "events-1" in stage.reason(), "one that fell behind meanwhile counts"
     stage.show(WHOLE)
-    assert stage.lack() == ""
+    assert stage.reason() == ""
 
 
 def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
     """A ready node stays ready if a replica lags, but must catch up again after its session has lapsed."""
     stage = ReadinessHarness(WHOLE)
-    assert stage.lack() == ""
+    assert stage.reason() == ""
     stage.show(BEHIND)
-    assert stage.lack() == ""
+    assert stage.reason() == ""
     stage.session.services += 1
-    assert "catching up" in stage.lack()
+    assert "catching up" in stage.reason()
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
 )
 def test_readiness_ignores_leaderless_and_moving_partitions(waits_for_others: PartitionState) -> None:
     """Readiness ignores leaderless partitions, partitions of other nodes, and replicas that a reassignment is adding."""
-    assert ReadinessHarness(waits_for_others).lack() == ""
+    assert ReadinessHarness(waits_for_others).reason() == ""
 
 
 def test_the_topic_of_a_tenant_is_not_named() -> None:
@@ -99,4 +99,4 @@ def test_the_topic_of_a_tenant_is_not_named() -> None:
     stage.image = replace(
         stage.image, access=replace(stage.image.access, tenants=PersistentMap({"shop": PersistentMap({"prefix": "ev"})}))
     )
-    assert stage.lack() == "catching up: 1 replica here is not in sync yet"
+    assert stage.reason() == "catching up: 1 replica here is not in sync yet"

@@ -59,18 +59,20 @@ class Admin:
             "configs": [{"name": name, "value": value} for name, value in (ANY_TIME | topic.configs).items()],
         }
         body = {"topics": [wanted], "timeout_ms": SERVER_TIMEOUT_MS}
-        return await self._until_clear(CREATE_TOPICS, body, lambda answer: answer.topics[0], ErrorCode.topic_already_exists)
+        return await self._retry_until_done(CREATE_TOPICS, body, lambda answer: answer.topics[0], ErrorCode.topic_already_exists)
 
     async def delete_topic(self, name: str) -> Answer:
         """Delete a topic, treating a missing topic as success because an earlier attempt may have deleted it."""
         body = {"topics": [{"name": name}], "timeout_ms": SERVER_TIMEOUT_MS}
-        return await self._until_clear(
+        return await self._retry_until_done(
             DELETE_TOPICS, body, lambda answer: answer.responses[0], ErrorCode.unknown_topic_or_partition
         )
 
     async def create_partitions(self, name: str, count: int) -> Answer:
         body = {"topics": [{"name": name, "count": count, "assignments": None}], "timeout_ms": SERVER_TIMEOUT_MS}
-        return await self._until_clear(CREATE_PARTITIONS, body, lambda answer: answer.results[0], ErrorCode.invalid_partitions)
+        return await self._retry_until_done(
+            CREATE_PARTITIONS, body, lambda answer: answer.results[0], ErrorCode.invalid_partitions
+        )
 
     async def grow_in_order(self, name: str, before: int, after: int, wait_s: float) -> None:
         """Add partitions as `quorumlog topics grow --keep-order` does, retrying each step until it succeeds."""
@@ -106,7 +108,7 @@ class Admin:
         changes = [{"name": key, "config_operation": SET, "value": value} for key, value in configs.items()]
         resource = {"resource_type": resource_type, "resource_name": name, "configs": changes}
         body = {"resources": [resource], "validate_only": False}
-        return await self._until_clear(
+        return await self._retry_until_done(
             INCREMENTAL_ALTER_CONFIGS, body, lambda answer: answer.responses[0], ErrorCode.unknown_topic_or_partition
         )
 
@@ -133,7 +135,7 @@ class Admin:
     async def close(self) -> None:
         await self.client.close()
 
-    async def _until_clear(self, api_key: int, body: dict[str, Any], result_of: Any, done_before: ErrorCode) -> Answer:
+    async def _retry_until_done(self, api_key: int, body: dict[str, Any], result_of: Any, done_before: ErrorCode) -> Answer:
         """Retry a request until it succeeds or the deadline passes, and return the outcome.
 
         The error `done_before` also counts as success, because it shows that an earlier attempt took effect.

@@ -149,7 +149,7 @@ class Connection:
         deadline = self._loop.time() + REQUEST_TIMEOUT_S + extra_s
         self._pending.append(Pending(correlation_id, api_key, version, deadline, on_answer))
         if self._watch is None:
-            self._watch = self._loop.call_at(deadline, self._look)
+            self._watch = self._loop.call_at(deadline, self._check_timeout)
         if not self._stream.is_over:  # else the reader is about to find out
             self._stream.write(b"".join((SIZE.pack(len(header) + len(request)), header, request)))
 
@@ -205,7 +205,7 @@ class Connection:
             raise Violation("client: answers", f"node {self.node_id} gave answer {seen} where {pending.correlation_id} was due")
         pending.on_answer(decode_response(pending.api_key, pending.version, frame, position))
 
-    def _look(self) -> None:
+    def _check_timeout(self) -> None:
         """Close the connection if its oldest request has timed out, as librdkafka does, or else rearm the timer."""
         self._watch = None
         if self._pending:
@@ -213,7 +213,7 @@ class Connection:
             if deadline <= self._loop.time():
                 self.close()
             else:
-                self._watch = self._loop.call_at(deadline, self._look)
+                self._watch = self._loop.call_at(deadline, self._check_timeout)
 
 
 def is_retriable(code: int) -> bool:

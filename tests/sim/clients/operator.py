@@ -124,7 +124,7 @@ class Operator:
 
     async def _alter(self, settings: Sequence[tuple[str, ConfigOperation, str | None]]) -> None:
         async with self._busy:
-            await self._admin._until_clear(
+            await self._admin._retry_until_done(
                 INCREMENTAL_ALTER_CONFIGS, _alteration(settings), lambda answer: answer.responses[0], ErrorCode.policy_violation
             )
 

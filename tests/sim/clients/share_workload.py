@@ -71,7 +71,7 @@ class ShareWorkload:
             changes = [{"name": name, "config_operation": SET, "value": value} for name, value in group.settings.items()]
             body = {"resources": [{"resource_type": GROUP, "resource_name": group.name, "configs": changes}]}
             while not (
-                await self._admin._until_clear(INCREMENTAL_ALTER_CONFIGS, body, lambda one: one.responses[0], ErrorCode.none)
+                await self._admin._retry_until_done(INCREMENTAL_ALTER_CONFIGS, body, lambda one: one.responses[0], ErrorCode.none)
             ).is_done:
                 pass
         self._is_set_up.set()

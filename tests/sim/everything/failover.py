@@ -54,7 +54,7 @@ class FailoverWorld(EverythingWorld):
     Each transaction writes an order, two invoices in shared partitions, and the offset after its order.
     """
 
-    async def _travel(self) -> None:
+    async def _run_drill(self) -> None:
         standby = self._destination
         self._written: list[dict[NamedPartition, int]] = []  # the offsets of each transaction that was to commit
         await _all_of([self.start(), standby.start()])
@@ -64,7 +64,9 @@ class FailoverWorld(EverythingWorld):
         services = [asyncio.create_task(self._serve(number)) for number in range(SERVICES)]
         await blocking(self._wait_for_offsets)
         self.loop.call_later(self._everything.lost_at_s, self._lose_primary, context=self._outside)
-        suffering = asyncio.gather(self.suffer() if self.plan.faults else asyncio.sleep(0), standby.suffer())
+        suffering = asyncio.gather(
+            self.inject_faults_and_recover() if self.plan.faults else asyncio.sleep(0), standby.inject_faults_and_recover()
+        )
         await asyncio.sleep(self._everything.lost_at_s + CUTS_APART_S)
         for service in services:
             service.result() if service.done() else service.cancel()

@@ -49,7 +49,7 @@ class Site(SimulatedCluster):
             self.ensure_up(machine)
         await self.until_whole()
 
-    async def suffer(self) -> None:
+    async def inject_faults_and_recover(self) -> None:
         """Inject the faults of the plan, and wait until the cluster has recovered."""
         for fault in self.plan.faults:
             self.loop.call_later(fault.at_s, self._strike, fault, context=self._outside)

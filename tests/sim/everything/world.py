@@ -41,9 +41,9 @@ class EverythingWorld(Site):
 
     async def _run(self) -> None:
         self.loop.call_later(ENDS_WITHIN_S, self.fail, Hang(f"the run has not ended within {ENDS_WITHIN_S} s"))
-        await self.within(self._clients, self._travel())
+        await self.within(self._clients, self._run_drill())
 
-    async def _travel(self) -> None:
+    async def _run_drill(self) -> None:
         drills = {
             drawing.STAY: self._work_among_faults,
             drawing.PROMOTION: self._promotion,
@@ -66,7 +66,7 @@ class EverythingWorld(Site):
 
     async def _promotion(self) -> None:
         await self._mirror(self, self._destination)
-        await _all_of([self._work_among_faults(), self._destination.suffer()])
+        await _all_of([self._work_among_faults(), self._destination.inject_faults_and_recover()])
         await self._promote(self, self._destination, await self._leave())
 
     async def _migration(self) -> None:
@@ -87,7 +87,7 @@ class EverythingWorld(Site):
         await self._mirror(self, destination)
         for lines in destination.lines.values():
             self.loop.call_later(self._everything.lost_at_s - self.rng.uniform(0.0, CUTS_APART_S), lines.cut)
-        await _all_of([self._work_among_faults(), destination.suffer()])
+        await _all_of([self._work_among_faults(), destination.inject_faults_and_recover()])
         inventory = await self._leave()
         if self._returns_empty:
             await self._return_empty()
@@ -116,7 +116,7 @@ class EverythingWorld(Site):
     # --- their steps
 
     async def _work_among_faults(self) -> None:
-        await _all_of([self._visit.work(self.plan.heal_at_s, has_faults=True), self.suffer()])
+        await _all_of([self._visit.work(self.plan.heal_at_s, has_faults=True), self.inject_faults_and_recover()])
 
     async def _leave(self) -> Inventory:
         await self._visit.leave()

@@ -205,7 +205,7 @@ class GroupBook:
     def finish(self, note: Callable[[str], None] = lambda _text: None) -> None:
         """Check at the end of the run that the committed offsets of each partition are linearizable."""
         for key, register in sorted(self.registers.items()):
-            if (complaint := register.judge()) is not None:
+            if (complaint := register.check_linearizable()) is not None:
                 raise self._forgotten(key, complaint)
             note(f"group {self.name}: {named([key])}: {len(register.writes) - 1} commits")
 

@@ -162,5 +162,6 @@ class MaxTimestampIsValid(Invariant):
                     continue
                 if header.record_count and not header.is_log_append_time and header.max_timestamp < header.base_timestamp:
                     raise self.broken(
-                        f"{describe_batch(header)}: the greatest timestamp is {header.max_timestamp}, the first {header.base_timestamp}"
+                        f"{describe_batch(header)}: the greatest timestamp is {header.max_timestamp}, "
+                        f"the first {header.base_timestamp}"
                     )

@@ -162,7 +162,7 @@ class MirrorIsAPrefix(Invariant):
     def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             if (mirrored := self._of_key(key)) is not None and mirrored.judged < len(mirrored.ledger.headers):
-                self._judge(mirrored)
+                self._check_new_batches(mirrored)
         for copy in news.copies:
             if (mirrored := self._of_key(copy.key)) is not None:
                 mirrored.furthest = max(mirrored.furthest, copy.stand.log_end)
@@ -189,7 +189,7 @@ class MirrorIsAPrefix(Invariant):
         recorded = self._model.newest.mirrored.get(place[0])
         return recorded is not None and place[1] in recorded.beginning
 
-    def _judge(self, mirrored: ObservedMirrorPartition) -> None:
+    def _check_new_batches(self, mirrored: ObservedMirrorPartition) -> None:
         best, headers = self._follow(mirrored), mirrored.ledger.headers
         for number, header in enumerate(headers[mirrored.judged :], mirrored.judged):
             if number >= best[0].count:

@@ -90,7 +90,7 @@ class Register:
         else:
             zone.first_end, zone.last_start = min(zone.first_end, end), max(zone.last_start, start)
 
-    def judge(self) -> str | None:
+    def check_linearizable(self) -> str | None:
         """Return an error text if the recorded commits and reads are not linearizable, or else None."""
         zones = sorted(self.zones.values(), key=lambda zone: min(zone.first_end, zone.last_start))
         forward = [zone for zone in zones if zone.is_forward]

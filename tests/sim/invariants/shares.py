@@ -107,7 +107,7 @@ class ShareBook:
                         self._serving[node_id, key] = share
                         self._changes[key].append(sight.now)
 
-    def judge(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
+    def check_against_logs(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
         """Check all deliveries against the logs and dead-letter records, after the group has finished. Raises Violation."""
         fates, of_replays = self._fates(letters), self._fates(letters, of_replays=True)
         for (key, offset), replay in self.replays.items():
@@ -253,7 +253,7 @@ def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model:
         return "share groups are not judged: this look has met planted damage"
     dead_letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
     for book in books:
-        book.judge(logs, dead_letters)
+        book.check_against_logs(logs, dead_letters)
     return f"share groups are judged: {sum(len(book.deliveries) for book in books)} deliveries, {len(dead_letters)} letters"
 
 

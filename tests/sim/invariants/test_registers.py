@@ -44,7 +44,7 @@ def _is_accepted_by_register(operations: list[Seen]) -> bool:
             complaints.append(register.read(str(number or ""), number or -1, begin, end))
         elif is_answered:
             register.acknowledge(str(number), end)
-    return not any(complaints) and register.judge() is None
+    return not any(complaints) and register.check_linearizable() is None
 
 
 @pytest.mark.slow
@@ -84,9 +84,9 @@ def test_an_unanswered_commit_may_show_or_not() -> None:
     register.write("b", 6, 3.0)
     assert register.read("a", 5, 4.0, 5.0) is None
     assert register.read("b", 6, 6.0, 7.0) is None
-    assert register.judge() is None
+    assert register.check_linearizable() is None
     assert register.read("a", 5, 8.0, 9.0) is None
-    assert "was there all the time" in (register.judge() or "")
+    assert "was there all the time" in (register.check_linearizable() or "")
 
 
 def test_reading_an_offset_that_was_never_stored_is_reported() -> None:
