@@ -32,8 +32,8 @@ STEPS = (
 )
 HERE, COORDINATOR = "here", "coordinator"
 
-UploadCoverage = Callable[[str], bool]
-"""Told which step the running process has come to; whether that process was killed for it."""
+StepCallback = Callable[[str], bool]
+"""A callback that takes the step that the running process has reached, and returns whether it has killed the process."""
 
 
 @dataclass(slots=True, eq=False)
@@ -58,7 +58,7 @@ class Trap:
 
 
 @contextmanager
-def watched_steps(reach: UploadCoverage) -> Iterator[None]:
+def watched_steps(reach: StepCallback) -> Iterator[None]:
     with ExitStack() as patches:
         for owner, name, wrap in (
             (TransactionCoordinator, "end", _report_before(END_RECEIVED)),
@@ -77,7 +77,7 @@ def watched_steps(reach: UploadCoverage) -> Iterator[None]:
 def _report_before(step: str) -> Any:
     """Return a wrapper that reports `step` before a coroutine runs, and never runs it if the node is killed there."""
 
-    def wrap(original: Any, reach: UploadCoverage) -> Any:
+    def wrap(original: Any, reach: StepCallback) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
             if reach(step):
                 await asyncio.get_running_loop().create_future()
@@ -89,7 +89,7 @@ def _report_before(step: str) -> Any:
 
 
 def _report_after_await(step: str) -> Any:
-    def wrap(original: Any, reach: UploadCoverage) -> Any:
+    def wrap(original: Any, reach: StepCallback) -> Any:
         async def wrapped(*args: Any, **named: Any) -> Any:
             result = await original(*args, **named)
             if reach(step):
@@ -104,7 +104,7 @@ def _report_after_await(step: str) -> Any:
 def _report_after_call(step: str) -> Any:
     """Return a wrapper that reports `step` after a synchronous function returns."""
 
-    def wrap(original: Any, reach: UploadCoverage) -> Any:
+    def wrap(original: Any, reach: StepCallback) -> Any:
         def wrapped(*args: Any, **named: Any) -> Any:
             result = original(*args, **named)
             reach(step)
@@ -115,7 +115,7 @@ def _report_after_call(step: str) -> Any:
     return wrap
 
 
-def _when_decided(original: Any, reach: UploadCoverage) -> Any:
+def _when_decided(original: Any, reach: StepCallback) -> Any:
     def wrapped(led: Any, result: ShardResult) -> None:
         original(led, result)
         if any(isinstance(effect, EndDecided) for effect in result.effects):
@@ -124,7 +124,7 @@ def _when_decided(original: Any, reach: UploadCoverage) -> Any:
     return wrapped
 
 
-def _when_sent(original: Any, reach: UploadCoverage) -> Any:
+def _when_sent(original: Any, reach: StepCallback) -> Any:
     """Wrap a coroutine so that it reports MARKER_SENT as soon as its request is in flight."""
 
     async def wrapped(*args: Any, **named: Any) -> Any:
