@@ -25,7 +25,7 @@ GRACE_S = 5.0
 BURST = 400  # a node permits 500 handshakes at a time
 SENT_AT_ONCE = 100  # bytes of a hello, at most
 IN_TIME, TOO_LONG = "still within its time limit", "open after its time limit"
-NO_TOOL = "not judged: openssl is not installed"
+NO_TOOL = "not tested: openssl is not installed"
 
 
 def hello() -> bytes:

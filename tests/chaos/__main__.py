@@ -161,7 +161,7 @@ def plan_faults(target: Target, *, seed: int, seconds: float, faults: Sequence[s
     Raises TargetError if the target does not support a requested fault.
     """
     for shortcoming in target.shortcomings:
-        screen.say(f"NOT JUDGED: {shortcoming}")
+        screen.say(f"NOT TESTED: {shortcoming}")
     if target.shortcomings and os.environ.get("CI") == "true":
         raise TargetError("; ".join(target.shortcomings))
     names = schedule.possible(target.abilities)

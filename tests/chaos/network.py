@@ -4,9 +4,8 @@
     namespace qlcN-hub        bridge
     namespace qlcN-1, -2 ...  eth0      198.18.N.1, 198.18.N.2 ...
 
-The bridge stands in a namespace of its own: what the host's firewall says of bridged packets (Docker makes it drop them) does not
-reach there. 198.18.0.0/15 is kept for tests of networks (RFC 2544). A cut drops packets in silence, at the receiver: no reset, no
-unreachable, as a broken switch does it.
+The bridge has its own namespace, because Docker makes the host's firewall drop bridged packets. 198.18.0.0/15 is reserved for
+network tests (RFC 2544). A cut link drops packets at the receiver, without a reset or an ICMP error, like a broken switch.
 """
 
 import contextlib

@@ -1,11 +1,11 @@
 """A parser for test histories in a compact notation, with one operation per line.
 
-    "1 send ok x:a@0 x:b"          process 1 sent a to key x and was told offset 0, and b without being told an offset
+    "1 send ok x:a@0 x:b"          process 1 sent a to key x and got offset 0, and sent b without getting an offset
     "2 poll ok x:[0a,1b] y:[]"     process 2 polled a at offset 0 and b at 1 of x, and nothing of y
     "2 txn fail x:c x:[1b] ~x"     a failed transaction of both, while x was rebalanced
     "2 assign ok x y"              keys (of subscribe: topics)
     "1 send unknown x:a @3..9"     invoked at 3 s, completed at 9 s; "@3.." never completed
-    "1 txn ok x:a @3..9 !8"        asked to commit at 8 s
+    "1 txn ok x:a @3..9 !8"        requested the commit at 8 s
 
 Without times an operation begins at its place in the history, in seconds, and lasts half a second.
 """

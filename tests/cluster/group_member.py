@@ -1,14 +1,14 @@
 """One member of a group, as a process that can be killed: `python -m tests.cluster.group_member '{"bootstrap": ...}'`.
 
-It says on its output what it has read, before it commits that:
+The member prints these events. It reports records before it commits their offsets.
 
-    read 3 17 20        of partition 3 the offsets 17 to 20
-    committed 12.5      a commit was accepted that was begun at this monotonic time, which all processes of a machine share
+    read 3 17 20        it read offsets 17 to 20 of partition 3
+    committed 12.5      a commit succeeded; it began at this time of the machine's monotonic clock
     owns 3 5            its partitions, at each change
-    gave 3              gave these up, or lost them
-    error ...           what its client would tell its user, an offset that would have to be reset among it
+    gave 3              these partitions were revoked or lost
+    error ...           the client reported an error, such as an offset out of range
 
-Nobody's offsets are reset in silence: the group has to have offsets before its members come.
+Offsets are never reset automatically, so the group needs committed offsets before its members start.
 """
 
 import json

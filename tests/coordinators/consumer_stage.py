@@ -1,11 +1,11 @@
 """A harness for KIP-848 consumer groups in one coordinator shard, with a short text trace of records and responses.
 
-member b                                   b told something of itself
+member b                                   the metadata of member b was logged
 group 2                                    the epoch of the group
-target b t[1 2]                            what b shall have; "targets 2": all of these are of epoch 2
-b@2 stable t[1 2]                          where b stands; "b@1 unrevoked t[0] -t[1 2]": and what it must give up
-=> b@2 t[1 2]                              the answer: its epoch, and its assignment if it was told
-=> UNKNOWN_MEMBER_ID                       or the code of the refusal; "3 => ok": to the third request
+target b t[1 2]                            the target assignment of b; "targets 2" is the epoch of all targets
+b@2 stable t[1 2]                          the epoch, state and partitions of b; "-t[1 2]" lists those to revoke
+=> b@2 t[1 2]                              a response with the member epoch, and the assignment if one was sent
+=> UNKNOWN_MEMBER_ID                       an error response; "3 => ok" is the response to the third request
 """
 
 from collections.abc import Callable, Iterable, Mapping

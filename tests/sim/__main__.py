@@ -6,12 +6,12 @@ python -m tests.sim fresh --count 100     random seeds, as many for each workloa
 python -m tests.sim meta --seeds 1..100   each twice: the traces must be equal
 python -m tests.sim speed                 simulated seconds for each second of CPU time
 python -m tests.sim --workload groups --seeds 1..200
-                                          with consumer groups, drawn from the seed by themselves (also for meta and shrink)
+                                          with consumer groups, generated separately from the seed (also for meta and shrink)
 python -m tests.sim shrink --seed 7       the fewest faults and operations with which it still fails
                                           (`--plant MUTANT`: with a bug of tests/sim/mutants in the code)
 python -m tests.sim keep --seed 7 NAME --why "..."
-                                          write what the seed draws to tests/sim/plans; `--shrink` first
-python -m tests.sim again [NAME ...]      run what was kept
+                                          save the seed's plan in tests/sim/plans; `--shrink` first
+python -m tests.sim again [NAME ...]      run the saved plans
 """
 
 import json

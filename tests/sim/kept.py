@@ -2,7 +2,7 @@
 
 A seed alone is not enough, because its plan changes with the generator.
 
-A file is JSON with one fault or operation per line, and without what has its default value:
+A file is JSON with one fault or operation per line, and omits fields with default values:
 
     {"why": what the plan showed, "plan": the fields of `Plan`}
 """

@@ -1,10 +1,9 @@
 """An in-memory network between nodes, whose links can be slow, lossy, or cut in either direction.
 
-Messages cross as bytes, so that no object is shared and every codec is exercised. A cut link is silent, as a pulled cable is:
-what was sent waits, and arrives in order once the link is healed, unless the stream was given up meanwhile (`break_streams`,
-which a real one does by itself after some seconds of silence). A killed node's streams end and its port refuses; a node without
-power is silent until it is back. What arrives at a node runs in the context in which its `Peers` was made: the node's own lane in
-the simulator (loop.py).
+Messages travel as bytes, so nodes share no objects and every codec is exercised. A cut link holds messages back, and delivers
+them in order when it is restored, unless `break_streams` has simulated a timeout. A killed node closes its streams and refuses
+connections; a node without power does not respond. Handlers run in the context that created the node's `Peers`, which is the
+node's lane in the simulator (loop.py).
 """
 
 import asyncio

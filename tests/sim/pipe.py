@@ -2,8 +2,8 @@
 
     write -> unsent, while the window is full -> on the way -> receiver.on_data -> consumed -> room for more
 
-A cut direction is silent: what would arrive waits, and does so some delay after the healing. Signs (the end, a reset) cross as
-bytes do. A pipe works on two lanes: the sender's, where the window opens, and the receiver's, where things arrive.
+A cut pipe holds its data back until shortly after it is restored. EOF and reset travel like data. Window updates run on the
+sender's lane of the event loop, and deliveries on the receiver's.
 """
 
 import asyncio

@@ -2,7 +2,7 @@
 
 end received -> prepare logged -> prepare committed -> marker sent -> marker appended -> markers written -> completion logged
 
-with watched_steps(world.reach):     whoever comes to a step says so, and does not go on if it was killed for it
+with watched_steps(world.reach):     each step calls the callback, and stops if the callback has killed the node
 """
 
 import asyncio

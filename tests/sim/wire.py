@@ -3,11 +3,11 @@
     node:    loop.create_server -> SimWire.listen -> SimServer; each connection is a SimTransport for the production protocol
     client:  await SimWire.connect -> ClientStream
 
-A connection is made by the node's kernel: a paused process is connected to, and hears of it later. A killed process's connections
-are reset; what it had sent may still arrive. A cut node is silent: requests for connections, bytes and ends wait for the healing.
-(Bytes that were acknowledged before a cut are not told apart; a connection never gives up by itself, its user does.)
+A paused node still accepts connections, as its kernel would, and handles them when it resumes. The connections of a killed node
+are reset, but data that it has sent may still arrive. A cut link holds back connection attempts, data and EOF until it is
+restored. TCP acknowledgments and timeouts are not simulated: callers need their own timeouts.
 
-What happens to a server happens in the context in which it began to listen, what happens to a client in that of `connect`.
+A server's callbacks run in the context that called `listen`, and a client's in the context that called `connect`.
 """
 
 import asyncio

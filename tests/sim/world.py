@@ -1,9 +1,9 @@
 """Simulates a cluster of real nodes with clients and faults, and checks the invariants throughout.
 
-    World(plan).run()        raises what went wrong; history, trace and counts are there afterwards
+    SimulatedCluster(plan).run()        raises on a failure; the history, trace and counts remain available
 
-First the cluster forms and the workload begins; then the faults strike. At `heal_at_s` everything heals, and within a bound of
-simulated time all that clients wait for must be answered, all replicas in sync, all readers at the end, and all nodes stopped.
+The cluster forms, the workload starts, and then faults are injected. All faults end at `heal_at_s`. Within a limited simulated
+time, all requests must then complete, all replicas be in sync, all readers reach the end, and all nodes stop.
 """
 
 import asyncio

@@ -3,8 +3,8 @@
     copy-in-0 -> copier-0 -> copy-out-0          each transaction: 50 records, and how far its copier has read
     ...
 
-A copier ends with status 0 when it has copied what was there when it began, and with another one when its producer is told
-something that it cannot recover from. Nobody starts it again.
+A copier exits with 0 when it has copied all records that existed at its start, and with another status after a fatal producer
+error. It is not restarted.
 """
 
 import json

@@ -32,7 +32,7 @@ def skip_or_fail(reason: str) -> NoReturn:
     """Skip the current test for the given reason, or fail it if CI=true."""
     if os.environ.get("CI") == "true":
         pytest.fail(reason)
-    pytest.skip(f"NOT JUDGED: {reason}")
+    pytest.skip(f"NOT TESTED: {reason}")
 
 
 @functools.cache

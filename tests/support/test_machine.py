@@ -20,7 +20,7 @@ def as_root(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_container_without_privileges_skips_what_needs_them() -> None:
     machine.require("networks")
-    with pytest.raises(pytest.skip.Exception, match="NOT JUDGED: this machine permits no mounts: mount: permission denied"):
+    with pytest.raises(pytest.skip.Exception, match="NOT TESTED: this machine permits no mounts: mount: permission denied"):
         machine.require("mounts")
 
 

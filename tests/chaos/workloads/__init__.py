@@ -3,12 +3,12 @@
     with HistoryWriter(path) as history:
         running = start(bootstrap, history=history, seed=7)
         ...                                   # faults
-        running.finish(timeout_s=60)          # healed: every answer comes, every reader reads everything once more
+        running.finish(timeout_s=60)          # after the faults: wait for all responses, and read everything again
 
-A *kind* is a topic of its own with its producers and readers (`kinds.py`); any Kafka-compatible cluster will do. Consumer groups
-(`groups.py`) read some of the topics, and are judged beside the history by what their members are told. Transactional clients
-(`chaos/load/`) have two topics, and move records from one to the other exactly once. Each client has a thread, and each
-*process* of the history does one thing at a time, though several processes may share a client.
+A *kind* is a topic with its own producers and readers (`kinds.py`), on any Kafka-compatible cluster. Consumer groups
+(`groups.py`) read some of the topics; their assignments and commits are checked separately from the history. Transactional
+clients (`chaos/load/`) move records between two topics exactly once. Each client has a thread. Each *process* of the history runs
+one operation at a time, but several processes may share a client.
 """
 
 from quorumlog.chaos.load.isolated import preload

@@ -2,7 +2,7 @@
 
     subscribe -> poll, process, commit what was processed, one commit at a time -> close -> ...
 
-What is processed is committed afterwards, so that a record may be processed twice, and never not at all.
+A member commits after processing, so each record is processed at least once.
 """
 
 import random

@@ -4,12 +4,12 @@ Each is started with the bootstrap servers, and its TLS and SASL settings as JSO
 
 It speaks JSON lines on its standard input and output:
 
-    it says first      {"ready": "2.16.1"}                                    the client's version
-    it is asked        {"id": 7, "op": "produce", "topic": "t", ...}          many at a time; it ends with its input
-    it answers         {"id": 7, "result": [[0, 12]]}
+    first line         {"ready": "2.16.1"}                                    the client's version
+    request            {"id": 7, "op": "produce", "topic": "t", ...}          many at a time; it ends with its input
+    responses          {"id": 7, "result": [[0, 12]]}
                        {"id": 7, "error": {"code": 10, "text": "..."}}        Kafka's number, or null
-                       {"id": 7, "unsupported": "no static members"}          by the client, whatever the cluster can
-    members tell       {"member": "a", "event": "assigned", "partitions": [["t", 0]]}         all that it has now
+                       {"id": 7, "unsupported": "no static members"}          the client library lacks the feature
+    member events      {"member": "a", "event": "assigned", "partitions": [["t", 0]]}         its full assignment
                        {"member": "a", "event": "records", "records": [{...}]}
 
 Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value",
@@ -29,9 +29,9 @@ Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value
     share_poll           member                                                         [[value, delivery count]]
     share_acknowledge    member verdicts=["accept" | "release" | "reject" | "renew"]    [error code], of the commit
     share_leave          member                                                         null
-    transactor           transactor transactional_id                                    null; whoever had the id is shut out
+    transactor           transactor transactional_id                                    null; fences the previous producer
     transact             transactor topic records offset end="commit" | "abort" | null  null
-    read_committed       topic partition count                                          [value], of the first so many
+    read_committed       topic partition count                                          [value], of the first `count` records
     topics                                                                              {name: partitions}
     create_topic         name partitions replicas configs                               null
     delete_topic         name                                                           null

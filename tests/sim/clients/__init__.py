@@ -2,5 +2,5 @@
 
     Workload -> Producer, Reader, Admin -> Client (connections, metadata) -> Connection -> SimWire
 
-They run on virtual time in one thread, draw every chance from the seed, and speak quorumlog's own codec.
+The clients run on virtual time in one thread, take all randomness from the seed, and use quorumlog's own codec.
 """

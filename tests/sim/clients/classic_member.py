@@ -1,9 +1,9 @@
 """A simulated consumer group member that uses the classic protocol, with eager or cooperative rebalancing (KIP-429).
 
-    JoinGroup (again with the id that it was given) -> the leader shares out -> SyncGroup -> Heartbeat ... -> LeaveGroup
+    JoinGroup (again with the id that it was given) -> the leader assigns -> SyncGroup -> Heartbeat ... -> LeaveGroup
 
-Eager: everything is given up before each join. Cooperative: what is taken away is given up after the assignment says so, and then
-everybody joins again. A static member keeps its place by its instance id, and does not say that it leaves.
+An eager member revokes all its partitions before each join. A cooperative member revokes only those that its new assignment
+lacks, and then all members rejoin. A static member is identified by its instance id, and sends no LeaveGroup.
 """
 
 from quorumlog.wire.codec import Struct

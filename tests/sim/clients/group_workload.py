@@ -1,11 +1,11 @@
 """The simulator's consumer group workload, which runs all members and a non-member that checks committed offsets.
 
     groups = GroupWorkload(plan, wire, node_ids, rng, record, note)
-    await groups.run()                    faults go on meanwhile
-    await groups.finish(ends, timeout_s, on_settled)  everything has healed, nobody produces; `ends`: of each partition
+    await groups.run()                    during the faults
+    await groups.finish(ends, timeout_s, on_settled)  after all faults and writes; `ends` has the end offsets
 
-At the end every group that has members is stable, every partition has one owner and is read to the end; then all leave, and
-what was committed is asked for once more.
+At the end, every group with members must be stable, and every partition must have one owner and be read to its end. Then all
+members leave, and the committed offsets are fetched again.
 """
 
 import asyncio

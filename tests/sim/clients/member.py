@@ -1,8 +1,8 @@
 """The protocol-independent part of a simulated group member: reading its partitions, committing and retrying.
 
-    live:  join -> heartbeat when it is due, adopt what is new, poll, commit when it is due -> ... -> leave
+    live:  join -> heartbeat when it is due, apply a new assignment, poll, commit when it is due -> ... -> leave
 
-One thing after the other, as in a consumer of one thread; an answer that takes long holds everything else up.
+The steps run in sequence, as in a single-threaded consumer, so a slow response delays all later steps.
 """
 
 import asyncio

@@ -11,7 +11,8 @@ all partitions, as librdkafka does. Those that were stored are then stored twice
 A batch that is given up leaves a real gap. Here the producer is more careful than librdkafka, so that a duplicate is always the
 cluster's fault: it ends every batch that has a sequence, and continues with a new producer id.
 
-Not idempotent: one attempt. With acks=1 an acknowledgment promises little, so it is written down as unknown.
+Not idempotent: each batch is sent once. A batch acknowledged with acks=1 can still be lost, so its outcome is recorded as
+unknown.
 """
 
 import asyncio

@@ -1,12 +1,10 @@
 """A simulated consumer without a group, which fetches from the partition leaders and validates what it receives.
 
-One request a node is under way, for all partitions that the node leads: where to begin (ListOffsets), whether what was read last
-is still there after the leader changed (OffsetForLeaderEpoch), or records (Fetch, with a long poll). What was fetched is kept
-until the next poll, and counts as read only then.
+Each node has one request in flight, for all partitions that it leads: ListOffsets for the start position, OffsetForLeaderEpoch to
+detect truncation after a leader change, or a long-polling Fetch. Fetched records count as read only at the next poll.
 
-Starting over is a new process of the history: what it reads need not follow what was read before. So is an offset that is out of
-range because records were deleted. An offset out of range because the log has become shorter is no such thing: the process goes
-on, and the checker sees it go backwards.
+A reader that starts over becomes a new process in the history, so its offsets may jump. The same applies if its offset is out of
+range because records were deleted. If the log was truncated instead, the process continues, and the checker sees it go backwards.
 """
 
 import asyncio

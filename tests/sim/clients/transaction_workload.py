@@ -1,11 +1,11 @@
 """The simulator's transaction workload, which runs transactional producers and checks exactly-once processing.
 
     transactions = TransactionWorkload(plan, wire, node_ids, rng, record, note)
-    await transactions.run()              faults go on meanwhile
-    await transactions.finish(timeout_s)  everything has healed, and nobody sends to `in` any more
+    await transactions.run()              during the faults
+    await transactions.finish(timeout_s)  after all faults, and all writes to the topic `in`
 
-At the end every transaction has ended, also those that were left; who reads what is committed reads to the end of each partition,
-finds each transaction whole or not at all, and what movers made of each record of `in` exactly once.
+At the end, every transaction must have ended, including abandoned ones. A read_committed consumer must reach the end of each
+partition, see all or none of each transaction, and find exactly one output for each record of `in`.
 """
 
 import asyncio

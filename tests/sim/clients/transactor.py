@@ -2,9 +2,9 @@
 
     begin -> write, commit_offsets, in any order -> end: committed, aborted, or unknown
 
-With transactions of version 1 each partition is added before it is written to, and whoever has failed begins anew with the next
-epoch; with version 2 partitions are added by being written to, and each end gives the next epoch. After some aborts of version 1
-it uses the last sequence numbers again, as librdkafka can. The leader must not take such a batch for a repeat.
+With transaction version 1, the producer adds each partition before writing to it, and bumps its epoch after a failure. With
+version 2, a write adds its partition, and each commit or abort bumps the epoch. After some aborts in version 1, the producer
+reuses its last sequence numbers, as librdkafka can. The leader must not treat such a batch as a duplicate.
 """
 
 import asyncio

@@ -1,10 +1,10 @@
 """The simulator's basic workload, which runs the planned producers, readers and admins, and finally reads everything.
 
     workload = Workload(plan, wire, node_ids, rng, record)
-    await workload.run()              faults go on meanwhile
-    await workload.finish(timeout_s)  everything has healed
+    await workload.run()              during the faults
+    await workload.finish(timeout_s)  after all faults
 
-It runs in the context in which it was made, which must be that of the clients' process.
+Create the workload in the context of the clients' simulated process, because it runs in the context that creates it.
 """
 
 import asyncio

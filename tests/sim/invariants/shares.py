@@ -234,7 +234,7 @@ class ShareBook:
 def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model: ClusterModel) -> str:
     """Check all share groups against the final logs, and return a summary line. Raises Violation."""
     if model.excused:
-        return "share groups are not judged: a partition was excused"
+        return "share groups are not checked: a partition was excused"
     led = [
         partition
         for node in sight.nodes.values()
@@ -250,7 +250,7 @@ def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model:
     except ClusterError as error:
         if error.code is not ErrorCode.kafka_storage_error:
             raise
-        return "share groups are not judged: this look has met planted damage"
+        return "share groups are not checked: a log has injected damage"
     dead_letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
     for book in books:
         book.check_against_logs(logs, dead_letters)

@@ -1,13 +1,13 @@
 """The entry point through which the simulator reports events and checks all invariants.
 
-after each instant of virtual time          Watch.look(Sight(now, nodes, disks, moved))
+after each instant of virtual time          Watch.look(ClusterObservation(now, nodes, disks, moved))
 a process ended (crash, fatal, clean stop)  Watch.on_crash
 a disk was replaced by an empty one         Watch.on_wipe
-bits flipped, a read failed or lied         Watch.on_rot
-an answer to acks=all reached a client      Watch.on_acknowledged
-an answer to DeleteRecords reached one      Watch.on_deleted
+data was corrupted, or a read failed        Watch.on_rot
+a client got a response to acks=all         Watch.on_acknowledged
+a client got a response to DeleteRecords    Watch.on_deleted
 a client never sends a batch again          Watch.on_given_up
-all is healed and all work is done          Watch.finish
+all faults and workloads have ended         Watch.finish
 """
 
 from collections.abc import Callable

@@ -1,6 +1,6 @@
 """Runs seeds or unit tests against a planted bug until one shows it, in many processes.
 
-Which case is named does not depend on the speed of the processes: it is the first one that fails with the bug and not without.
+The reported case is the first in order that fails only with the bug, regardless of which process finishes first.
 """
 
 import logging
