@@ -148,10 +148,12 @@ class Appends:
         services = self.services
         try:
             self._check_topic(outcome)
-            partition, records = self._led_partition(outcome, records)
-            batch = await services.writes.inspect(partition, records, services.large_requests.run)
+            inspected_for, records = self._led_partition(outcome, records)
+            batch = await services.writes.inspect(inspected_for, records, services.large_requests.run)
             self._check_topic(outcome)
             partition, _ = self._led_partition(outcome, records)
+            if partition is not inspected_for:  # a new topic of this name may have other rules
+                raise ClusterError(ErrorCode.not_leader_or_follower, f"{outcome.tp} was replaced while the batch was inspected")
             if not self._try_start_verification(partition, outcome, batch):
                 self._append_alone(partition, outcome, batch)
         except ClusterError as error:
@@ -205,6 +207,9 @@ class Appends:
         if records is None:
             raise ClusterError(ErrorCode.invalid_record, f"the request has no records for {tp}")
         partition = services.replicas.get(tp, services.image)
+        name, topic_id = outcome.topic
+        if name is None and partition.topic_id != topic_id:  # the topic was created again while the request waited
+            raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {topic_id}")
         if self._call.version < ZSTD_FROM and _attributes(records) & COMPRESSION_MASK == Compression.ZSTD:
             # A client of such a version could not read what it writes (KIP-110).
             message = f"{tp}: zstd is allowed in produce requests from version {ZSTD_FROM} on"
