@@ -318,9 +318,10 @@ class RangeRepairs(PartitionListener):
         end = max(partition.log_end_offset, first.start_offset + 1)
         committed = last_possibly_committed(partition, end)
         for node in self._replicas.repairs.other_complete_replicas(partition):
-            if await self._sources.has_intact(node, partition, first.start_offset, end, committed=committed):
-                if partition.status.is_retired or partition.log.version != version:
-                    raise Outdated
+            is_intact = await self._sources.has_intact(node, partition, first.start_offset, end, committed=committed)
+            if partition.status.is_retired or partition.log.version != version:
+                raise Outdated  # also after a refusal, because the caller would continue with its former ranges
+            if is_intact:
                 self._declare_damaged(partition, Damage(first.start_offset, f"{first} are corrupt, and are not patched: {cause}"))
                 return True
         return False
