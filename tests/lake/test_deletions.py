@@ -1,5 +1,10 @@
 """Tests that a deleted key leaves the current-state view even if compaction removed its tombstone unread."""
 
+import threading
+from itertools import permutations
+from unittest.mock import Mock
+
+import pyarrow as pa
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -133,3 +138,14 @@ def test_tombstones_get_the_first_free_offsets_after_their_rows(rows):
         if free := set(range(last, 20)) - {*rows, *expected.values()}:
             expected[key] = min(free)
     assert dict(place_tombstones(lasts, sorted(rows), 20)) == expected
+
+
+def test_the_current_keys_do_not_depend_on_the_order_of_the_rows():
+    history = [(b"ann", False), (b"ann", True), (b"bob", True), (b"bob", False)]
+    rows = [
+        {"p": 0, "_offset": offset, "_key": key, "_tombstone": is_deleted} for offset, (key, is_deleted) in enumerate(history)
+    ]
+    for order in permutations(rows):
+        table = Mock(scan=Mock(return_value=[pa.RecordBatch.from_pylist([row]) for row in order]))
+        comparison = KeyComparison(None, table, Mock(layout=Mock(partition="p")), threading.Event(), print)
+        assert comparison._current_keys() == {0: {b"bob": 3}}

@@ -189,3 +189,9 @@ def test_an_unsafe_plan_is_refused(changes, reason):
 )
 def test_invalid_options_are_a_usage_error(words):
     assert CliRunner().invoke(chaos, [*words.split(), "-b", "node.invalid:9092"]).exit_code == 2
+
+
+def test_an_altered_record_violates_the_run_although_nothing_is_lost():
+    result = judge(sends("ab") + last_read("ab"), COURSE, LOAD)
+    assert result.outcome == "held"
+    assert replace(result, records=replace(result.records, altered=1)).outcome == "violated"

@@ -5,6 +5,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 from uuid import UUID
 
 from quorumlog.metadata.configs.topic import TopicConfig
@@ -20,6 +21,7 @@ from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.compaction.stage import COMPACT, put, records
 from tests.partitions.stage import SETTINGS, Host, state_of
 from tests.sim.runners import SlowWorker
+from tests.support.races import change_during
 
 Drive = Callable[["CompactorHarness"], Any]
 
@@ -213,5 +215,18 @@ def test_as_many_logs_at_a_time_as_there_are_threads() -> None:
         stage.settings["log.cleaner.threads"] = "0"
         await asyncio.sleep(60)
         assert all(runner.partition is None for runner in stage.compactor._runners)
+
+    run_scenario(drive)
+
+
+def test_a_partition_that_leaves_during_a_pass_is_neither_changed_nor_reported() -> None:
+    async def drive(stage: CompactorHarness) -> None:
+        partition = stage.add(1, values=60)
+        stage.compactor.back_off_after_failure = Mock()
+        with change_during(InlineCleaner, "next", stage.by_id.clear):
+            stage.compactor.start()
+            await asyncio.sleep(10)
+        assert partition.log.swaps == 0
+        stage.compactor.back_off_after_failure.assert_not_called()
 
     run_scenario(drive)

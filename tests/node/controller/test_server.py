@@ -80,3 +80,27 @@ def test_a_new_controller_probes_brokers_without_a_session() -> None:
         await stream.close()
 
     run_with_server(play)
+
+
+def test_a_replaced_session_stream_does_not_end_its_successor() -> None:
+    async def play(made: ControllerServerHarness) -> None:
+        old = await made.broker.connect(1, SESSION, 1.0)
+        new = await made.broker.connect(1, SESSION, 1.0)
+        await old.close()
+        await asyncio.sleep(0.3)
+        assert list(made.server._sessions) == [2]
+        await new.close()
+
+    run_with_server(play)
+
+
+def test_a_controller_that_was_deposed_during_a_session_fences_nobody() -> None:
+    async def play(made: ControllerServerHarness) -> None:
+        await made.broker.connect(1, SESSION, 1.0)
+        await turns()
+        made.controller.is_active = False
+        made.network.kill(2)
+        await asyncio.sleep(0.2)
+        assert made.controller.gone == []
+
+    run_with_server(play)

@@ -36,4 +36,11 @@ ACCESS: tuple[Mutant, ...] = (
         ),
         judge="unit",
     ),
+    Mutant(
+        name="copies-dead-letters-for-anybody",
+        breaks="A dead-letter topic shows its owner no record that the owner may not read.",
+        needs="An owner without READ on a topic of the group.",
+        edits=(edit("quorumlog.security.dead_letters:why_copies_are_denied", ("not may_read_copies", "True")),),
+        judge="unit",
+    ),
 )

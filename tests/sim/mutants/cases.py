@@ -12,6 +12,8 @@ from .catalogue import CATALOGUE
 from .hunt import Outcome
 from .judges import Case
 from .mutant import Mutant
+from .recheck_tests import RECHECK_TESTS
+from .rechecks import Recheck
 from .unit_tests import UNIT_TESTS
 
 KNOWN_SEEDS = Path(__file__).resolve().parents[3] / "build" / "planted-bugs" / "known_seeds.json"
@@ -23,6 +25,8 @@ def cases_of(mutant: Mutant, *, judge: str | None = None, first: int = 0, count:
     The seed that last found it comes first, unless the caller sets `judge` or the seeds. That seed can miss after a code change.
     """
     if (judge or mutant.judge) == "unit":
+        if isinstance(mutant, Recheck):
+            return [RECHECK_TESTS[mutant.name]] if mutant.name in RECHECK_TESTS else []
         return [UNIT_TESTS[mutant.name]] if mutant.name in UNIT_TESTS else list(dict.fromkeys(UNIT_TESTS.values()))
     seeds = range(first, first + (mutant.seeds if count is None else count))
     known = _known_seeds().get(mutant.name) if (judge, first, count) == (None, 0, None) else None

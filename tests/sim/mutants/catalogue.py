@@ -31,9 +31,11 @@ from .mutant import Mutant
 from .outages import OUTAGES
 from .raft import RAFT
 from .rebuilding import REBUILDING
+from .rechecks import all_rechecks
 from .refresh_hints import REFRESH_HINTS
 from .replication import REPLICATION
 from .requests import REQUESTS
+from .results import RESULTS
 from .schemas import SCHEMAS
 from .scrubbing import SCRUBBING
 from .shares import SHARES
@@ -73,12 +75,15 @@ CATALOGUE: tuple[Mutant, ...] = (
     *DISASTER_RECOVERY,
     *BACKUPS,
     *CHART,
+    *RESULTS,
 )
 
 
 def find(name: str) -> Mutant:
     """Return the mutant called `name`, or raise a KeyError that lists the valid names."""
     by_name = {mutant.name: mutant for mutant in CATALOGUE}
+    if ":" in name:  # only then, because the search for rechecks parses the node's code
+        by_name = {mutant.name: mutant for mutant in all_rechecks()}
     if name not in by_name:
         raise KeyError(f"there is no mutant {name!r}; there are {', '.join(by_name)}")
     return by_name[name]

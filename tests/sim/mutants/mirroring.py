@@ -214,4 +214,16 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(edit("quorumlog.metadata.mirrors:mirror_topic", (".select_topics([name])", "")),),
         judge="unit",
     ),
+    Mutant(
+        name="copies-offsets-after-the-end",
+        breaks="A cut stores no offsets for a topic whose mirror has ended.",
+        needs="A promotion between a cut and its last step.",
+        edits=(
+            edit(
+                "quorumlog.node.features.mirror.cut_follower:CutFollower._store",
+                (" and state_of(image, self._mirror, offset.topic) != ENDED", ""),
+            ),
+        ),
+        judge="unit",
+    ),
 )

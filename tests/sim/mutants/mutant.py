@@ -35,7 +35,7 @@ class Edit:
             if source.count(old) != 1:
                 raise Moved(f"{name}: {self.target} holds {source.count(old)} times what is to be changed: {old!r}")
             source = source.replace(old, new)
-        return _compiled(function, source, name)
+        return compiled(function, source, name)
 
 
 def edit(target: str, *changes: tuple[str, str]) -> Edit:
@@ -107,7 +107,7 @@ def _without_prose(source: str) -> str:
     return "".join(f"{line}\n" for line in lines if line)
 
 
-def _compiled(function: FunctionType, source: str, name: str) -> CodeType:
+def compiled(function: FunctionType, source: str, name: str) -> CodeType:
     # Inside a class of the same name, so that private names and super() mean what they mean there.
     owners = function.__qualname__.split(".")[:-1]
     for owner in reversed(owners):

@@ -22,6 +22,7 @@ from tests.sim.mutants.unit_tests import UNIT_TESTS
 def each_mutant(*packages: str) -> pytest.MarkDecorator:
     """Parametrize a test with the mutants that change code in one of `packages`."""
     chosen = [mutant for mutant in CATALOGUE if any(change.target.startswith(packages) for change in mutant.edits)]
+    assert chosen, f"no mutant changes {packages}"
     return pytest.mark.parametrize("mutant", chosen, ids=lambda mutant: mutant.name)
 
 

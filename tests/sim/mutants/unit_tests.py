@@ -1,8 +1,20 @@
 """Maps each planted bug with `judge="unit"` to the unit test that detects it."""
 
 UNIT_TESTS = {
+    "lake-expects-ordered-rows": "lake/test_deletions.py::test_the_current_keys_do_not_depend_on_the_order_of_the_rows",
+    "chaos-ignores-altered-records": (
+        "chaos/command/test_result.py::test_an_altered_record_violates_the_run_although_nothing_is_lost"
+    ),
+    "copies-offsets-after-the-end": (
+        "node/features/test_races.py::test_a_late_cut_stores_offsets_only_for_topics_that_are_still_mirrored"
+    ),
+    "copies-dead-letters-for-anybody": (
+        "node/features/shares/test_dead_letter_owners.py::test_copies_wait_while_the_owner_may_not_read_their_topic"
+    ),
     "chart-reuses-an-override": "deploy/test_chart_recovery.py::test_an_override_applies_once",
-    "chart-leaves-a-node-open": "deploy/test_chart_recovery.py::test_a_password_reset_allows_anonymous_access_on_one_node_and_then_revokes_it",
+    "chart-leaves-a-node-open": (
+        "deploy/test_chart_recovery.py::test_a_password_reset_allows_anonymous_access_on_one_node_and_then_revokes_it"
+    ),
     "trusts-a-missing-receipt": "node/controller/test_at_most_once.py::test_old_receipts_are_dropped[RECEIPTS_MAX]",
     "repeats-unchecked-below-level-6": "node/controller/test_at_most_once.py::test_a_retry_undoes_nothing[user-5]",
     "decides-a-repeated-request-again": "node/controller/test_attempts.py::test_a_slow_controller_decides_each_request_once[6.0]",
@@ -17,19 +29,25 @@ UNIT_TESTS = {
         "node/refresh_hints/test_hints.py::test_a_connection_ends_only_after_its_last_acknowledgment"
     ),
     "stores-no-reasons": "node/features/shares/test_workers.py::test_a_reason_survives_a_failover_before_its_dead_letter_record",
-    "ends-locks-during-an-outage": "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[own_worker_locks]",
+    "ends-locks-during-an-outage": (
+        "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[own_worker_locks]"
+    ),
     "lake-forgets-a-comparison": "lake/test_deletions.py::test_an_interrupted_comparison_is_repeated",
     "secured-node-stays-open": (
         "node/controller/test_ignored_rules.py::test_users_of_an_open_node_stop_it_only_after_it_had_other_settings"
     ),
     "backup-follows-any-cluster": "admin/test_backup_history.py::test_a_backup_refuses_another_cluster_with_the_same_id",
     "backup-forgets-groups-of-deleted-topics": "admin/test_backup_history.py::test_a_deleted_topic_comes_back_with_its_groups",
-    "backup-counts-a-late-marker": "admin/test_backup_cut.py::test_the_bounds_on_early_markers_enclose_the_true_count_and_are_usually_equal",
+    "backup-counts-a-late-marker": (
+        "admin/test_backup_cut.py::test_the_bounds_on_early_markers_enclose_the_true_count_and_are_usually_equal"
+    ),
     "expires-by-a-wrong-clock": "node/clocks/test_wrong_clock.py::test_a_node_that_starts_with_a_wrong_clock_deletes_nothing",
     "expires-before-it-compares": (
         "node/clocks/test_agreement.py::test_a_node_that_has_just_started_waits_for_an_answer_but_not_for_ever"
     ),
-    "appends-by-a-jumped-clock": "node/clocks/test_wrong_clock.py::test_a_clock_jump_at_once_suspends_retention_and_event_id_expiry",
+    "appends-by-a-jumped-clock": (
+        "node/clocks/test_wrong_clock.py::test_a_clock_jump_at_once_suspends_retention_and_event_id_expiry"
+    ),
     "waits-for-clocks-for-ever": "node/clocks/test_wrong_clock.py::test_retention_resumes_while_the_other_nodes_are_down",
     "ages-a-backup-by-the-wall-clock": (
         "node/recovery/test_wrong_clock.py::test_a_tombstone_that_expires_between_two_uploads_deletes_its_key"
@@ -64,13 +82,18 @@ UNIT_TESTS = {
     "truncates-hidden-last-copies": (
         "node/replication/test_log_comparisons.py::test_hidden_batches_are_set_aside_if_the_leader_is_alone[one]"
     ),
-    "takes-lost-segments-for-deleted": "node/replication/test_lost_segments.py::test_a_lost_first_segment_is_not_mistaken_for_deleted_records[True-1]",
+    "takes-lost-segments-for-deleted": (
+        "node/replication/test_lost_segments.py::test_a_lost_first_segment_is_not_mistaken_for_deleted_records[True-1]"
+    ),
     "commits-during-a-handover": (
         "node/replication/test_disk_gone_back.py::test_a_leader_commits_nothing_while_it_waits_for_its_successor"
     ),
-    "gives-up-a-second-history": "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[new commits]",
+    "gives-up-a-second-history": (
+        "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[new commits]"
+    ),
     "gives-up-an-inherited-history": (
-        "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[new commits in an earlier epoch]"
+        "node/replication/test_disk_gone_back.py::"
+        "test_records_of_a_diverged_replica_are_saved_under_stray[new commits in an earlier epoch]"
     ),
     "discards-committed-records": (
         "node/replication/test_disk_gone_back.py::test_records_of_a_diverged_replica_are_saved_under_stray[unclean elections]"
@@ -99,13 +122,19 @@ UNIT_TESTS = {
     "takes-rot-for-a-torn-tail": (
         "partitions/log/test_torn_or_rotten.py::test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently[True]"
     ),
-    "elects-any-replica-in-doubt": "metadata/test_torn_tails.py::test_if_all_replicas_are_torn_the_most_advanced_one_leads[ends0-2]",
+    "elects-any-replica-in-doubt": (
+        "metadata/test_torn_tails.py::test_if_all_replicas_are_torn_the_most_advanced_one_leads[ends0-2]"
+    ),
     "leads-before-it-reports-damage": (
         "node/controller/test_broker_session.py::test_a_broker_is_not_caught_up_until_its_damage_is_reported"
     ),
     "follows-a-voter-that-is-cut-off": "sim/test_observers.py::test_an_observer_outlives_each_voter",
-    "believes-a-rotten-count": "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]",
-    "believes-a-rotten-epoch": "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]",
+    "believes-a-rotten-count": (
+        "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]"
+    ),
+    "believes-a-rotten-epoch": (
+        "partitions/log/test_rot.py::test_corruption_of_any_byte_of_a_batch_is_repaired[on the leader-in a running process]"
+    ),
     "repairs-only-at-news": "node/replication/test_replicas.py::test_a_damaged_replica_outside_the_isr_is_repaired_at_once",
     "cuts-before-its-leader-agrees": (
         "node/replication/test_streams.py::test_a_damaged_replica_is_not_truncated_while_proposed_for_the_isr"
@@ -172,7 +201,9 @@ UNIT_TESTS = {
     "hides-the-lead-from-a-returning-leader": (
         "sim/test_static_leader.py::test_a_returning_leader_assigns_partitions_that_came_while_it_was_away[eager]"
     ),
-    "takes-silence-for-giving-up": "coordinators/test_consumer_scripts.py::test_a_heartbeat_script_gets_its_recorded_responses[basic]",
+    "takes-silence-for-giving-up": (
+        "coordinators/test_consumer_scripts.py::test_a_heartbeat_script_gets_its_recorded_responses[basic]"
+    ),
     "throws-out-who-was-refused": (
         "node/coordination/test_groups.py::test_sessions_do_not_expire_while_the_isr_is_too_small[by time alone]"
     ),
@@ -214,7 +245,9 @@ UNIT_TESTS = {
     "keeps-backlogs-below-their-level": (
         "node/features/shares/test_queues.py::test_a_downgrade_leaves_only_what_older_versions_read_and_loses_nothing"
     ),
-    "stores-without-the-lease": "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[reset]",
+    "stores-without-the-lease": (
+        "node/features/shares/test_scripts.py::test_each_script_command_returns_its_expected_result[reset]"
+    ),
     "future-timestamps-keep-segments": (
         "partitions/remote/test_retention.py::test_timestamps_in_the_future_do_not_keep_a_segment_on_the_disk"
     ),
@@ -350,7 +383,9 @@ UNIT_TESTS = {
         "partitions/journal/test_replay.py::test_a_failed_write_back_is_saved_also_without_its_journal"
     ),
     "revokes-only-once": "partitions/journal/test_replay.py::test_one_damaged_block_does_not_undo_a_revocation[1]",
-    "replays-a-part-of-an-entry": "partitions/journal/test_blocks.py::test_a_torn_entry_is_ignored_and_not_reported_as_damage[3-0]",
+    "replays-a-part-of-an-entry": (
+        "partitions/journal/test_blocks.py::test_a_torn_entry_is_ignored_and_not_reported_as_damage[3-0]"
+    ),
     "overlooks-a-damaged-newest-block": (
         "partitions/journal/test_blocks.py::test_every_damaged_byte_is_reported_or_harmless[the newest block]"
     ),
