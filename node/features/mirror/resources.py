@@ -68,7 +68,8 @@ async def copy_group_settings(sync_round: Round) -> None:
                 )
         if DEAD_LETTER_TOPIC not in settings:
             settings.pop(DEAD_LETTER_OWNER, None)  # the controller would drop it in each round
-        elif sync_round.image.level < OWNED_DEAD_LETTERS and settings.pop(DEAD_LETTER_OWNER, None):
+        elif sync_round.image.level < OWNED_DEAD_LETTERS and DEAD_LETTER_OWNER in settings:
+            del settings[DEAD_LETTER_OWNER]
             sync_round.differences.append(
                 f"group {name}: {DEAD_LETTER_OWNER} is not copied: this cluster lacks level {OWNED_DEAD_LETTERS}"
             )
