@@ -101,6 +101,8 @@ def test_an_old_backup_continues_without_the_folder_of_a_deleted_topic(cluster, 
     cluster.delete_topic("scratch")
     shutil.copytree(tmp_path / "new", tmp_path / "old", ignore=shutil.ignore_patterns("history.json", "generations", "scratch"))
     ask(cluster, f"backup create {tmp_path}/old")
+    assert listed(tmp_path / "old") == [1, 2]
+    assert check(Catalogue(tmp_path / "old")).problems == [f"{tmp_path}/old/topics/scratch/topic.json is missing"]
 
 
 def test_verify_names_a_damaged_generation_and_the_next_run_goes_on(cluster, admin, tmp_path):

@@ -39,7 +39,7 @@ def test_the_sample_is_bounded_and_has_only_distinct_existing_offsets(sizes: dic
     found = {number: Span(start, start + count) for number, (start, count) in sizes.items()}
     parts = pieces(found, wanted)
     total, read = sum(one.count for one in found.values()), sum(one.count for part in parts for one in part.values())
-    assert read == total if total <= wanted else read <= wanted + PIECES * len(found)
+    assert read == total if total <= wanted else wanted <= read <= wanted + PIECES * len(found)
     for number, whole in found.items():
         offsets = [offset for part in parts if number in part for offset in range(part[number].start, part[number].end)]
         assert len(set(offsets)) == len(offsets) and set(offsets) <= set(range(whole.start, whole.end))

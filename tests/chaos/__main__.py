@@ -59,7 +59,7 @@ def node_settings(_context: click.Context, _parameter: click.Parameter, words: S
 
 @click.command()
 @click.option("--minutes", default=1.0, show_default=True, help="How long faults are made; healing and judging come on top.")
-@click.option("--seed", type=int, help="Draws the faults and the work; printed, so that a round can be drawn again.")
+@click.option("--seed", type=int, help="The seed of the faults and the workload. Each round prints its seed.")
 @click.option("--target", "target_name", type=click.Choice(["local", "tiered", "compose"]), default="local", show_default=True)
 @click.option("--faults", default="", callback=chosen_faults, help="Only these, separated by commas; by default all.")
 @click.option(

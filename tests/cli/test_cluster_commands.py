@@ -1,13 +1,14 @@
 """Tests of the cluster commands on in-memory nodes, with missing permissions, restarts and stalled operations."""
 
 import json
+from dataclasses import fields
 
 import pytest
 from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.acls import CLUSTER_NAME, Acl, Operation, PatternType, Permission, ResourceType
-from quorumlog.admin.diagnosis.health import check_health
+from quorumlog.admin.diagnosis.health import Health, check_health
 from quorumlog.admin.waiting import Stalled
 from quorumlog.cli.cluster.top import measurements
 from quorumlog.testing import Cluster
@@ -142,6 +143,10 @@ def test_a_cluster_that_does_not_answer_is_not_healthy(run):
     """`cluster health` exits with 1 and the reason if no node responds, and refuses `--wait` together with `--watch`."""
     result = run("cluster", "health", "--bootstrap-server", "127.0.0.1:1")
     assert result.exit_code == 1 and "not healthy:\n- no node answers" in result.output
+    result = run("cluster", "health", "--bootstrap-server", "127.0.0.1:1", "--output", "json")
+    report = json.loads(result.stdout)
+    assert result.exit_code == 1 and report["healthy"] is False
+    assert report.keys() >= {field.name for field in fields(Health)}
     assert run("cluster", "health", "--wait", 1, "--watch").exit_code == 2
 
 

@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import time
+from importlib.metadata import version
 from pathlib import Path
 from unittest import mock
 
@@ -67,7 +68,7 @@ def test_every_lazily_imported_command_can_be_loaded(run: Run, command: str) -> 
 
 
 def test_the_version_option_prints_a_version(run: Run) -> None:
-    assert "quorumlog, version " in run("--version").output
+    assert run("--version").output == f"quorumlog, version {version('quorumlog')}\n"
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

@@ -260,6 +260,7 @@ def test_deleting_a_topic_by_name_and_by_id_in_one_request_is_invalid(cluster: C
     topics = [{"name": "kept-too"}, {"name": None, "topic_id": kept.topic_id}]
     deleted = first.ask("delete_topics", 6, topics=topics, timeout_ms=20_000).responses
     assert ErrorCode.invalid_request in {topic.error_code for topic in deleted}
+    assert "kept-too" in describe_all(first)
 
 
 # --- CreatePartitions

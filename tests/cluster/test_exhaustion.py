@@ -41,6 +41,7 @@ from tests.cluster.raw import (
     other_than,
     produce,
     produce_body,
+    produce_values,
     request_frame,
     to_leader,
 )
@@ -469,11 +470,15 @@ def test_noise_at_the_http_port(cluster: LocalCluster) -> None:
         connection.close()
 
 
-def test_acks_none_floods_are_not_answered(cluster: LocalCluster, topic: str) -> None:
-    """Ten thousand Produce requests with acks=0 get no response, and the connection remains usable."""
+def test_acks_none_floods_are_not_answered(cluster: LocalCluster) -> None:
+    """Ten thousand Produce requests with acks=0 are stored without a response, and the connection remains usable."""
+    topic = "flooded"
+    create(cluster, topic)
     with to_leader(cluster, topic) as node:
         node.socket.settimeout(ANSWERED_WITHIN_S)  # the last request waits behind all others
+        first_offset = produce_values(node, topic, b"before") + 1
         frame = framed(request_frame("produce", 9, produce_body(topic, batch(b"x"), acks=0)))
         for _ in range(100):
             node.send_bytes(frame * 100)
         assert node.ask("api_versions", 0).error_code == ErrorCode.none
+        assert produce_values(node, topic, b"after") == first_offset + 10_000

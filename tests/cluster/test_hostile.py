@@ -23,6 +23,7 @@ from tests.cluster.raw import (
     fetch_body,
     framed,
     produce_body,
+    produce_values,
     request_frame,
     to_leader,
 )
@@ -66,8 +67,10 @@ def topic(cluster: Cluster) -> str:
 
 
 @pytest.mark.parametrize("acks", [-1, 1, 0])
-def test_broken_records_are_refused(cluster: Cluster, topic: str, acks: int) -> None:
+def test_broken_records_are_refused(cluster: Cluster, acks: int) -> None:
     """Each kind of malformed batch is rejected with its error code, or with acks=0 by closing the connection."""
+    topic = f"malformed-{acks}"
+    create(cluster, topic)
     good = bytearray(batch(b"one", b"two"))
     cases = {
         "checksum": (flip(good, len(good) - 1), ErrorCode.corrupt_message),
@@ -91,6 +94,8 @@ def test_broken_records_are_refused(cluster: Cluster, topic: str, acks: int) -> 
                 answer = node.ask("produce", 9, **produce_body(topic, records, acks=acks)).responses[0].partition_responses[0]
                 assert (answer.error_code, answer.base_offset) == (code, -1), (name, answer)
                 assert answer.error_message, name
+    with to_leader(cluster, topic) as node:
+        assert produce_values(node, topic, b"valid") == 0, "a malformed batch was stored"
 
 
 def flip(data: bytearray, position: int) -> bytes:

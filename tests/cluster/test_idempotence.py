@@ -287,7 +287,7 @@ def test_producer_state_survives_a_restart_of_all_nodes(cluster: Cluster, topic:
 
 @pytest.mark.slow
 def test_a_restarted_replica_that_leads_again_knows_its_producers(cluster: Cluster, topic: str) -> None:
-    """Retries are still deduplicated after a killed leader has rejoined the ISR and its successor is killed too."""
+    """A killed leader that rejoins the ISR and is elected again still deduplicates retries."""
     with to_leader(cluster, topic) as node:
         producer = Producer(topic, new_producer(node))
         for sequence in range(3):
@@ -301,6 +301,7 @@ def test_a_restarted_replica_that_leads_again_knows_its_producers(cluster: Clust
     wait_until(lambda: producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3) and first in in_sync(cluster, topic))
     cluster.kill(second)
     try:
+        assert leader_of(cluster, topic) == first
         assert producer.send_with_retries(cluster, 2) == (ErrorCode.none, 2)
         assert producer.send_with_retries(cluster, 3) == (ErrorCode.none, 3)
         assert producer.send_with_retries(cluster, 4) == (ErrorCode.none, 4)

@@ -2,12 +2,10 @@
 
 import asyncio
 import contextlib
-import json
 import sqlite3
 import uuid
 from collections.abc import Iterator
 from contextlib import closing
-from pathlib import Path
 
 import asyncpg
 import psycopg
@@ -211,9 +209,9 @@ def test_database_urls_get_a_driver_and_unsupported_ones_are_refused() -> None:
             url_of(url)
 
 
-def test_create_statements_has_one_statement_per_table(tmp_path: Path) -> None:
+def test_create_statements_has_one_statement_per_table() -> None:
     """`create_statements` returns one statement for the outbox table and one for its relay table, in each dialect."""
     for kind in ("postgresql", "mysql", "sqlite"):
         first, second = outbox.create_statements(kind, "shop.events")
         assert "shop.events (" in first and "shop.events_relay (" in second
-        assert json.dumps(first)
+        assert all(statement.startswith("CREATE TABLE") and ";" not in statement for statement in (first, second))

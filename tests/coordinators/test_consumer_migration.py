@@ -256,7 +256,7 @@ def test_an_operator_removes_a_static_member_by_its_instance() -> None:
 
 
 def test_a_classic_heartbeat_reassigns_the_partitions_of_a_member_that_left() -> None:
-    """If downgrades are disabled, a classic member takes over the partitions when the last KIP-848 member leaves."""
+    """If downgrades are disabled, a classic member takes over the partitions of a leaving member of either protocol."""
     stage = mixed_harness(policy="upgrade")
     stage.beat("k", -1)
     stage.classic_sync("d", 3)
@@ -264,6 +264,18 @@ def test_a_classic_heartbeat_reassigns_the_partitions_of_a_member_that_left() ->
     stage.classic_join("d", "t")
     stage.read_trace()
     stage.classic_sync("d", 4)
+    check(stage, "=> assigned t[0 1]")
+
+    stage.classic_join("e", "t")
+    stage.classic_join("d", "t")
+    stage.read_trace()
+    stage.classic_sync("d", 5)
+    check(stage, "=> assigned t[0]")
+    stage.classic_leave({"member_id": "e"})
+    assert stage.classic_beat("d", 5)["error_code"] == ErrorCode.rebalance_in_progress
+    stage.classic_join("d", "t")
+    stage.read_trace()
+    stage.classic_sync("d", 6)
     check(stage, "=> assigned t[0 1]")
 
 

@@ -475,7 +475,7 @@ STEPS = st.lists(
 @given(STEPS)
 def test_random_requests_keep_state_equal_to_the_log_and_old_producers_fenced(steps: list[tuple[str, int, bool]]) -> None:
     """Under random requests, only the newest producer adds partitions, outcomes are final, and the state matches the log."""
-    desk, given_out, decided = TransactionHarness(), [ProducerIdAndEpoch(0, 0)], {}  # type: tuple[Desk, list[Producer], dict[Producer, bool]]
+    desk, given_out, decided = TransactionHarness(), [ProducerIdAndEpoch(0, 0)], {}
     for action, number, flag in steps:
         who = given_out[-1 - number % len(given_out)]
         try:

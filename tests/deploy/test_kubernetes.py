@@ -30,7 +30,9 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_every_resource_matches_the_schema() -> None:
     """Every manifest passes Kubernetes' strict schema, which detects unknown fields and wrong types."""
-    assert {one["metadata"]["name"]: problems(one) for one in resources()} == {"quorumlog": [], "quorumlog-nodes": []}
+    assert {manifest["metadata"]["name"] for manifest in resources()} == {"quorumlog", "quorumlog-nodes"}
+    for manifest in resources():
+        assert problems(manifest) == [], manifest["kind"]
     wrong = copy.deepcopy(resource("StatefulSet"))
     wrong["spec"]["template"]["spec"]["containers"][0]["volumeMount"] = []
     wrong["spec"]["replicas"] = "3"

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from functools import partial
 
 import pytest
 
@@ -9,13 +10,16 @@ from quorumlog.host.worker import ThreadWorker
 
 
 def test_a_worker_runs_all_jobs_in_one_thread() -> None:
-    """A worker runs all jobs in one thread, returns their results, and ends the thread when it is closed."""
+    """A worker runs all jobs in order in one thread, returns their results, and ends the thread when it is closed."""
 
     async def script() -> None:
         worker = ThreadWorker("worker")
         threads = await asyncio.gather(*(worker.run(threading.current_thread) for _ in range(5)))
         assert {thread.name for thread in threads} == {"worker"}
         assert len(set(threads)) == 1
+        order: list[int] = []
+        await asyncio.gather(*(worker.run(partial(order.append, number)) for number in range(50)))
+        assert order == list(range(50))
         worker.close()
         assert not threads[0].is_alive()
 
@@ -60,4 +64,6 @@ def test_a_worker_survives_a_caller_that_stops_waiting() -> None:
 
 def test_a_worker_without_work_can_be_closed() -> None:
     """Closing a worker that has never started its thread raises no error."""
-    ThreadWorker("worker").close()
+    worker = ThreadWorker("unused-worker")
+    assert "unused-worker" not in {thread.name for thread in threading.enumerate()}
+    worker.close()

@@ -84,7 +84,6 @@ def test_follower_counts_only_after_its_log_matched() -> None:
     assert core.high_watermark == 100
     core.on_appended(200, 1.0)
     core.on_flushed(200)
-    core.lead(leader_epoch=6, replicas=ALL, isr=(1, 2), now=2.0) if not core.is_leader else None
     core.follow(leader_epoch=6, replicas=ALL, isr=(1, 2))
     core.lead(leader_epoch=7, replicas=ALL, isr=(1, 2), now=2.0)
     assert not advances(core, core.on_acknowledged, 2, 7, 200, 3.0)

@@ -148,15 +148,26 @@ def test_a_death_is_seen_at_once_unless_the_link_is_cut() -> None:
 
 
 def test_a_silent_link_can_be_given_up() -> None:
-    """`break_streams` ends a stream with PeerGone even while the link is cut."""
+    """`break_streams` ends a stream with PeerGone on both sides, even while the link is cut."""
 
     async def main() -> None:
         async with two_nodes() as (network, first):
-            stream = await first.connect(2, "echo", 1)
-            network.cut_both(1, 2)
-            network.break_streams(1, 2)
+            accepting_side_ended = asyncio.Event()
+
+            async def expect_silence(accepted: PeerStream) -> None:
+                await accepted.send([b"ready"])
+                with pytest.raises(PeerGone, match="silent"):
+                    await accepted.receive()
+                accepting_side_ended.set()
+
+            network.peers(3).serve_stream("wait", expect_silence)
+            stream = await first.connect(3, "wait", 1)
+            await stream.receive()
+            network.cut_both(1, 3)
+            network.break_streams(1, 3)
             with pytest.raises(PeerGone, match="silent"):
                 await stream.receive()
+            await asyncio.wait_for(accepting_side_ended.wait(), 1)
 
     run(main())
 

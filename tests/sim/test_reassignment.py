@@ -46,6 +46,13 @@ class MovingWorld(SimulatedCluster):
             machine.node.cluster.subscribe(lambda _old, _image, records: self._count(records))
         return super()._make_workload()
 
+    def _check_history(self) -> None:
+        """Check the history, and that all reassignments have ended. The nodes still run at this point."""
+        super()._check_history()
+        image = self.image()
+        assert image is not None
+        assert not [state for topic in image.topics.values() for state in topic.partitions.values() if state.is_moving]
+
     async def _move_about(self, admin: Admin) -> None:
         until = self.loop.now + self.plan.heal_at_s
         while self.loop.now < until:
@@ -89,13 +96,9 @@ def run(seed: int) -> MovingWorld:
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_partitions_that_move_under_faults_lose_nothing(seed: int) -> None:
-    """Random reassignments under faults violate no invariant, and lose no acknowledged record."""
+    """Random reassignments under faults all end, violate no invariant, and lose no acknowledged record."""
     world = run(seed)
     assert world.moves["begun"] > 0
-    image = world.image()
-    assert image is None or not [
-        state for topic in image.topics.values() for state in topic.partitions.values() if state.is_moving
-    ]
 
 
 if __name__ == "__main__":

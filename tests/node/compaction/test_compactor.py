@@ -118,6 +118,21 @@ def test_dirty_logs_are_compacted_one_after_the_other() -> None:
     run_scenario(drive)
 
 
+def test_the_log_with_the_largest_dirty_share_is_chosen_first() -> None:
+    async def drive(stage: CompactorHarness) -> None:
+        partly_clean = stage.add(1, values=60)
+        stage.compactor.start()
+        await asyncio.sleep(3)
+        for value in range(60):
+            put(partly_clean, [(b"k", b"%d" % value * 20)])
+        stage.flush(partly_clean)
+        assert stage.compactor.dirtiest() is partly_clean
+        never_compacted = stage.add(2, values=60)
+        assert stage.compactor.dirtiest() is never_compacted
+
+    run_scenario(drive)
+
+
 def test_a_compaction_request_starts_a_pass_at_once() -> None:
     """A compaction request starts a pass without waiting for the backoff, and includes the active segment."""
 

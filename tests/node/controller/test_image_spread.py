@@ -58,14 +58,14 @@ def test_the_wait_ends_when_the_slowest_unfenced_node_has_caught_up() -> None:
 
 
 def test_a_node_that_is_gone_is_not_waited_for() -> None:
-    """An unreachable node does not make `ImageSpread` wait beyond its timeout."""
+    """`ImageSpread` does not wait for its timeout if a node refuses connections."""
 
     async def script() -> None:
         network = SimNetwork()
         _, first = spread_at(network, 1, 7)
         spread_at(network, 2, 7)
         await first.wait_until_applied_everywhere()
-        assert asyncio.get_running_loop().time() < WAIT_S + 0.1
+        assert asyncio.get_running_loop().time() < WAIT_S / 10
         await network.stop()
 
     run(script())

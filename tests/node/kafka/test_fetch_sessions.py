@@ -137,7 +137,7 @@ class FetchSessionHarness:
 
 
 def test_an_incremental_fetch_returns_only_changes() -> None:
-    """After the first full response, a session lists only partitions with records, errors, or a cleared error."""
+    """After its first response, a session lists only partitions with records, a new log start, errors, or a cleared error."""
     stage = FetchSessionHarness()
     assert sorted(stage.ask({0: 0, 1: 0, 2: 0})) == [0, 1, 2]
     assert stage.session_id > 0
@@ -146,10 +146,13 @@ def test_an_incremental_fetch_returns_only_changes() -> None:
     assert stage.ask({})[1].records == [RECORD] * 2
     assert stage.ask({}).keys() == {1}, "it was not asked for the next offset: the client has not got it"
     assert stage.ask({1: 2}) == {}
+    stage.change(1, start=1)
+    assert stage.ask({})[1].log_start_offset == 1
+    assert stage.ask({}) == {}
     stage.change(2, start=0, error=ErrorCode.kafka_storage_error)
     assert [stage.ask({})[2].error_code for _ in range(2)] == [ErrorCode.kafka_storage_error] * 2
     stage.change(2, error=None)
-    assert stage.ask({})[2].error_code == ErrorCode.none, "that it is over is news too"
+    assert stage.ask({})[2].error_code == ErrorCode.none, "the end of an error is a change too"
     assert stage.ask({}) == {}
 
 

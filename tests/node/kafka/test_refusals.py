@@ -93,7 +93,7 @@ def test_a_refusal_lists_only_the_first_items(monkeypatch: pytest.MonkeyPatch) -
     answer = refused(LIST_OFFSETS, 7, {"topics": topics})
     assert [(topic.name, len(topic.partitions)) for topic in answer.topics] == [("t0", 2), ("t1", 1)]
     monkeypatch.setattr("quorumlog.node.kafka.refusals.READ_MAX", 100)
-    with pytest.raises(DecodeError, match="too many items: .* more would exceed the limit"):
+    with pytest.raises(DecodeError, match=r"too many items: .* more would exceed the limit"):
         refused(LIST_OFFSETS, 7, {"topics": topics})
 
 

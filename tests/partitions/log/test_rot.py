@@ -117,10 +117,13 @@ def test_nothing_is_left_of_a_log_whose_first_batch_rots() -> None:
     assert host.segment_names() == [f"{again.log_end_offset:020}.log"]
 
 
-@pytest.mark.parametrize("seed", range(16))
-def test_a_replica_that_rots_heals_whatever_else_happens(seed: int) -> None:
+@pytest.mark.parametrize("first_seed", range(16))
+def test_a_replica_that_rots_heals_whatever_else_happens(first_seed: int) -> None:
     """A replica with up to three corrupt bytes is repaired despite random crashes, truncations and elections."""
-    with suppress(Unrecoverable):
-        history = run(seed, steps=300, kind=RottingHistory)
-        assert isinstance(history, RottingHistory)
-        history.finish()
+    for seed in range(first_seed, 80, 16):
+        with suppress(Unrecoverable):  # no repair is guaranteed in such a history, so try another
+            history = run(seed, steps=300, kind=RottingHistory)
+            assert isinstance(history, RottingHistory)
+            history.finish()
+            return
+    pytest.fail("no repair was tested: in each history, the corrupt replica became the last ISR member")

@@ -10,7 +10,7 @@ from .sight import ClusterChanges, Invariant
 class CompactionKeepsLast(Invariant):
     """Checks that every replica keeps the last committed record of each key unchanged, unless it is a tombstone.
 
-    The check runs after each compaction, and at the end.
+    Other committed records may be removed, but not changed. The check runs after each compaction, and at the end.
     """
 
     name = "compaction-keeps-last"
@@ -42,6 +42,12 @@ class CompactionKeepsLast(Invariant):
         for key, last in copy.ledger.last.items():
             if copy.stand.log_start <= last.offset < copy.stand.high_watermark:
                 self._check_last(copy, key, last, held.get(last.offset))
+        for offset, record in held.items():
+            written = copy.ledger.written.get(offset)
+            if written is None or not copy.stand.log_start <= offset < copy.stand.high_watermark:
+                continue
+            if (record.key, record.value, record.timestamp) != (written.key, written.value, written.timestamp):
+                raise self.broken(f"{copy}: {written} was committed, and at its offset there is {record}")
 
     def _check_last(self, copy: ObservedReplica, key: bytes, last: Record, found: Record | None) -> None:
         if found is None and last.value is None:

@@ -14,7 +14,8 @@ class Ledger:
         self.restored_to = restored_to  # below this offset, another cluster may have compacted the log
         self.headers: list[BatchHeader] = []
         self.bases: list[int] = []
-        self.last: dict[bytes, Record] = {}  # of each key, where only that has to stay
+        self.last: dict[bytes, Record] = {}  # the last record of each key, in compacted topics
+        self.written: dict[int, Record] = {}  # all records by offset, in compacted topics
         self.events: dict[bytes, int] = {}  # by id, where events that come again are dropped
         self.repeated: list[tuple[bytes, int, int]] = []  # events that are there twice, and where
         self.shown: list[Record] = []  # all records but those of control batches, where records are delayed
@@ -33,6 +34,7 @@ class Ledger:
 
     def note_last(self, records: list[Record]) -> None:
         for record in records:
+            self.written[record.offset] = record
             if record.key is not None:
                 self.last[record.key] = record
 

@@ -254,7 +254,7 @@ def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model:
     dead_letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
     for book in books:
         book.check_against_logs(logs, dead_letters)
-    return f"share groups are judged: {sum(len(book.deliveries) for book in books)} deliveries, {len(dead_letters)} letters"
+    return f"share groups are checked: {sum(len(book.deliveries) for book in books)} deliveries, {len(dead_letters)} letters"
 
 
 def _check_finished(of_records: list[tuple[Record, DeliveryHistory]]) -> None:

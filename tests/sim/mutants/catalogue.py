@@ -2,16 +2,15 @@
 
 Each is a plausible mistake that breaks one guarantee, and does not show in a short, healthy run. `needs` says what exposes it.
 
-Some guards stand behind one another: with one of them missing nothing can be seen, so they have no mutant of their own:
-- the epoch in `Partition.on_diverging` and `apply_fetched`: a stream's handles are fresh for each epoch;
-- the epoch in `ReplicaCore.on_acknowledged`: a new epoch forgets its followers (`keeps-old-acknowledgments` takes that away);
-- the start of the epoch in `ReplicaCore._may_join`: whoever is outside the ISR lags, too, until it had all there
-  was at some moment of this epoch;
-- the sync of a cut: at the next beginning epochs are compared again;
-- the broker epochs of a proposed ISR: only a lost disk makes them matter;
-- read rounds and the freshness of a session: they protect acks=1, of which nothing is judged here;
-- the rule of Raft's figure 8: entries of an old term travel in one message with the new leader's mark, and commit with it;
-- pre-votes and check-quorum: without them elections are many, not wrong.
+These safeguards have no mutant, because removing only one of them violates no invariant:
+- the epoch check in `Partition.on_diverging` and `apply_fetched`: a stream gets new handles in each epoch;
+- the epoch check in `ReplicaCore.on_acknowledged`: a new epoch resets its followers (`keeps-old-acknowledgments` removes that);
+- the epoch's start in `ReplicaCore._may_join`: a replica outside the ISR also lags until it catches up in this epoch;
+- the fsync after a truncation: epochs are compared again at the next start;
+- the broker epochs of a proposed ISR: they matter only after a disk is lost;
+- read rounds and the freshness of a session: they protect acks=1, which the simulator does not check;
+- the rule of Raft's figure 8: entries of an old term are sent and committed together with the new leader's first entry;
+- pre-votes and check-quorum: without them, elections are more frequent but still safe.
 """
 
 from .access import ACCESS
