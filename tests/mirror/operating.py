@@ -3,14 +3,18 @@
 import json
 import time
 
+import pytest
 from click.testing import CliRunner
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, Refused
 from quorumlog.cli.main import quorumlog
+from tests.support.virtual_commands import VirtualNode
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 120
+
+on_virtual_time = pytest.mark.usefixtures("start_virtual")  # then `start`, `old` and `new` give a `VirtualNode`
 
 
 def run(cluster, *words, status=0, text=None):
@@ -44,16 +48,27 @@ def wait_for(cluster, name, **fields):
 
 
 def producer_of(cluster, **settings):
+    assert not isinstance(cluster, VirtualNode), "librdkafka needs real nodes"
     return Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, "linger.ms": 0, **settings})
 
 
 def write(cluster, topic, *values, partition=0):
     """Produce each value in a separate batch, and return the names of the delivery errors."""
+    if isinstance(cluster, VirtualNode):
+        return list(_write_virtual(cluster, topic, values, partition))
     producer, errors = producer_of(cluster, **{"batch.num.messages": 1, "max.in.flight": 1}), []
     for value in values:
         producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: error and errors.append(error.name()))
     assert producer.flush(TIMEOUT_S) == 0
     return errors
+
+
+def _write_virtual(node, topic, values, partition):
+    for value in values:
+        try:
+            node.produce(topic, value.encode(), partition)
+        except Refused as refusal:
+            yield refusal.code.name.upper()
 
 
 def values(cluster, topic):

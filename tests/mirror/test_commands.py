@@ -1,4 +1,4 @@
-"""Tests of the `quorumlog mirror` commands between two shared in-memory clusters."""
+"""Tests of the `quorumlog mirror` commands between two single-node clusters."""
 
 import json
 from contextlib import suppress
@@ -9,27 +9,21 @@ import pytest
 from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.mirrors import control
 from quorumlog.admin.mirrors.status import mirror_names, read_status, resource_of
-from quorumlog.testing import Cluster
-from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, create, data, on_virtual_time, producer_of, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
 
-@pytest.fixture(scope="module")
-def clusters():
-    with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
-        yield old, new
+@pytest.fixture
+def old(start):
+    return start({})
 
 
 @pytest.fixture
-def old(clusters):
-    return clusters[0]
-
-
-@pytest.fixture
-def new(clusters):
+def new(start, old):
     """The destination cluster. After the test, all mirrors and their topics are deleted from both clusters."""
-    yield clusters[1]
-    for cluster in clusters:
+    new = start({})
+    yield new
+    for cluster in (old, new):
         with Admin(cluster.bootstrap_servers) as admin:
             for name in mirror_names(admin):
                 with suppress(AdminError):
@@ -39,6 +33,7 @@ def new(clusters):
                 control.delete(admin, name)
 
 
+@on_virtual_time
 def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new):
     for topic in ("shop-orders", "_shop-own", "other"):
         old.create_topic(topic, partitions=2)
@@ -78,6 +73,7 @@ def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new)
     assert data(new, "mirror", "status") == []
 
 
+@on_virtual_time
 def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     for topic in ("split", "whole"):
         write(old, old.create_topic(topic), "a", "b")
@@ -118,6 +114,7 @@ def test_a_compacted_copy_that_may_have_missed_tombstones_is_replaced(old, new):
     assert [one["action"] for one in plan["topics"]] == ["continue", "replace"]
 
 
+@on_virtual_time
 def test_an_unrelated_topic_of_the_same_name_is_not_taken_over(old, new):
     write(old, old.create_topic("twin"), "x", "y", "z")
     write(new, new.create_topic("twin"), "mine")
@@ -140,6 +137,7 @@ def test_a_promotion_aborts_an_open_transaction_and_says_so(old, new):
     assert [value for _, value in values(new, "open")] == ["a", "b"]
 
 
+@on_virtual_time
 def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_again(old, new):
     write(old, old.create_topic("again"), "a", "b")
     create(new, "again", old, "--topic", "again")
@@ -160,6 +158,7 @@ def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_agai
     wait_until(lambda: run(new, "cluster", "health", status=None).exit_code == 0, "health", timeout_s=TIMEOUT_S)
 
 
+@on_virtual_time
 def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     write(old, old.create_topic("slow"), "a")
     create(new, "slow", old, "--topic", "slow")
@@ -174,6 +173,7 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     assert data(new, "mirror", "status", "slow")["state"] == "running"
 
 
+@on_virtual_time
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -188,6 +188,7 @@ def test_a_wrong_selection_creates_nothing(old, new, words, message):
     assert data(new, "mirror", "status") == []
 
 
+@on_virtual_time
 def test_a_topic_that_the_source_has_deleted_is_removed_so_that_the_rest_can_be_promoted(old, new):
     for topic in ("gone", "added"):
         write(old, old.create_topic(topic), "a")
@@ -205,6 +206,7 @@ def test_a_topic_that_the_source_has_deleted_is_removed_so_that_the_rest_can_be_
     assert [one["topic"] for one in data(new, "mirror", "promote", "less")["partitions"]] == ["added"]
 
 
+@on_virtual_time
 def test_a_throttle_is_set_and_removed(old, new):
     create(new, "limited", old, "--topics", "none-yet", "--throttle", "2MB")
     with Admin(new.bootstrap_servers) as admin:
@@ -223,12 +225,14 @@ def test_schemas_keep_their_ids(old, new):
         assert json.load(response)["schema"] == '"string"'
 
 
+@on_virtual_time
 def test_a_cluster_is_not_its_own_source(new):
     new.create_topic("own")
     assert "the source is this cluster" in create(new, "own", new, "--topic", "own", "--truncate", "--yes", status=1).output
     assert "own" in new.topics()
 
 
+@on_virtual_time
 @pytest.mark.parametrize("command", ["status", "pause", "resume", "promote", "failover", "delete"])
 def test_an_unknown_mirror_is_named(new, command):
     assert "mirror 'absent'" in run(new, "mirror", command, "absent", status=1).output

@@ -6,10 +6,11 @@ from quorumlog.admin.configs import ALL_BROKERS
 from quorumlog.admin.mirrors.status import status_of
 from quorumlog.node.features.mirror.led import STOPPED_RETRY_S
 from quorumlog.wire.reports import TRANSACTION_CUT
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, run, values, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, on_virtual_time, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
 
+@on_virtual_time
 def test_a_cut_has_only_the_topics_that_the_user_may_describe(start):
     cluster = start({"authorization": "acl", "super_users": "User:root", "allow_everyone_if_no_acl_found": True})
     for topic in ("orders", "salaries"):
@@ -30,6 +31,7 @@ def test_commits_are_copied_after_a_downgrade_has_ended_the_cuts(old, new, downg
     assert not status_of(new.client, "shop").is_at_cut
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_a_promotion_waits_until_a_deletion_has_followed(old, new):
     create(new, "shop", old, "--topic", "orders", "--groups", ".*", "--sync-interval", 1)

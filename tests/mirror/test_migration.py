@@ -7,13 +7,14 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.mirrors import comparing
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.testing import MemoryObjects
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, run, values, write
+from tests.mirror.operating import TIMEOUT_S, acl, create, data, on_virtual_time, run, values, write
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
 LETTERS = {"errors.deadletterqueue.group.enable": "true"}
 
 
+@on_virtual_time
 def test_the_settings_of_features_arrive(old, new):
     settings = {"confluent.value.schema.validation": "true", "quorumlog.growth": "1>2:3", **LETTERS}
     old.client.topics.add_partitions("orders", 2)
@@ -24,6 +25,7 @@ def test_the_settings_of_features_arrive(old, new):
     assert write(new, "orders", "without a schema") == ["INVALID_RECORD"]
 
 
+@on_virtual_time
 def test_after_a_failover_groups_wait_only_for_what_was_copied(old, new):
     old.client.topics.add_partitions("orders", 2)
     old.client.configs.alter(Resource.topic("orders"), {"quorumlog.growth": "1>2:60;2>4"})
@@ -34,6 +36,7 @@ def test_after_a_failover_groups_wait_only_for_what_was_copied(old, new):
     assert "topic orders is growing in order" in run(new, "mirror", "failover", "standby").output
 
 
+@on_virtual_time
 def test_a_promotion_names_each_group_that_differs(old, new):
     for group in ("app-equal", "app-tried", "app-deleted"):
         old.client.groups.commit(group, {ORDERS: 1})
@@ -52,6 +55,7 @@ def test_a_promotion_names_each_group_that_differs(old, new):
     ]
 
 
+@on_virtual_time
 def test_a_denial_of_the_destination_stays_and_is_named(old, new):
     acl(old, "analyst", "read", "topic:*")
     acl(new, "analyst", "read", "topic:orders", "--deny")
@@ -60,6 +64,7 @@ def test_a_denial_of_the_destination_stays_and_is_named(old, new):
     assert sorted(one.permission.name for one in new.client.acls.describe()) == ["ALLOW", "DENY"]
 
 
+@on_virtual_time
 def test_a_preview_names_what_stays_behind(old, new):
     old.create_topic("_connect-offsets")
     old.client.groups.commit("billing", {ORDERS: 1})
@@ -72,6 +77,7 @@ def test_a_preview_names_what_stays_behind(old, new):
     ]
 
 
+@on_virtual_time
 def test_acls_that_would_open_a_tenant_are_refused_until_it_exists(old, new):
     acl(old, "*", "read", "topic:*")
     old.client.tenants.create("shop")
@@ -82,6 +88,7 @@ def test_acls_that_would_open_a_tenant_are_refused_until_it_exists(old, new):
     assert "tenant" not in create(new, "move", old, *words, "--acls").output
 
 
+@on_virtual_time
 def test_a_preview_says_if_it_cannot_see_the_tenants_that_an_acl_would_open(start, new):
     old = start({"authorization": "acl", "allow_everyone_if_no_acl_found": "true"})
     old.create_topic("orders")
@@ -90,6 +97,7 @@ def test_a_preview_says_if_it_cannot_see_the_tenants_that_an_acl_would_open(star
     assert "- tenants, which the source shows only" in create(new, "move", old, "--topic", "orders", "--acls", "--dry-run").output
 
 
+@on_virtual_time
 def test_a_preview_refuses_the_old_message_format(old, new):
     with patch.object(comparing, "fetch_from", return_value=bytes(16) + b"\x01" + bytes(17)):
         assert "at the start of orders-0" in create(new, "move", old, "--topic", "orders", "--dry-run", status=1).output

@@ -7,7 +7,7 @@ import pytest
 from quorumlog.admin.backup.create import TORN
 from quorumlog.admin.mirrors import ending
 from quorumlog.admin.mirrors.status import Copy, MirrorStatus, resource_of, status_of
-from tests.mirror.operating import TIMEOUT_S, data, run, standby, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, data, on_virtual_time, run, standby, wait_for, write
 from tests.support.waiting import wait_until
 
 
@@ -39,6 +39,7 @@ def test_a_restore_names_outdated_topics_and_all_that_are_in_its_way(old, new, t
     assert all(words in refusal for words in ("'mails' exists with 2", "'orders' exists and is not empty", "stop the clients"))
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_an_empty_primary_follows_its_standby_only_after_the_failover(old, new, start):
     standby(new, old)
@@ -50,6 +51,7 @@ def test_an_empty_primary_follows_its_standby_only_after_the_failover(old, new, 
     standby(empty, new)
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_the_report_of_a_failover_does_not_advise_deleting_the_last_copy(old, new):
     old.create_topic("carts")

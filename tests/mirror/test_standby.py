@@ -19,7 +19,19 @@ from quorumlog.admin.subscriptions import control, stored
 from quorumlog.node.features.mirror.users import compare_users
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.cursor import TEXT_BYTES_MAX
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, run, standby, values, wait_for, write
+from tests.mirror.operating import (
+    TIMEOUT_S,
+    acl,
+    create,
+    data,
+    in_transaction,
+    on_virtual_time,
+    run,
+    standby,
+    values,
+    wait_for,
+    write,
+)
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
@@ -96,6 +108,7 @@ def test_a_refusal_lists_all_obstacles_and_an_unrelated_source_deletes_nothing(o
     assert "orders" in old.topics()
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_the_cluster_that_took_over_last_follows_the_other_only_on_request(old, new):
     for former, primary in ((old, new), (new, old)):
@@ -108,6 +121,7 @@ def test_the_cluster_that_took_over_last_follows_the_other_only_on_request(old, 
     wait_until(lambda: is_ready(old) and values(old, "orders") == values(new, "orders"), timeout_s=TIMEOUT_S)
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_a_mirror_that_has_not_ended_loses_no_topic_to_an_empty_source(old, new, start):
     empty = start({})
@@ -122,6 +136,7 @@ def test_a_mirror_that_has_not_ended_loses_no_topic_to_an_empty_source(old, new,
     assert "common history" in standby(new, empty, "--truncate", "--yes", status=1).output
 
 
+@on_virtual_time
 def test_changing_the_source_of_a_standby_needs_permission_to_alter_acls(start):
     cluster = start({"authorization": "acl", "super_users": "User:root", "allow_everyone_if_no_acl_found": True})
     for operation in ("all", "alter-configs"):
@@ -143,6 +158,7 @@ def test_a_source_that_hides_its_users_is_a_finding_and_no_failure():
     assert "refuses to list its users" in sync_round.differences[0]
 
 
+@on_virtual_time
 def test_a_user_who_is_missing_or_revoked_is_a_finding(start):
     old, new = start({}), start({})
     old.client.users.create("ann", "made-up")
@@ -157,6 +173,7 @@ def test_a_user_who_is_missing_or_revoked_is_a_finding(start):
     wait_until(lambda: "'ann' has a new password at the source" in run(new, "cluster", "health").output, timeout_s=TIMEOUT_S)
 
 
+@on_virtual_time
 @pytest.mark.slow
 def test_a_changed_password_is_a_finding_also_after_a_change_of_roles(start):
     old, new = start({}), start({})
@@ -175,6 +192,7 @@ def test_a_changed_password_is_a_finding_also_after_a_change_of_roles(start):
     assert "'ann lee' has a new password at the source" in standby(old, new).output
 
 
+@on_virtual_time
 def test_a_new_source_is_accepted_after_a_preview_of_the_rules_that_it_lacks(old, new):
     acl(new, "bob", "read", "topic:orders")
     new.client.configs.alter(Resource.group("billing"), {"share.auto.offset.reset": "earliest"})
@@ -185,6 +203,7 @@ def test_a_new_source_is_accepted_after_a_preview_of_the_rules_that_it_lacks(old
     assert status_of(new.client, "shop").source == new.bootstrap_servers
 
 
+@on_virtual_time
 def test_a_mirror_of_rules_adopts_the_copies_of_an_earlier_one_and_no_local_rule(old, new):
     acl(old, "bob", "read", "topic:orders")
     create(new, "first", old, "--topics", "none", "--rules")

@@ -13,7 +13,7 @@ from quorumlog.node.features.mirror import owned, topics
 from quorumlog.node.features.mirror.source import SourceError
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in
-from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, run, values, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, acl, create, data, on_virtual_time, producer_of, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
@@ -98,6 +98,7 @@ def test_rules_follow_also_after_a_restart_and_those_of_the_destination_stay(old
     assert (rules(new)[:2], [one.principal for one in rules(new)[2]]) == (rules(old)[:2], ["User:newcomer"])
 
 
+@on_virtual_time
 def test_an_acl_that_was_copied_at_level_3_is_still_revoked_at_level_4(old, new):
     run(new, "features", "downgrade", 3, "--yes")
     acl(old, "analyst", "read", "topic:*")
@@ -109,6 +110,7 @@ def test_an_acl_that_was_copied_at_level_3_is_still_revoked_at_level_4(old, new)
     wait_until(lambda: new.client.acls.describe() == [], timeout_s=TIMEOUT_S)
 
 
+@on_virtual_time
 def test_a_later_change_of_the_mirror_does_not_open_a_tenant(old, new):
     acl(old, "*", "read", "topic:*")
     old.client.tenants.create("shop")
@@ -118,6 +120,7 @@ def test_a_later_change_of_the_mirror_does_not_open_a_tenant(old, new):
     assert new.client.acls.describe() == []
 
 
+@on_virtual_time
 def test_one_topic_is_promoted_with_its_lineage_while_the_others_go_on(old, new):
     write(old, old.create_topic("stock"), "a")
     acl(old, "analyst", "read", "topic:orders")
@@ -146,6 +149,7 @@ def test_a_failback_replaces_a_topic_that_ends_with_an_uncopied_timer(old, new):
     assert plan["topics"][0]["action"] == "replace"
 
 
+@on_virtual_time
 def test_groups_that_the_source_may_hide_are_named(start, new):
     old = start({"authorization": "acl", "allow_everyone_if_no_acl_found": "true"})
     old.create_topic("orders")
@@ -158,6 +162,7 @@ def test_groups_that_the_source_may_hide_are_named(start, new):
         assert "may not describe" in output and "the groups billing" in output
 
 
+@on_virtual_time
 def test_rules_need_the_permission_to_create_acls(old, start):
     new = start({"authorization": "acl", "allow_everyone_if_no_acl_found": "true"})
     acl(new, "ANONYMOUS", "alter-configs", "cluster")
@@ -165,6 +170,7 @@ def test_rules_need_the_permission_to_create_acls(old, start):
     create(new, "move", old, "--topic", "orders")
 
 
+@on_virtual_time
 def test_what_an_operator_creates_in_place_of_a_refused_copy_stays(old, new):
     old.client.tenants.create("shop")
     new.client.tenants.create("other", prefix="shop.")

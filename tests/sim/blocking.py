@@ -8,7 +8,7 @@ import asyncio
 import random
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
@@ -65,24 +65,40 @@ async def interrupted(waits: int, function: Callable[..., Any], *arguments: Any)
                 awaited = call.switch(result) if waits > 0 else call.throw(KeyboardInterrupt())
 
 
+def _wait(awaited: Awaitable[T]) -> T:
+    return getcurrent().parent.switch(awaited)
+
+
 @contextmanager
-def simulated_commands(loop: SimLoop, wires: Mapping[str, SimWire], rng: random.Random) -> Iterator[None]:
+def simulated_commands(
+    loop: SimLoop,
+    wires: Mapping[str, SimWire],
+    rng: random.Random,
+    *,
+    wait: Callable[[Any], Any] = _wait,
+    is_virtual: Callable[[], bool] = lambda: isinstance(getcurrent(), _Call),
+) -> Iterator[None]:
     """Patch time, threads, randomness and sockets so that blocking admin code runs inside the simulation.
 
-    The host name NAME-N connects to node N on `wires[NAME]`.
+    The host name NAME-N connects to node N on `wires[NAME]`. The code blocks by passing a coroutine to `wait`, and has virtual
+    time while `is_virtual()` is true. The defaults of both are for `blocking`.
     """
 
     def connect(host: str, _port: int, timeout_s: float) -> _Socket:
         name, _, node_id = host.rpartition("-")
-        return _Socket(_wait(wires[name].connect("command", int(node_id), timeout_s)))
+        return _Socket(wait(wires[name].connect("command", int(node_id), timeout_s)), wait)
+
+    def either(simulated: Callable[..., T], real: Callable[..., T]) -> Callable[..., T]:
+        return lambda *arguments, **named: simulated(*arguments, **named) if is_virtual() else real(*arguments, **named)
 
     replacements = {
-        "time.monotonic": _in_calls(lambda: loop.now, time.monotonic),
-        "time.time": _in_calls(lambda: WALL_START_MS / 1000 + loop.now, time.time),
-        "time.sleep": _in_calls(lambda seconds: _wait(asyncio.sleep(seconds)), time.sleep),
+        "time.monotonic": either(lambda: loop.now, time.monotonic),
+        "time.time": either(lambda: WALL_START_MS / 1000 + loop.now, time.time),
+        "time.sleep": either(lambda seconds: wait(asyncio.sleep(seconds)), time.sleep),
         "tenacity.wait.random": rng,
-        "concurrent.futures.ThreadPoolExecutor": lambda *_: SimpleNamespace(submit=_at_once, shutdown=lambda **_: None),
+        "concurrent.futures.ThreadPoolExecutor": either(_pool, ThreadPoolExecutor),
         "quorumlog.admin.contact.threading": SimpleNamespace(Thread=_thread),
+        "quorumlog.admin.dependents.search.threading": SimpleNamespace(Thread=_thread),
         "quorumlog.admin.connection._connect": connect,
         **{f"quorumlog.{name}.uuid4": lambda: UUID(int=rng.getrandbits(128), version=4) for name in WITH_RANDOM_IDS},
     }
@@ -93,7 +109,8 @@ def simulated_commands(loop: SimLoop, wires: Mapping[str, SimWire], rng: random.
 
 
 class _Socket:
-    def __init__(self, stream: ClientStream) -> None:
+    def __init__(self, stream: ClientStream, wait: Callable[[Any], Any]) -> None:
+        self._wait = wait
         self._stream, self.sendall, self.close = stream, stream.write, stream.close
 
     def setsockopt(self, *_: int) -> None:
@@ -103,23 +120,19 @@ class _Socket:
         self._timeout_s = seconds
 
     def recv(self, size: int) -> bytes:
-        return _wait(self._read(size))
+        return self._wait(self._read(size))
 
     async def _read(self, size: int) -> bytes:
         async with asyncio.timeout(self._timeout_s):
             return await self._stream.read_exactly(size)
 
 
-def _wait(awaited: Awaitable[T]) -> T:
-    return getcurrent().parent.switch(awaited)
-
-
-def _in_calls(simulated: Callable[..., T], real: Callable[..., T]) -> Callable[..., T]:
-    return lambda *arguments: simulated(*arguments) if isinstance(getcurrent(), _Call) else real(*arguments)
-
-
 def _thread(target: Callable[..., None], args: tuple[Any, ...], **_: object) -> SimpleNamespace:
-    return SimpleNamespace(start=partial(target, *args))
+    return SimpleNamespace(start=partial(target, *args), join=lambda _timeout_s: None)
+
+
+def _pool(*_: object) -> SimpleNamespace:
+    return SimpleNamespace(submit=_at_once, shutdown=lambda **_: None)
 
 
 def _at_once(function: Callable[..., T], *arguments: Any) -> Future[T]:
