@@ -9,6 +9,7 @@ from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, TOPIC, cluster_of
 from tests.node.features.shares.stage import records_in
+from tests.support.waiting import async_wait_until
 
 VALUES = [f"value-{number:02}-".encode() * 10 for number in range(24)]
 SETTINGS = {"segment_bytes": "1024", "leader_rebalance_interval_s": "0", "journal_bytes": "0"}
@@ -36,6 +37,12 @@ def leader(cluster):
 
 def isr(cluster):
     return set(cluster[1].node.cluster.image.partition("t", 0).isr)
+
+
+async def wait_for_isr(cluster, node_ids, *, timeout_s):
+    """Wait until exactly these nodes are the ISR of topic `t`, and two more seconds for any effects of that change."""
+    await async_wait_until(lambda: isr(cluster) == node_ids, f"the ISR is {node_ids}", timeout_s=timeout_s)
+    await asyncio.sleep(2)
 
 
 async def write(cluster, values):

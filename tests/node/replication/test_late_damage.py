@@ -23,6 +23,7 @@ from tests.node.replication.damaged_logs import (
     problem,
     scenario,
     stored,
+    wait_for_isr,
     write,
 )
 
@@ -69,7 +70,7 @@ def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_pat
                 await asyncio.sleep(30)
             assert (isr(cluster), stored(cluster[2])) == ({1}, VALUES)
             assert "stray/" in problem(cluster[2])
-        await asyncio.sleep(30)
+        await wait_for_isr(cluster, {1, 2}, timeout_s=30)
         assert (isr(cluster), stored(cluster[2])) == ({1, 2}, stored(cluster[1]))
         assert stale_disks.set_aside(cluster[2], tmp_path) == VALUES[FIRST_GIVEN_UP:]
 
@@ -81,7 +82,7 @@ def test_a_log_that_is_corrupt_inside_a_given_up_range_continues():
         await crash_with_damage_that_recovery_misses(cluster, 2)
         await give_up_beyond_the_followers_end(cluster)
         await cluster[2].start()
-        await asyncio.sleep(30)
+        await wait_for_isr(cluster, {1, 2}, timeout_s=30)
         assert isr(cluster) == {1, 2}
         assert stored(cluster[2]) == stored(cluster[1])
         assert values_in_stray(cluster[2]) == VALUES[FIRST_GIVEN_UP:CORRUPT] + VALUES[CORRUPT + 1 : -1]
@@ -99,7 +100,7 @@ async def test_the_records_behind_the_damage_survive_an_unclean_election(cluster
     await stale_disks.start_and_catch_up(cluster, 2)
     await write(cluster, [b"new"])
     await cluster[3].start()
-    await asyncio.sleep(30)
+    await wait_for_isr(cluster, {2, 3}, timeout_s=30)
     assert (isr(cluster), stored(cluster[3])) == ({2, 3}, [*VALUES[:CORRUPT], b"new"])
     assert values_in_stray(cluster[3]) == VALUES[CORRUPT + 1 : -1]
 
@@ -146,7 +147,7 @@ def test_a_fault_of_the_copied_file_costs_no_record(fault):
         await cluster[2].stop()
         await give_up_beyond_the_followers_end(cluster)
         await cluster[2].start()
-        await asyncio.sleep(30)
+        await wait_for_isr(cluster, {1, 2}, timeout_s=30)
         assert (faults, isr(cluster), values_in_stray(cluster[2])) == ([], {1, 2}, VALUES[FIRST_GIVEN_UP:])
 
     with patch.object(DivergedLogs, "_copy", copy_after_fault):

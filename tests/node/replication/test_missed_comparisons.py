@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.node.replication.strays import diverged_name
 from quorumlog.partitions.log.rebuild import rebuild
-from tests.node.replication.damaged_logs import corrupt_batch_at, place_of, verify
+from tests.node.replication.damaged_logs import corrupt_batch_at, place_of, verify, wait_for_isr
 from tests.node.replication.stale_disks import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
 from tests.node.replication.without_journal import forget_high_watermark, run_without_journal
 
@@ -44,11 +44,11 @@ async def form_isr_from_two_older_disks(cluster, corrupt_offset, *, is_checkpoin
     assert cluster[4].partition("t").damage.is_certain == is_checkpointed
 
 
-async def reconnect_node_4(cluster):
+async def reconnect_node_4(cluster, *, can_rejoin=True):
     for node_id in (2, 3):
         cluster.network.heal_link(node_id, 4)
         cluster.network.heal_link(4, node_id)
-    await asyncio.sleep(25)
+    await (wait_for_isr(cluster, {2, 3, 4}, timeout_s=25) if can_rejoin else asyncio.sleep(25))
 
 
 @pytest.mark.parametrize("interruption", ["none", "crash", "rebuild"])
@@ -102,10 +102,10 @@ def test_a_replica_without_room_keeps_its_log_until_it_has_room(corrupt_offset, 
             patch.object(repairs._patcher, "_has_room", lambda _: False),
             patch.object(repairs._hidden_batches, "_has_room", lambda _: False),
         ):
-            await reconnect_node_4(cluster)
+            await reconnect_node_4(cluster, can_rejoin=False)
             assert state_of(cluster).isr == (2, 3)
             assert "no room" in repairs.problem_of(cluster[4].partition("t"))
-        await asyncio.sleep(20)
+        await wait_for_isr(cluster, {2, 3, 4}, timeout_s=20)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), saved)
 
     run_without_journal(script, node_count=4)
@@ -115,7 +115,7 @@ def test_a_tail_corrupted_before_it_is_set_aside_is_not_truncated():
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_EARLY)
         with patch.object(cluster[4].node.replicas.diverged_logs, "_has_room", lambda _: False):
-            await reconnect_node_4(cluster)
+            await reconnect_node_4(cluster, can_rejoin=False)
             corrupt_batch_at(cluster[4], IN_LATE)
             await verify(cluster)
             assert cluster[4].partition("t").log_end_offset == len(EARLY + LATE)
@@ -127,10 +127,10 @@ def test_a_tail_corrupted_before_it_is_set_aside_is_not_truncated():
 def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_LATE)
-        await reconnect_node_4(cluster)
+        await reconnect_node_4(cluster, can_rejoin=False)
         assert state_of(cluster).isr == (2, 3)
         cluster[4].node.range_repairs.give_up(cluster[4].partition("t"), IN_LATE)
-        await asyncio.sleep(20)
+        await wait_for_isr(cluster, {2, 3, 4}, timeout_s=20)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), VALID_LATE)
 
     with patch("quorumlog.node.replication.hidden_batches.SAVED_BYTES_MAX", 100):
