@@ -2,6 +2,7 @@
 
 import gc
 import os
+import sys
 import tempfile
 from collections.abc import Iterator
 
@@ -28,7 +29,7 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
     """Make `pytest` without paths run the quick tests, on several workers unless an option needs a single process."""
     os.environ.setdefault("PYTHONHASHSEED", "0")  # for the workers: what a seed of the simulator does depends on it
     option = config.option
-    if config.args_source is not config.ArgsSource.TESTPATHS:
+    if config.args_source is config.ArgsSource.ARGS:
         return
     option.markexpr = option.markexpr or "quick"
     if option.markexpr != "quick" or hasattr(config, "workerinput") or getattr(option, "dist", None) != "no":
@@ -47,6 +48,13 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(forked_nodes)
     if hasattr(config, "workerinput") and os.name == "posix" and not (config.rootpath / ".hypothesis" / "constants").exists():
         config.pluginmanager.import_plugin("tests.support.collecting")  # with filled caches, taking turns would only delay
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    reports = [*terminalreporter.getreports("passed"), *terminalreporter.getreports("failed")]
+    has_simulated = any(report.nodeid.startswith("tests/sim/") for report in reports)
+    if has_simulated and sys.flags.hash_randomization and not config.pluginmanager.has_plugin("dsession"):
+        terminalreporter.write_line("The simulator repeats the runs of `make test` exactly only with PYTHONHASHSEED=0.")
 
 
 def hide_development_cluster(config: pytest.Config) -> None:

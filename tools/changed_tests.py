@@ -10,6 +10,7 @@ import click
 
 ROOT = Path(__file__).resolve().parents[1]
 TESTS = PurePosixPath("tests")
+TEST_FILES = "test_*.py"
 WORKERS_MAX = 4
 GIT_TIMEOUT_S = 60
 # The tests of a folder have the same path in tests/, except for these.
@@ -46,7 +47,7 @@ def main(since: str | None, only_list: bool, pytest_options: Sequence[str]) -> N
         raise click.ClickException(f"no tests belong to the changed files: {', '.join(changed) or 'none'}")
     click.echo(f"Changed files: {len(changed)}. Their tests: {' '.join(map(str, folders))}")
     if not only_list:
-        files = [file for folder in folders for file in _test_files(folder)]
+        files = sorted({str(file.relative_to(ROOT)) for folder in folders for file in (ROOT / folder).rglob(TEST_FILES)})
         workers = ["-n", str(min(len(files), WORKERS_MAX)), "--dist", "loadfile"]
         os.chdir(ROOT)
         os.execv(sys.executable, [sys.executable, "-m", "pytest", "-m", "not nightly", *workers, *pytest_options, *files])
@@ -83,11 +84,7 @@ def _same_path_in_tests(folder: PurePosixPath) -> PurePosixPath:
 
 
 def _nearest_with_tests(folder: PurePosixPath) -> PurePosixPath | None:
-    return next((parent for parent in (folder, *folder.parents) if _test_files(parent) and parent.parts), None)
-
-
-def _test_files(folder: PurePosixPath) -> list[str]:
-    return sorted(str(folder / file.name) for file in (ROOT / folder).glob("test_*.py"))
+    return next((parent for parent in (folder, *folder.parents[:-1]) if any((ROOT / parent).glob(TEST_FILES))), None)
 
 
 def _git(*arguments: str) -> list[str]:

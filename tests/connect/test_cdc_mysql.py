@@ -32,7 +32,7 @@ TABLE = "CREATE TABLE a (id int PRIMARY KEY, version int)"
 
 
 class Shop:
-    """An initially empty MariaDB or MySQL database, with a capture that publishes to memory."""
+    """An initially empty MariaDB or MySQL database, whose captured changes go to a fake topic in memory."""
 
     def __init__(self, url: str, cursor: Any) -> None:
         self.url, self._cursor, self.memory = url, cursor, MemoryPublisher()

@@ -38,7 +38,7 @@ class OwnFiles:
 
 
 class Controller:
-    """A plugin for xdist's controller, which marks the workers as shards and adds up their tests."""
+    """A plugin for xdist's controller, which marks the workers as shards, and checks that all their tests have run."""
 
     def pytest_configure_node(self, node) -> None:
         node.workerinput["is_shard"] = True
@@ -46,9 +46,23 @@ class Controller:
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         self._session = session
         self._count = 0
+        self._finished_count = 0
+        self._has_lost_worker = False
 
     def pytest_xdist_node_collection_finished(self, ids: list[str]) -> None:
         self._count += len(ids)
 
     def pytest_runtest_logstart(self) -> None:
         self._session.testscollected = self._count  # xdist has set the number of the last worker
+
+    def pytest_runtest_logfinish(self) -> None:
+        self._finished_count += 1
+
+    def pytest_testnodedown(self, error: object) -> None:
+        self._has_lost_worker |= error is not None
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """Fail a run that has lost tests. xdist counts no failure for a worker that dies outside a test."""
+        if session.exitstatus == pytest.ExitCode.OK and (self._has_lost_worker or self._finished_count != self._count):
+            session.config.get_terminal_writer().line("\nNot all tests have run, because a worker has ended early.", red=True)
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED

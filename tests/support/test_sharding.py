@@ -15,6 +15,16 @@ from tests.support.sharding import pytest_configure, start_workers
 def pytest_cmdline_main(config):
     if not hasattr(config, "workerinput"):
         start_workers(config, 2)
+
+def pytest_xdist_node_collection_finished():
+    open("collected", "w").close()
+"""
+# The worker dies while it collects, after the other one has reported its tests.
+LATE_CRASH = """
+import os
+from tests.support.waiting import wait_until
+wait_until(lambda: os.path.exists("collected"))
+os._exit(0)
 """
 COUNTED = "print({0}, file=open('imports', 'a'), flush=True)\ndef test(): pass"
 
@@ -22,7 +32,12 @@ COUNTED = "print({0}, file=open('imports', 'a'), flush=True)\ndef test(): pass"
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("last_file", "status", "summary"),
-    [("", 0, "8 passed"), ("import missing", 1, "1 error"), ("import os\ndef test(): os._exit(0)", 1, "1 failed")],
+    [
+        ("", 0, "8 passed"),
+        ("import missing", 1, "1 error"),
+        ("import os\ndef test(): os._exit(0)", 1, "1 failed"),
+        (LATE_CRASH, 1, "Not all tests have run"),
+    ],
 )
 def test_each_file_is_imported_once_and_a_broken_one_fails_the_run(tmp_path, last_file, status, summary):
     (tmp_path / "conftest.py").write_text(CONFTEST)

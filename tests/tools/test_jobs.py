@@ -135,6 +135,15 @@ def test_a_pass_is_not_remembered_if_a_need_was_lacking_or_a_file_was_edited(run
     assert outcomes(run, jobs, "ci", "--resume") == ["passed", "passed"]
 
 
+def test_a_commit_repeats_only_the_jobs_that_use_the_last_commit(run, clone):
+    commit = "git add . && git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm change"
+    jobs = job("tree", "true") + job("clone", "true") + "committed = true\n"
+    subprocess.run(["sh", "-c", f"{commit} && echo edited > code.py"], cwd=clone, check=True, timeout=60)
+    run(jobs, "nightly")
+    subprocess.run(["sh", "-c", commit], cwd=clone, check=True, timeout=60)
+    assert outcomes(run, jobs, "nightly", "--resume") == ["skipped", "passed"]
+
+
 def test_jobs_ignore_only_known_groups_of_files():
     jobs = [job for suite in ("ci", *LONG_SUITES) for job in read_jobs(suite).values()]
     assert {group for job in jobs for group in job.ignores} == set(passes.IGNORABLE)

@@ -65,9 +65,9 @@ def _rate(producer: Producer, accepted: Path, records: int) -> float:
 
     before = count()
     _write(producer, records)
-    wait_until(lambda: count() >= before + records * WARM_SHARE, timeout_s=TIMEOUT_S)
+    wait_until(lambda: count() >= before + records * WARM_SHARE, timeout_s=TIMEOUT_S, pause_s=0.02)
     began, first = time.monotonic(), count()
     if first >= before + records:
         raise click.ClickException("the push was too short to measure: raise --records")
-    wait_until(lambda: count() >= before + records, timeout_s=TIMEOUT_S)
+    wait_until(lambda: count() >= before + records, timeout_s=TIMEOUT_S, pause_s=0.02)
     return (count() - first) / (time.monotonic() - began)

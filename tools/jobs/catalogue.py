@@ -19,6 +19,7 @@ class Job:
     needs: Sequence[str] = ()
     folders: Sequence[str] = ()
     ignores: Sequence[str] = ()
+    committed: bool = False
 
 
 def read_jobs(*suites: str) -> dict[str, Job]:

@@ -23,9 +23,9 @@ def digest_inputs(job: Job) -> str | None:
 
     The inputs are its commands, the interpreter and its packages, VARIABLES, and all files that neither git nor the job ignores.
     """
-    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     try:
-        listing = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=GIT_TIMEOUT_S, check=True).stdout
+        listing = _git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+        committed = _git("rev-parse", "HEAD^{tree}") if job.committed else b""
     except (OSError, subprocess.SubprocessError):
         return None
     ignored = [pattern for group in job.ignores for pattern in IGNORABLE[group]]
@@ -36,8 +36,12 @@ def digest_inputs(job: Job) -> str | None:
     ]
     packages = sorted({f"{package.name} {package.version}" for package in distributions()})
     variables = sorted((name, value) for name, value in os.environ.items() if name.startswith(VARIABLES))
-    inputs = (job.run, job.needs, sys.version, packages, variables, files)
+    inputs = (job.run, job.needs, sys.version, packages, variables, files, committed)
     return hashlib.sha256(ascii(inputs).encode()).hexdigest() if files else None
+
+
+def _git(*arguments: str) -> bytes:
+    return subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, timeout=GIT_TIMEOUT_S, check=True).stdout
 
 
 def _describe_content(path: Path) -> str:
