@@ -9,13 +9,13 @@ from uuid import UUID, uuid4
 
 import click
 
-from quorumlog.host.ports import KVStore, StorageError
+from quorumlog.host.ports import Disk, KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.raft.identity import FIRST_GENERATION, RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.wire.wording import join_limited
 
-from .opening import open_storage, refuse
+from .opening import open_storage, rebuild_advice, refuse
 
 FIRST_USERS_VARIABLE = "QUORUMLOG_ADD_SCRAM"
 CONFIG = "quorumlog.config"  # the key in click's `Context.meta` of the settings that --config has read
@@ -99,10 +99,20 @@ def format_directory(
 ) -> None:
     """Format a data directory as the command `format` does. Print the result, or exit with the error."""
     try:
-        with open_storage(data_dir, create=True) as (_, store):
+        with open_storage(data_dir, create=True) as (disk, store):
+            if only_new_cluster and read_identity(store) is None:
+                _refuse_lost_store(disk, store, data_dir)
             click.echo(_format(store, data_dir, cluster_id, node_id, voters, users, ignore_formatted, only_new_cluster))
     except (StorageError, StorageRefused, ValueError, OSError) as error:
         refuse(str(error))
+
+
+def _refuse_lost_store(disk: Disk, store: KVStore, data_dir: str) -> None:
+    """Raise StorageRefused if the directory has logs without a store. It is not new, and may have the last copy of records."""
+    from .remains import has_lost_identity
+
+    if has_lost_identity(disk, store):
+        raise StorageRefused(f"{data_dir} has logs, but its store is missing or has no identity. {rebuild_advice(data_dir)}")
 
 
 def _format(

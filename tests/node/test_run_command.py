@@ -40,6 +40,13 @@ def test_the_directory_of_another_cluster_is_not_formatted_again(start, tmp_path
     assert identity_in(tmp_path).cluster_id == "c"
 
 
+def test_logs_that_have_lost_their_store_are_not_formatted_for_a_new_cluster(start, tmp_path):
+    (tmp_path / "data/logs/orders-0").mkdir(parents=True)
+    refused = start("--format=new-cluster")
+    assert refused.exit_code == 1 and "quorumlog rebuild" in refused.output
+    assert identity_in(tmp_path) is None
+
+
 def test_the_first_users_come_from_the_environment(start, monkeypatch):
     saved = []
     monkeypatch.setattr(
