@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from packaging.requirements import Requirement
@@ -16,6 +17,7 @@ from packaging.requirements import Requirement
 from tests.docs.blocks import ROOT, blocks
 
 EXTRAS = ("cdc", "celery", "lake", "outbox", "projections", "report", "testing")
+COMMANDS_TEST = "test_a_command_prints_its_expected_output"
 TIMEOUT_S = 600
 
 
@@ -41,14 +43,20 @@ def main() -> int:
         (directory / "test_readme.py").write_text(*[block for block in blocks("README.md", "python") if "(quorumlog)" in block])
         shutil.copy(Path(__file__).with_name("lowest_trial.py"), directory / "test_trial.py")
         install = ["uv", "pip", "install", "--python", "venv"] if shutil.which("uv") else ["venv/bin/pip", "install"]
-        for command in (
-            [sys.executable, "-m", "venv", "venv"],
-            [*install, "--quiet", "--constraint", "lowest.txt", f"./source[{','.join(EXTRAS)}]", "aiokafka"],
-            ["venv/bin/pytest", "-q", "--disable-warnings", "--tb=short", "test_readme.py", "test_trial.py"],
-        ):
-            if status := subprocess.run(command, cwd=directory, check=False, timeout=TIMEOUT_S).returncode:
-                return status
-    return 0
+
+        def run(*command: str) -> int:
+            return subprocess.run(command, cwd=directory, check=False, timeout=TIMEOUT_S).returncode
+
+        def run_tests(selection: str) -> int:
+            return run(
+                "venv/bin/pytest", "-q", "--disable-warnings", "--tb=short", "-k", selection, "test_readme.py", "test_trial.py"
+            )
+
+        packages = ["--constraint", "lowest.txt", f"./source[{','.join(EXTRAS)}]", "aiokafka"]
+        if status := run(sys.executable, "-m", "venv", "venv") or run(*install, "--quiet", *packages):
+            return status
+        with ThreadPoolExecutor() as pool:  # the commands must run in order, which leaves a core for the other tests
+            return int(any(pool.map(run_tests, (COMMANDS_TEST, f"not {COMMANDS_TEST}"))))
 
 
 if __name__ == "__main__":

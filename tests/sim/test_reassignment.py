@@ -47,7 +47,7 @@ class MovingWorld(SimulatedCluster):
         return super()._make_workload()
 
     def _check_history(self) -> None:
-        """Check the clients' operations for anomalies, and check that all reassignments have ended. The nodes still run at this point."""
+        """Check the clients' operations for anomalies, and check on the running nodes that all reassignments have ended."""
         super()._check_history()
         image = self.image()
         assert image is not None
