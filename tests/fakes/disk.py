@@ -5,6 +5,7 @@ import os
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import PurePosixPath
 
 from quorumlog.host.ports import Buffer, DiskFile, StorageError
@@ -459,6 +460,7 @@ class SimFile:
             raise StorageError(f"{self.path} is closed, or was opened by a process that has died")
 
 
+@lru_cache(maxsize=4096)
 def _normal(path: str) -> str:
     """Normalize a path relative to the disk's root, and assert that it does not leave the root."""
     parts = PurePosixPath(path).parts

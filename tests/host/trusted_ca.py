@@ -11,4 +11,5 @@ def one_trusted_ca(monkeypatch, tmp_path):
     authority = make_authority(parent=make_authority())  # its name differs from that of the CAs of the tests
     (tmp_path / "trusted.pem").write_bytes(authority.credentials("localhost", "unused").ca_pem)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "trusted.pem"))
-    monkeypatch.delenv("SSL_CERT_DIR", raising=False)
+    for name in ("SSL_CERT_DIR", "AWS_CA_BUNDLE"):
+        monkeypatch.delenv(name, raising=False)

@@ -3,6 +3,7 @@
 import json
 import ssl
 from contextlib import ExitStack
+from unittest.mock import patch
 
 import httpx2
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from quorumlog.admin import Admin, Security, Servers
 from quorumlog.testing import Cluster
 from quorumlog.web.console import Console, ConsoleSettings
+from quorumlog.web.console.server import application
 from tests.cluster.listeners import cluster_with
 
 PASSWORD = "a long password"
@@ -83,9 +85,25 @@ def serve():
         yield start
 
 
+@pytest.fixture(scope="session")
+def shared_application():
+    """A replacement for `application` that builds it once, because FastAPI takes longer to prepare its routes than most tests."""
+    app = None
+
+    def with_new_state(settings, viewers):
+        nonlocal app
+        app = app or application(settings, viewers)
+        app.state.settings, app.state.viewers = settings, viewers
+        return app
+
+    return with_new_state
+
+
 @pytest.fixture
-def api(serve, cluster):
-    return serve(cluster.bootstrap_servers)
+def api(serve, cluster, shared_application):
+    """An API client of a new console with the default settings. It shares only its routes with earlier tests."""
+    with patch("quorumlog.web.console.server.application", shared_application):
+        return serve(cluster.bootstrap_servers)
 
 
 @pytest.fixture(scope="module")
