@@ -2,8 +2,10 @@
 
 import asyncio
 import selectors
+import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from contextvars import Context
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -17,10 +19,16 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self._now = 0.0
+        self._own_thread = threading.get_ident()
         super().__init__(_JumpingSelector(self))
 
     def time(self) -> float:
         return self._now
+
+    def call_soon_threadsafe(self, callback: Callable[..., object], *args: Any, context: Context | None = None) -> asyncio.Handle:
+        if threading.get_ident() == self._own_thread:  # the loop is awake, and waking it costs three system calls
+            return self.call_soon(callback, *args, context=context)
+        return super().call_soon_threadsafe(callback, *args, context=context)
 
     def jump(self, seconds: float) -> None:
         self._now += seconds
