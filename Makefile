@@ -47,7 +47,7 @@ demo: .venv/.product ## start three nodes, kill one, and check that no record is
 ### More tests
 
 test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
-	$(BIN)/python -m pytest -m rest -n 4 $(BY_FILE) $(ARGS)
+	$(BIN)/python -m pytest -m rest -n 3 $(BY_FILE) $(ARGS)
 
 test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
 	$(BIN)/python -m pytest -m "quick or rest or nightly" $(ARGS)
