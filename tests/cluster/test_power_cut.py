@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import psutil
 import pytest
 
 from quorumlog.host.disk import RealDisk
@@ -181,7 +180,6 @@ def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str
     with LocalCluster(nodes=3, directory=tmp_path / "cluster", settings=SETTINGS) as cluster:
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=PARTITIONS)
         victim = busiest_leader(cluster.bootstrap_servers, TOPIC) if kind == "leader" else active_controller(cluster)
-        process = psutil.Process(cluster.pid(victim))
 
         def events() -> Iterator[Event]:
             """Yield the events, and fail the victim's disk halfway, since a node notices the failure only when it writes."""
@@ -191,7 +189,7 @@ def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str
                 yield event
 
         def end_and_return() -> None:
-            assert process.wait(timeout=10) == EXIT_FATAL
+            assert wait_until(cluster._processes.take_exited, "the node exits", timeout_s=10) == [(victim, EXIT_FATAL)]
             assert "this node cannot go on" in cluster.log(victim)
             assert "EIO" in cluster.log(victim) or "Input/output error" in cluster.log(victim)
             wait_in_sync_without(cluster, victim)
