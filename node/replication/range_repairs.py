@@ -193,8 +193,12 @@ class RangeRepairs(PartitionListener):
     async def _run(self, repair: _Repair) -> None:
         partition = repair.partition
         failures = 0
+        given_up_count = 0
         while not partition.status.is_retired:
             repair.wake.clear()
+            if len(repair.given_up) > given_up_count:  # an operator has removed the cause of the earlier failures
+                failures = 0
+            given_up_count = len(repair.given_up)
             try:
                 is_done = True
                 if partition.damage is None:

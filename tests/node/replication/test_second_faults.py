@@ -257,7 +257,7 @@ def test_a_marker_that_is_given_up_is_written_again(is_commit, is_found_by_recov
             await restart_and_scan(cluster, {2: marker_offset}, byte=byte)
         else:
             corrupt_batch_at(machine, marker_offset, byte)
-        await consume(cluster, seconds=11)  # after 10 s the log is recovered again, which postpones a simultaneous repair
+        await consume(cluster)
         assert not await delete_records(machine, give_up_offset(marker_offset))
         await asyncio.sleep(2)
         segment, batch = next(machine.partition("t").log.walk_from(marker_offset))
