@@ -71,7 +71,7 @@ class ContinuesAfterTheLastNumber(OutboxSimulation):
 
 
 class RemovesWithoutAcknowledgment(OutboxSimulation):
-    def answer(self, sending: Sending, fault: float) -> Published:
+    def publish_result(self, sending: Sending, fault: float) -> Published:
         rest = [row.seq for batches in sending.batches.values() for batch in batches for row in batch]
         return Published((*sending.acknowledged, *rest))
 

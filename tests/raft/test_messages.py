@@ -149,7 +149,7 @@ def test_without_validation_a_hostile_frame_is_accepted(monkeypatch: pytest.Monk
 def test_spoofed_and_oversized_frames_are_refused() -> None:
     """A frame is refused if its source is not the connected peer, or if it exceeds the maximum frame size."""
     stranger = m.encode(m.Envelope(7, 1, TERM, 0, m.Vote()))
-    with pytest.raises(BadFrame, match="claims 7"):
+    with pytest.raises(BadFrame, match="claims node 7"):
         m.decode(stranger, 2, CONFIG)
     with pytest.raises(BadFrame, match="bytes"):
         m.decode(bytes(CONFIG.frame_bytes_max + 1), 2, CONFIG)

@@ -110,7 +110,7 @@ def test_a_record_that_cannot_be_read_or_sent_is_the_fault_of_its_handler() -> N
     record = retries.Record(SOURCE, 0, 0, None, b"{", (), 0)
     with pytest.raises(retries.GiveUp, match="not JSON"):
         record.json()
-    with pytest.raises(TypeError, match="not of dict"):
+    with pytest.raises(TypeError, match="not dict"):
         record.send("invoices", {"total": 1})  # type: ignore[arg-type]
 
 
