@@ -31,7 +31,7 @@ class MessageValidator:
             try:
                 message.ParseFromString(data)
             except DecodeError:
-                reason = f"the data are no {kind.DESCRIPTOR.full_name}"
+                reason = f"the data cannot be decoded as {kind.DESCRIPTOR.full_name}"
                 continue
             if message.IsInitialized():
                 return None
