@@ -15,7 +15,7 @@ class FakeLog:
         self.ends_told: dict[int, int] | None = None
         self.connections = 0
         self.failing = 0
-        """So many of the next polls raise."""
+        """The number of upcoming polls that will raise an error."""
 
     def grow(self, count: int) -> None:
         for partition, values in self.records.items():
