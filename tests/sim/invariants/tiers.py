@@ -1,5 +1,7 @@
 """Checks the objects of tiered storage against the records that the cluster has committed."""
 
+from bisect import bisect_left
+
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, RemoteLog
@@ -192,7 +194,8 @@ class TierWatch:
         for key, copies in self._model.copies.items():
             for copy in copies.values():
                 if copy.stand.log_end > copy.stand.high_watermark:
-                    size = sum(header.size for header in copy.headers if header.base_offset >= copy.ledger.end)
+                    first = bisect_left(copy.headers, copy.ledger.end, key=lambda header: header.base_offset)
+                    size = sum(header.size for header in copy.headers[first:])
                     self._uncommitted_max[key] = max(size, self._uncommitted_max.get(key, 0))
 
     def _check_retention(self, key: TopicIdPartition, start: int) -> None:
