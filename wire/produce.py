@@ -14,8 +14,10 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from quorumlog.wire.batches import Buffer
+from quorumlog.wire.catalogue import PRODUCE
 from quorumlog.wire.cursor import INT32, Cursor, DecodeError
 from quorumlog.wire.encoding import NO_TAGS, count, nullable_error_message, tagged_fields, text
+from quorumlog.wire.headers import read_request_header
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.leader_hints import CurrentLeader, NodeEndpoint, encoded_endpoints
 
@@ -103,6 +105,20 @@ def decode_produce(version: int, frame: Buffer, position: int = 0, *, items_max:
     except DecodeError as error:
         raise type(error)(f"malformed produce v{version} request: {error}") from None
     return request
+
+
+def expects_no_response(frame: Buffer) -> bool:
+    """Return whether a request frame is a Produce with acks=0. Only its beginning is read, and must be valid."""
+    try:
+        header, position = read_request_header(frame)
+        if header.api_key != PRODUCE or header.api_version not in VERSIONS:
+            return False
+        cursor = Cursor(frame, position)
+        cursor.nullable_text(flexible=header.api_version >= FLEXIBLE_FROM, name="transactional_id")
+        acks, _ = cursor.unpack(ACKS_AND_TIMEOUT, "acks and timeout")
+    except DecodeError:
+        return False
+    return not acks
 
 
 def encode_produce_response(version: int, response: ProduceResponse) -> bytes:

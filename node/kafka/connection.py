@@ -26,12 +26,14 @@ from quorumlog.security.sasl.session import SaslSession
 from quorumlog.wire.catalogue import PRODUCE
 from quorumlog.wire.cursor import DecodeError
 from quorumlog.wire.frames import FrameError, FrameReader, framed, split_buffers
+from quorumlog.wire.produce import expects_no_response
 
 from ..config import ListenerConfig, NodeConfig
 from ..loop_budget import Budgeted
 from .api import BadRequest
 from .authentication import MESSAGE_BYTES_MAX
 from .clients import ClientConnections
+from .discarding import DiscardingTransport
 from .dispatch import Dispatcher, EncodedResponse
 from .gate import Gate
 from .throttling import QuotaOverdrawn
@@ -74,7 +76,8 @@ class ResponseSlot:
 class KafkaConnection(asyncio.Protocol):
     """One Kafka client's connection: it reads requests, dispatches them, and writes the responses in request order.
 
-    It owns the tasks that await responses, and cancels them when the client disconnects.
+    It owns the tasks that await responses, and cancels them when the client disconnects. Only Produce requests with acks=0
+    are finished first, because such a producer disconnects as soon as it has written, and never sends them again.
     """
 
     def __init__(
@@ -106,6 +109,7 @@ class KafkaConnection(asyncio.Protocol):
         self._unsent_bytes = 0  # of answers, at the last check
         self._tasks: dict[ResponseSlot, asyncio.Task[None]] = {}
         self._alone_bytes = 0  # of a request that is served alone, which keeps its frame until the response
+        self._is_alone_without_acks = False  # that request is a Produce with acks=0
         self._quick_apis: set[int] = set()  # whose last request from this client took little time
         self._uses_tls = listener.protocol.uses_tls
         self._writable = True  # False while the transport's write buffer is full
@@ -113,6 +117,7 @@ class KafkaConnection(asyncio.Protocol):
         self._pause: asyncio.TimerHandle | None = None  # a quota was exceeded
         self._pump_is_due = self._send_is_due = False  # a callback to start requests, or to send responses, is scheduled
         self._gone = False  # the connection was lost or refused
+        self._is_closed_by_node = False
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         self.received_at = self._loop.time()
@@ -137,6 +142,8 @@ class KafkaConnection(asyncio.Protocol):
             self._clients.on_identified(self)
 
     def connection_lost(self, error: Exception | None) -> None:
+        if not self._gone and not self._is_closed_by_node and self._try_continue_without_client():
+            return
         self._clients.leave(self)
         self._transport = None
         self._gone = True
@@ -164,14 +171,6 @@ class KafkaConnection(asyncio.Protocol):
             self._pump()
         self._account_requests(progress=bool(frames))
 
-    def eof_received(self) -> None:
-        """Start the queued Produce requests at once, because the client has closed its side of the connection.
-
-        A producer with acks=0 closes as soon as it has written, and its requests would otherwise be lost.
-        """
-        while self._frames and not self._slots and self._frames[0][0] == PRODUCE and self._may_start():
-            self._start_next()
-
     def pause_writing(self) -> None:
         self._writable = False
 
@@ -182,8 +181,22 @@ class KafkaConnection(asyncio.Protocol):
         self._pump()
 
     def close(self) -> None:
+        self._is_closed_by_node = True
         if self._transport is not None:
             self._transport.close()
+
+    def _try_continue_without_client(self) -> bool:
+        """Keep serving the acks=0 requests of a client that has disconnected, and return False if there are none.
+
+        Meanwhile the connection still counts for all limits and quotas. It closes itself after the last request.
+        """
+        self._frames = deque((key, frame, received) for key, frame, received in self._frames if expects_no_response(frame))
+        if not self._frames and not self._is_alone_without_acks:
+            return False
+        self._queued_bytes = sum(len(frame) for _, frame, _ in self._frames)
+        self._transport = DiscardingTransport(self)
+        self.resume_writing()
+        return True
 
     # --- starting requests
 
@@ -279,6 +292,7 @@ class KafkaConnection(asyncio.Protocol):
         self._slots.append(slot)
         if self.client.is_pipelining_paused:
             self._alone_bytes = len(frame)
+            self._is_alone_without_acks = expects_no_response(frame)
         if isinstance(result, EncodedResponse):
             self._answer(slot, result)
             return
@@ -365,6 +379,9 @@ class KafkaConnection(asyncio.Protocol):
         if not self._slots and not self._pieces:
             self.client.is_pipelining_paused = False
             self._alone_bytes = 0
+            self._is_alone_without_acks = False
+            if not self._frames and isinstance(self._transport, DiscardingTransport):
+                self.close()
         self.account_answers()
         if self._unsent_bytes:
             self._clients.check_bounds()

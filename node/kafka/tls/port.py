@@ -237,9 +237,6 @@ class PlaintextDelivery(asyncio.BufferedProtocol):
     def connection_lost(self, error: Exception | None) -> None:
         self._connection.connection_lost(error)
 
-    def eof_received(self) -> None:
-        self._connection.eof_received()
-
     def pause_writing(self) -> None:
         self._connection.pause_writing()
 

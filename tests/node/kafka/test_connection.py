@@ -569,6 +569,34 @@ def test_a_silent_connection_is_closed() -> None:
     asyncio.run(run())
 
 
+def produce_request(number, acks=0):
+    """Return the frame of an empty Produce request whose correlation id is `number`."""
+    frame = struct.pack(">hhihhhii", PRODUCE, 3, number, -1, -1, acks, 1000, 0)
+    return struct.pack(">i", len(frame)) + frame
+
+
+class SlowHandlers:
+    """A connection on which each request takes a second, and is served alone, as a batch that needs the slow inspection is."""
+
+    def __init__(self):
+        self.finished = []  # correlation ids
+        self.harness = ListenerHarness(self._dispatch)
+        self.connection, self.transport = self.harness.connect()
+
+    def _dispatch(self, frame):
+        self.connection.client.is_pipelining_paused = True
+        return self._handle(frame)
+
+    async def _handle(self, frame):
+        await asyncio.sleep(1)
+        self.finished.append(int.from_bytes(frame[4:8]))
+        return EncodedResponse(()) if frame[1] == PRODUCE else echo(frame)
+
+    def check_released(self):
+        clients = self.harness.clients
+        assert (list(clients.connections), clients.requests.bytes, clients.answers.bytes) == ([], 0, 0)
+
+
 @pytest.mark.parametrize("uses_tls", [False, True])
 def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed(uses_tls):
     """All acks=0 requests are handled even if the producer closes its connection right after writing them."""
@@ -576,17 +604,55 @@ def test_produce_requests_without_a_response_are_handled_although_the_client_has
     async def scenario():
         served = []
         connection, transport = ListenerHarness(recording(served)).connect()
-        bodies = [b"%d" % number for number in range(3 * REQUESTS_PER_TURN)]
-        connection.data_received(b"".join(request(PRODUCE, body) for body in bodies))
+        connection.data_received(b"".join(map(produce_request, range(5 * REQUESTS_PER_TURN))))
         assert transport.reading
         protocol = PlaintextDelivery(connection, memoryview(bytearray(1))) if uses_tls else connection
         if not protocol.eof_received():
             transport.close()
         await turns()
-        assert served == bodies
+        assert len(served) == 5 * REQUESTS_PER_TURN
         assert transport.closed
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("frames", "finished"),
+    [
+        pytest.param([produce_request(1)], [1], id="being inspected"),
+        pytest.param([request(METADATA), produce_request(1), produce_request(2)], [0, 1, 2], id="behind another request"),
+        pytest.param([produce_request(1), produce_request(2, acks=1), produce_request(3)], [1, 3], id="among others"),
+        pytest.param([produce_request(1, acks=-1), request(PRODUCE, b"malformed")], [], id="none"),
+    ],
+)
+def test_only_requests_with_acks_0_outlive_their_connection(frames, finished):
+    async def scenario():
+        handlers = SlowHandlers()
+        handlers.connection.data_received(b"".join(frames))
+        handlers.transport.abort()
+        await asyncio.sleep(10)
+        assert handlers.finished == finished
+        handlers.check_released()
+
+    virtual_time.run(scenario())
+
+
+@pytest.mark.parametrize("has_client_left", [False, True])
+@pytest.mark.parametrize("end", [lambda connection: connection.close(), lambda connection: connection.refuse("a limit")])
+def test_no_request_outlives_a_connection_that_the_node_has_closed(has_client_left, end):
+    async def scenario():
+        handlers = SlowHandlers()
+        handlers.connection.data_received(produce_request(1) + produce_request(2) + produce_request(3))
+        if has_client_left:
+            handlers.transport.abort()
+        await asyncio.sleep(1.5)
+        assert handlers.harness.clients.requests.bytes > 0
+        end(handlers.connection)
+        await asyncio.sleep(10)
+        assert handlers.finished == [1]
+        handlers.check_released()
+
+    virtual_time.run(scenario())
 
 
 def test_a_handler_is_cleaned_up_if_its_client_disconnects_before_it_starts() -> None:
