@@ -1,6 +1,5 @@
 """Tests of managing consumer groups through `Admin`, with the classic and the consumer protocol."""
 
-import time
 from contextlib import closing
 
 import pytest
@@ -10,6 +9,7 @@ from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure
 from quorumlog.admin.diagnosis.groups import Summary, summaries
 from quorumlog.admin.groups import Commit, assigned_in
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -39,9 +39,12 @@ def test_a_group_in_use_is_described_and_protected(admin, protocol):
     settings = {"bootstrap.servers": admin.servers.addresses, "group.id": protocol, "group.protocol": protocol, "client.id": "a"}
     with closing(Consumer(settings)) as consumer:
         consumer.subscribe(["orders"])
-        deadline = time.monotonic() + 60
-        while len(consumer.assignment()) < 2 and time.monotonic() < deadline:
+
+        def has_both_partitions():
             consumer.poll(0.05)
+            return len(consumer.assignment()) >= 2
+
+        wait_until(has_both_partitions, lambda: f"two assigned partitions, not {consumer.assignment()}", pause_s=0)
         group = admin.groups.describe(protocol)
         assert (group.type, [(one.client, list(one.assigned)) for one in group.members]) == (protocol, [("a", places)])
         with pytest.raises(AdminError, match="is in use"):

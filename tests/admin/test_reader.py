@@ -1,7 +1,5 @@
 """Tests of `Reader` with transaction markers, offset gaps, recreated topics and custom librdkafka settings."""
 
-import time
-
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
 
@@ -11,6 +9,7 @@ from quorumlog.admin.records.continuity import Position, RecordsLost, TopicRepla
 from quorumlog.admin.records.positions import ENDLESS, Span
 from quorumlog.admin.records.reading import GAPLESS, Reader
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -34,10 +33,11 @@ def fill(cluster, topic, count):
 
 
 def poll_until(reader, is_reached):
-    deadline = time.monotonic() + 30
-    while not is_reached(polled := reader.poll()):
-        assert time.monotonic() < deadline
-    return polled
+    def expected_poll():
+        polled = reader.poll()
+        return polled if is_reached(polled) else None
+
+    return wait_until(expected_poll, "a poll has the expected result", timeout_s=30, pause_s=0)
 
 
 def test_a_read_reaches_its_end_past_markers_but_not_past_an_open_transaction(cluster):

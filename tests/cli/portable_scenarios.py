@@ -130,9 +130,7 @@ def a_partition_is_explained(run: Run, cluster: Cluster) -> None:
     assert run("topics", "move", "puzzle", "--cancel", *at).exit_code == 0
     cluster.kill(3)
     try:
-        deadline = time.monotonic() + 30
-        while "Start node 3: it is down." not in (found := causes()):
-            assert time.monotonic() < deadline, found
+        wait_until(lambda: "Start node 3: it is down." in causes(), causes, timeout_s=30)
     finally:
         cluster.start(3)
     assert run("cluster", "explain", "puzzle", *at).exit_code == 2

@@ -2,10 +2,13 @@
 
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any, Protocol
 
 import kafka
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, KafkaException, TopicPartition
+
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 120.0
 Records = Iterator[tuple[int, int]]  # (partition, offset)
@@ -72,7 +75,7 @@ class ConfluentRewinder:
     def _seek(self, places: Sequence[TopicPartition]) -> None:
         """Seek to the given offsets, with retries: librdkafka rejects a seek until it has begun to fetch."""
         for place in places:
-            _wait(lambda: time.sleep(0.02), lambda place=place: self._try_seek(place))  # type: ignore[misc]
+            wait_until(partial(self._try_seek, place), f"a seek to {place} succeeds", timeout_s=PATIENCE_S, pause_s=0.02)
 
     def _try_seek(self, place: TopicPartition) -> bool:
         try:

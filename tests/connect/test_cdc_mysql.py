@@ -26,6 +26,7 @@ from quorumlog.connect.errors import TransientClusterError, TransientDatabaseErr
 from tests.connect.cdc_events import FOLDER, MemoryPublisher, assert_same_as_debezium, capture, values_of, wait_for_turn
 from tests.connect.mysql_oracle import run_seed
 from tests.support.databases import MariaServer, mysql_server
+from tests.support.waiting import wait_until
 
 IS_MYSQL = bool(os.environ.get("QUORUMLOG_TEST_MYSQL"))
 TABLE = "CREATE TABLE a (id int PRIMARY KEY, version int)"
@@ -308,11 +309,13 @@ def purge(shop: Shop) -> None:
     This needs retries: the server keeps a file until its last reader has left, and InnoDB has synced its transactions.
     """
     shop.run("FLUSH BINARY LOGS")
-    deadline = time.monotonic() + 60
-    while len(files := shop.run("SHOW BINARY LOGS")) > 1:
-        assert time.monotonic() < deadline, files
-        shop.run(f"PURGE BINARY LOGS TO '{files[-1][0]}'")
-        time.sleep(0.01)
+    newest = shop.run("SHOW BINARY LOGS")[-1][0]
+
+    def try_purge() -> bool:
+        shop.run(f"PURGE BINARY LOGS TO '{newest}'")
+        return len(shop.run("SHOW BINARY LOGS")) == 1
+
+    wait_until(try_purge, lambda: f"one binary log, not {shop.run('SHOW BINARY LOGS')}", pause_s=0.01)
 
 
 def test_only_what_is_published_may_be_purged(shop: Shop) -> None:

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import ssl
-import time
 import uuid
 from decimal import Decimal
 
@@ -11,6 +10,7 @@ import httpx2
 
 from quorumlog.web.gateway.server import Gateway
 from quorumlog.web.settings import ServerSettings
+from tests.support.waiting import wait_until
 
 
 def type_of(form):
@@ -59,10 +59,13 @@ class Rest:
 
     def poll(self, instance, count, **params):
         """Poll a consumer instance until at least `count` records have arrived, and return them."""
-        records, deadline_s = [], time.monotonic() + 60
-        while len(records) < count:
-            assert time.monotonic() < deadline_s, records
-            records += self.get(f"{instance}/records", **params)
+        records = []
+
+        def has_read_enough():
+            records.extend(self.get(f"{instance}/records", **params))
+            return len(records) >= count
+
+        wait_until(has_read_enough, lambda: f"{count} records, not {records}", pause_s=0)
         return records
 
 

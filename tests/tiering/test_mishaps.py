@@ -1,7 +1,6 @@
 """Tests of tiered storage and backups with misconfigured nodes and partly failing object stores."""
 
 import asyncio
-import time
 from contextlib import closing
 from dataclasses import replace
 
@@ -123,14 +122,17 @@ def test_a_topic_whose_uploads_were_stopped_is_named_as_not_restored():
 def work(cluster, count):
     """Consume `count` jobs in a share group, rejecting those that contain "bad", and return their values."""
     settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 20}
-    values, deadline = [], time.monotonic() + TIMEOUT_S
+    values = []
     with closing(ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
         consumer.subscribe(["jobs"])
-        while len(values) < count:
-            assert time.monotonic() < deadline, values
+
+        def has_consumed_enough():
             for job in consumer.poll(0.1):
                 values.append(job.value())
                 consumer.acknowledge(job, AcknowledgeType.REJECT if b"bad" in job.value() else AcknowledgeType.ACCEPT)
+            return len(values) >= count
+
+        wait_until(has_consumed_enough, lambda: f"{count} jobs, not {values}", timeout_s=TIMEOUT_S, pause_s=0)
         assert not any(consumer.commit_sync(TIMEOUT_S).values())
     return values
 

@@ -3,7 +3,6 @@
 import asyncio
 import sqlite3
 import ssl
-import time
 from contextlib import ExitStack, closing, contextmanager
 
 import pytest
@@ -18,6 +17,7 @@ from quorumlog.clients.once.async_settings import servers_of
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.admin.secured_cluster import ALICE, secured
 from tests.support.losing import LossyTopic, fail_over, promote, restored, send, transact
+from tests.support.waiting import wait_until
 from tests.tiering.shop import QUICK, TIERED
 
 __all__ = ["secured"]
@@ -74,10 +74,11 @@ class Service:
         return lambda: runner.run(consumer.step(handle, 0.05))
 
     def until(self, last):
-        deadline = time.monotonic() + 60
-        while last not in self.seen:
-            assert time.monotonic() < deadline, self.seen
+        def has_processed_last():
             self.step()
+            return last in self.seen
+
+        wait_until(has_processed_last, lambda: f"{last!r} is among {self.seen}", pause_s=0)
         return self.seen
 
     def read(self, cluster, last):

@@ -17,6 +17,7 @@ from quorumlog.clients.once import Consumer, GapError, move_to, offsets_of
 from quorumlog.clients.projections import Projection, View, ViewError, topics, view
 from quorumlog.testing import Cluster
 from tests.support.events import create_topic
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -222,7 +223,8 @@ def test_records_that_are_gone_are_an_error(settings: dict[str, Any], engine: En
 
 
 def read_until(consumer: Consumer, seen: list[object], count: int) -> None:
-    deadline = time.monotonic() + 60
-    while len(seen) < count:
-        assert time.monotonic() < deadline
+    def has_read_enough() -> bool:
         consumer.step(lambda _, records: seen.extend(records), timeout_s=0.1)
+        return len(seen) >= count
+
+    wait_until(has_read_enough, lambda: f"{count} records, not {len(seen)}", pause_s=0)

@@ -11,6 +11,7 @@ from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from quorumlog.testing import Cluster
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
@@ -67,10 +68,13 @@ def test_a_key_with_a_backlog_does_not_wait_for_the_idle_nodes():
         for number in range(12):
             producer.produce("jobs", str(number), "hot")
         assert producer.flush(30) == 0
-        times, deadline = [], time.monotonic() + 60
+        times = []
         with closing(ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "workers"})) as consumer:
             consumer.subscribe(["jobs"])
-            while len(times) < 12:
-                assert time.monotonic() < deadline
-                times += [time.monotonic() for _ in consumer.poll(0.1)]
+
+            def has_received_all():
+                times.extend(time.monotonic() for _ in consumer.poll(0.1))
+                return len(times) >= 12
+
+            wait_until(has_received_all, lambda: f"12 records, not {len(times)}", pause_s=0)
         assert median(later - earlier for earlier, later in pairwise(times)) < 0.5
