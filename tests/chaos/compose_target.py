@@ -55,7 +55,7 @@ class ComposeTarget:
         host = os.environ.get("QUORUMLOG_HOST_ADDRESS", HOST)
         self._stack = Stack(compose, project=PROJECT, host=host, overrides=overrides)
         self._started: set[int] = set()
-        """The nodes that we have not stopped, killed or paused: these must run and, in time, be ready."""
+        """The nodes that have not been stopped, killed or paused. They must be running, and must become ready."""
 
     # Addresses, data and logs
 

@@ -22,7 +22,7 @@ from quorumlog.partitions.log.scan import DamagedBatch, walk
 from quorumlog.partitions.log.segment import Segment, base_offset_of
 
 PartitionKey = tuple[str, str]
-"""Topic and partition for the reader, and the directory's name, which holds the topic id."""
+"""A partition's name for messages, and the name of its directory, which contains the topic id."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,13 +21,16 @@ READY_TIMEOUT_S = 60.0
 IN_SYNC_S = 10.0
 FINISH_S = 90.0
 FAILOVER_S = 6.0
-"""Longest time that a fault on one node may hold up what the others lead."""
+"""The longest time for which a fault on one node may stall the partitions that other nodes lead."""
 SICK_S = 7.0
-"""After this time, producers must not wait for a slow node, also for the partitions that it led."""
+"""The time after which a slow node must no longer delay producers, even on the partitions that it led."""
 WAITS_S = 3.0  # the shortest period whose median is compared
 
 FAILURES = (ClusterMisbehaved, TargetError, WorkloadError, KafkaException, OSError, AssertionError)
-"""What faults and work raise when the cluster does not do what it must; the last from clients that are never answered."""
+"""The exceptions that faults and workloads raise if the cluster misbehaves.
+
+AssertionError comes from clients that never get a response.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,17 +13,17 @@ class Ability(StrEnum):
     """An optional capability of a chaos target, beyond starting, stopping, killing and pausing nodes."""
 
     ISOLATE = "isolate"
-    """Take a node off the network altogether: neither nodes nor clients reach it (`isolate`, `rejoin`)."""
+    """The target can disconnect a node from all other nodes and clients (`isolate`, `rejoin`)."""
     LINKS = "links"
-    """Cut single links between nodes, each way by itself (`links`)."""
+    """The target can block individual links between nodes, in each direction separately (`links`)."""
     DISKS = "disks"
-    """Fill a node's disk, and cut the power of disks (`disks`)."""
+    """The target can fill a node's disk, and simulate a power failure of disks (`disks`)."""
     DELAYS = "delays"
-    """Make a node's syncs or its links slow (`delay`)."""
+    """The target can slow down a node's disk syncs or its links (`delay`)."""
     OBJECTS = "objects"
-    """Kill and start the object store of tiered topics (`objects`)."""
+    """The target can kill and start the object store of tiered topics (`objects`)."""
     FILES = "files"
-    """Change the files of a stopped node (`data_dirs` is valid for a node that does not run)."""
+    """The target lets a fault change the files of a stopped node: `data_dirs` stays valid while the node is down."""
 
 
 class TargetError(Exception):

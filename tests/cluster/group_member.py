@@ -63,7 +63,7 @@ class MemberConfig:
     session_ms: int = 0
     heartbeat_ms: int = 0
     instance: str = ""
-    """group.instance.id, of a static member."""
+    """The `group.instance.id` of a static member. It is empty for a dynamic member."""
 
 
 class Member(Protocol):

@@ -10,7 +10,10 @@ from quorumlog.testing import LocalCluster
 from tests.support.waiting import wait_until
 
 STEADY = {"session_timeout_ms": 9_000}
-"""Settings with which a stall of the machine moves no leader. A killed node is still fenced at once: its port is closed."""
+"""Node settings that keep the leaders in place if the test machine stalls.
+
+A killed node is still fenced at once, because its port is closed.
+"""
 
 
 def leaders_of(bootstrap: str, topic: str) -> dict[int, int]:

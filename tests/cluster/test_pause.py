@@ -44,7 +44,7 @@ ROUNDS = 2
 SETTINGS = {"session_timeout_ms": 1_000, "heartbeat_interval_ms": 200, "leader_rebalance_interval_s": 0}
 ACKNOWLEDGED_BEFORE = 20
 SENT_ASLEEP = 200
-"""Requests that each client sends while the node stands still."""
+"""The number of requests that each producer sends while the node is paused."""
 
 PartitionOffset = tuple[int, int]
 """Partition and offset."""

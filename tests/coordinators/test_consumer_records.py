@@ -96,7 +96,7 @@ RECORDS: dict[str, Record] = {
     "regex": ResolvedRegex("g", "a|b", RegexMatches(("a", "b"), 11, 12)),
 }
 READ_ONLY = ("partition_metadata", "target_epoch_4_3", "current_4_0")
-"""Of which more was written than we keep, or less than we would write."""
+"""The names of Kafka's sample records that are only decoded: they have more fields than we keep, or fewer than we write."""
 
 
 @pytest.mark.parametrize("name", KAFKA)

@@ -24,7 +24,7 @@ from quorumlog.wire.ids import TopicPartition
 from tests.node.complete import missing_fields
 
 UNCHECKED = Authorizer(lambda: Image(""))
-"""Lets every client do everything."""
+"""An authorizer that allows every client to do everything."""
 
 
 def call_api(services: Any, key: int, version: int, body: dict[str, Any]) -> Any:

@@ -312,4 +312,4 @@ class Spark(SingleJvmEngine):
 
 ENGINES: dict[str, type[Engine]] = {engine.name: engine for engine in (KafkaStreams, StreamsProtocol, Quix, Faust, Flink, Spark)}
 USUAL = (KafkaStreams.name, Quix.name)
-"""Run by default. The others run on request: they download up to 290 MB."""
+"""The names of the engines that run by default. The others run on request, because they download up to 290 MB."""

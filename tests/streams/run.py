@@ -230,7 +230,7 @@ JUDGES: dict[str, Callable[[Work, list[OutputRecord]], list[str]]] = {
     "latest": lambda work, told: check_final_totals(work.lines, latest(told)),
     "joined": check_joined,
 }
-"""By what an engine calls its output."""
+"""The functions that check an engine's output and return its problems, keyed by the engine's name for that output."""
 
 
 def check_output(course: EngineResult, bootstrap: str, work: Work) -> None:

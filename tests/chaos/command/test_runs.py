@@ -18,7 +18,7 @@ from .running import ChaosProcess, documented
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 MARKERS = ("--stop", "echo {node} > down", "--start", "rm down # {node}", "--fault-duration", 5)
-"""Commands that stop no node."""
+"""Options of `quorumlog chaos` whose fault only creates the file `down` and removes it again. No node is stopped."""
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from tests.chaos.workloads import WorkloadError
 
 Client = Callable[[threading.Event], None]
-"""Works until the event is set."""
+"""A function that runs a client's workload until the given event is set."""
 
 
 class ClientThreads:

@@ -18,7 +18,7 @@ from quorumlog.chaos.load.pieces import unkeyed
 from .pieces import Piece, keyed, share_of
 
 Sources = Callable[[int, random.Random], list[Iterator[Piece]]]
-"""From the number of partitions: one endless source of records for each process."""
+"""A function that takes the partition count and a random generator, and returns an endless record source for each process."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from tests.support.waiting import wait_until
 from .pieces import Piece
 
 Script = Callable[[int], Answer | None]
-"""What becomes of a client's record with this number; None is silence."""
+"""A function that takes a record's number, and returns the fake client's result for it, or None for no response."""
 
 
 class FakeProducer:

@@ -25,7 +25,7 @@ class FakeTransactionalId:
         self._commits = commits or (Outcome.OK,)
         self.instances: list[FakeClient] = []
         self.refuses = 0
-        """So many of the next instances cannot begin."""
+        """The number of upcoming calls of `connect` that will raise Unusable."""
 
     def connect(self) -> "FakeClient":
         if self.refuses > 0:

@@ -13,9 +13,9 @@ class RuntimeValue(Enum):
     """A placeholder in a sample request for a value that is known only at run time, such as a topic id."""
 
     VERSION = auto()
-    """A text that contains the version. A topic has this name."""
+    """A name that contains the request's API version. A topic with this name exists."""
     NEW = auto()
-    """As VERSION, but there is no such topic."""
+    """A name that contains the request's API version. No topic has this name yet."""
     TOPIC_ID = auto()
     MEMBER = auto()
     GENERATION = auto()

@@ -75,7 +75,10 @@ CONNECT_TIMEOUT_S = 2.0
 REQUEST_TIMEOUT_S = 2.0
 
 OnAnswer = Callable[[Struct | None], None]
-"""Called once, with None if there will be no answer: whether the request was carried out is not known then."""
+"""A callback that is called once with the response to a request.
+
+It gets None if no response will arrive. The request may or may not have taken effect then.
+"""
 
 
 class Pending(NamedTuple):

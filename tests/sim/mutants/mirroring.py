@@ -3,7 +3,10 @@
 from .mutant import Mutant, edit
 
 WITHOUT_EPOCHS = edit("quorumlog.partitions.mirroring:PartitionMirror.check_epoch", ("if 0 <= end", "if False and 0 <= end"))
-"""As with a source that has no leader epochs: only the comparison of the last batch is left."""
+"""An edit that disables the mirror's epoch check, as if the source had no leader epochs.
+
+Only the comparison of the last batch remains.
+"""
 
 MIRRORING: tuple[Mutant, ...] = (
     Mutant(
