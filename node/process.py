@@ -49,7 +49,7 @@ from .measures.decisions import Decisions
 from .measures.starvation import Starvation
 from .node import Node
 from .storage.opening import EXIT_REFUSED, open_storage, rebuild_advice
-from .storage.remains import has_lost_identity
+from .storage.remains import refuse_lost_identity
 from .tasks import Tasks, background_task
 from .telemetry.logs import apply_log_levels, set_up_logging
 from .telemetry.observed import Sources
@@ -91,8 +91,7 @@ async def _run(config: NodeConfig, started: float) -> int:
         _require_directory(config)
         with open_storage(config.data_dir) as (disk, store):
             disk.check_syncs()
-            if has_lost_identity(disk, store):
-                raise StoreDamaged(f"{config.data_dir} has logs, but its store is missing or has no identity")
+            refuse_lost_identity(disk, store, config.data_dir)
             identity = _check_identity(store, config)
             for warning in check_risks(config, identity.generation):
                 logger.warning("%s", warning)

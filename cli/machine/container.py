@@ -56,7 +56,7 @@ def main() -> None:
             stack.enter_context(console)
         except AdminError as error:
             raise click.ClickException(f"the console did not start: {error}") from error
-        node = spawn([*NODE_COMMAND, "run", "--format", "any-cluster"], None, variables, die_with_parent=True)
+        node = spawn([*NODE_COMMAND, "run", "--format", "new-cluster"], None, variables, die_with_parent=True)
         stack.callback(node.wait, STOP_TIMEOUT_S)
         stack.callback(node.terminate)
         is_announced = False

@@ -9,13 +9,13 @@ from uuid import UUID, uuid4
 
 import click
 
-from quorumlog.host.ports import Disk, KVStore, StorageError
+from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.raft.identity import FIRST_GENERATION, RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.wire.wording import join_limited
 
-from .opening import open_storage, rebuild_advice, refuse
+from .opening import open_storage, refuse
 
 FIRST_USERS_VARIABLE = "QUORUMLOG_ADD_SCRAM"
 CONFIG = "quorumlog.config"  # the key in click's `Context.meta` of the settings that --config has read
@@ -101,18 +101,12 @@ def format_directory(
     try:
         with open_storage(data_dir, create=True) as (disk, store):
             if only_new_cluster and read_identity(store) is None:
-                _refuse_lost_store(disk, store, data_dir)
+                from .remains import refuse_lost_identity
+
+                refuse_lost_identity(disk, store, data_dir)
             click.echo(_format(store, data_dir, cluster_id, node_id, voters, users, ignore_formatted, only_new_cluster))
     except (StorageError, StorageRefused, ValueError, OSError) as error:
         refuse(str(error))
-
-
-def _refuse_lost_store(disk: Disk, store: KVStore, data_dir: str) -> None:
-    """Raise StorageRefused if the directory has logs without a store. It is not new, and may have the last copy of records."""
-    from .remains import has_lost_identity
-
-    if has_lost_identity(disk, store):
-        raise StorageRefused(f"{data_dir} has logs, but its store is missing or has no identity. {rebuild_advice(data_dir)}")
 
 
 def _format(

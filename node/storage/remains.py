@@ -18,6 +18,8 @@ from quorumlog.raft.journal import ADMITTED, COMMAND, FIRST_ENTRY, RaftJournal, 
 from quorumlog.raft.snapshots import RaftSnapshot, SnapshotStore
 from quorumlog.raft.voter_configuration import VoterConfiguration, parse_admitted
 
+from .opening import rebuild_advice
+
 QUORUM_KEYS = b"raft/", b"raft0"
 
 
@@ -55,6 +57,12 @@ def find_damage(disk: Disk, salvaged: SalvagedStore) -> str | None:
 def has_lost_identity(disk: Disk, store: KVStore) -> bool:
     """Return whether a directory has logs but no identity, although no restore is filling it."""
     return store.get(IDENTITY_KEY) is None and store.get(RESTORE_KEY) is None and bool(disk.list(LOGS_DIRECTORY))
+
+
+def refuse_lost_identity(disk: Disk, store: KVStore, data_dir: str) -> None:
+    """Raise StorageRefused if a directory has logs but no identity. It is not new, and may have the last copy of records."""
+    if has_lost_identity(disk, store):
+        raise StorageRefused(f"{data_dir} has logs, but its store is missing or has no identity. {rebuild_advice(data_dir)}")
 
 
 def salvage_identity(salvaged: SalvagedStore) -> StorageIdentity | None:

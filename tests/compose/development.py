@@ -12,6 +12,7 @@ import yaml
 from quorumlog.local.layout import ReservedPorts
 from tests.compose.stack import IMAGE, run
 from tests.docs.blocks import blocks
+from tests.support.waiting import wait_until
 
 APPLICATION = """
 export QUORUMLOG_BOOTSTRAP_SERVER=$KAFKA_BOOTSTRAP_SERVERS
@@ -59,3 +60,11 @@ def check_development_setup(compose: Sequence[str], image: str = IMAGE) -> None:
         assert run([*command, "exec", "-T", "quorumlog", *consume], 60) == "order 1\n"
         assert httpx2.get(f"http://{registry}/subjects", trust_env=False, timeout=30).json() == []
         assert httpx2.get(f"http://{console}/api/cluster", trust_env=False, timeout=30).json()["is_healthy"]
+        _check_lost_store_is_refused(command)
+
+
+def _check_lost_store_is_refused(compose: Sequence[str]) -> None:
+    """Delete the store of the running node, and check that its next start advises a rebuild instead of beginning anew."""
+    run([*compose, "exec", "-T", "quorumlog", "sh", "-c", "rm -r $QUORUMLOG_DATA_DIR/development-*/store"], 60)
+    run([*compose, "restart", "--timeout", "0", "quorumlog"], 60)
+    wait_until(lambda: "has logs, but its store is missing" in run([*compose, "logs", "quorumlog"], 60), pause_s=1)
