@@ -33,7 +33,7 @@ from .telemetry import page as metrics_page
     "format_for",
     type=click.Choice(["new-cluster", "any-cluster"]),
     help="First format the data directory, unless it is formatted. With new-cluster, an empty directory never replaces a lost "
-    "disk in an existing cluster.",
+    "disk in an existing cluster. With any-cluster it may, and copies the data from the other nodes.",
 )
 def run_command(config_file: str | None, settings: Sequence[str], format_for: str | None = None) -> None:
     """Run a node until SIGTERM or SIGINT."""
@@ -51,6 +51,7 @@ def run_command(config_file: str | None, settings: Sequence[str], format_for: st
             users=os.environ.get(FIRST_USERS_VARIABLE, "").split(),
             ignore_formatted=True,
             only_new_cluster=format_for == "new-cluster",
+            is_only_voter=list(config.voter_addresses) == [config.node_id],
         )
     gc.freeze()  # what the imports have created stays, so no collection needs to search it
     sys.exit(run_node(config))

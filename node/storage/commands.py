@@ -96,11 +96,15 @@ def format_directory(
     *,
     ignore_formatted: bool,
     only_new_cluster: bool,
+    is_only_voter: bool = False,
 ) -> None:
-    """Format a data directory as the command `format` does. Print the result, or exit with the error."""
+    """Format a data directory as the command `format` does. Print the result, or exit with the error.
+
+    Logs that have lost their store are refused, unless the node may get the metadata from another voter.
+    """
     try:
         with open_storage(data_dir, create=True) as (disk, store):
-            if only_new_cluster and read_identity(store) is None:
+            if (only_new_cluster or is_only_voter) and read_identity(store) is None:
                 from .remains import refuse_lost_identity
 
                 refuse_lost_identity(disk, store, data_dir)

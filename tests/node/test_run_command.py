@@ -40,11 +40,19 @@ def test_the_directory_of_another_cluster_is_not_formatted_again(start, tmp_path
     assert identity_in(tmp_path).cluster_id == "c"
 
 
-def test_logs_that_have_lost_their_store_are_not_formatted_for_a_new_cluster(start, tmp_path):
+@pytest.mark.parametrize(
+    ("format_for", "voters", "is_formatted"),
+    [
+        ("new-cluster", "1@127.0.0.1:9,2@127.0.0.1:10,3@127.0.0.1:11", False),
+        ("any-cluster", "1@127.0.0.1:9,2@127.0.0.1:10,3@127.0.0.1:11", True),
+        ("any-cluster", "1@127.0.0.1:9", False),
+    ],
+)
+def test_logs_that_have_lost_their_store_are_formatted_only_to_join_others(start, tmp_path, format_for, voters, is_formatted):
     (tmp_path / "data/logs/orders-0").mkdir(parents=True)
-    refused = start("--format=new-cluster")
-    assert refused.exit_code == 1 and "quorumlog rebuild" in refused.output
-    assert identity_in(tmp_path) is None
+    result = start(f"--format={format_for}", f"--set=voters={voters}")
+    assert (result.exit_code, "quorumlog rebuild" in result.output) == ((0, False) if is_formatted else (1, True))
+    assert (identity_in(tmp_path) is not None) == is_formatted
 
 
 def test_the_first_users_come_from_the_environment(start, monkeypatch):
