@@ -37,6 +37,7 @@ def test_history_equals_a_list_of_epochs(runs: list[tuple[int, int]], cut: int |
         assert view.latest == (twin[-1] if twin else -1)
         for offset, expected in enumerate(twin):
             assert view.epoch_at(offset) == expected
+            assert view.has_data_from(offset) == (twin[-1] not in twin[:offset])
         for epoch in asked:
             assert view.end_of(epoch, len(twin)) == end_in(twin, epoch)
 
