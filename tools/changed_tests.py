@@ -8,16 +8,19 @@ from pathlib import Path, PurePosixPath
 
 import click
 
+from quorumlog.wire.wording import join_limited
+
 ROOT = Path(__file__).resolve().parents[1]
 TESTS = PurePosixPath("tests")
 TEST_FILES = "test_*.py"
 WORKERS_MAX = 4
 GIT_TIMEOUT_S = 60
+OPTIONS_FOR_ONE_PROCESS = {"-s", "--capture=no", "--pdb", "--trace", "--sw", "--stepwise"}
 # The tests of a folder have the same path in tests/, except for these.
 SHORTER_PATHS = {"admin/mirrors": "mirror", "connect/lake": "lake", "web/gateway": "gateway"}
 # Further folders in tests/ that test a folder.
 OTHER_TEST_FOLDERS = {
-    ".": ["packaging"],
+    ".": ["compose", "packaging"],
     ".ci": ["tools"],
     ".github": ["tools"],
     ".typing": ["packaging"],
@@ -36,21 +39,32 @@ OTHER_TEST_FOLDERS = {
 
 
 @click.command(context_settings={"ignore_unknown_options": True})
-@click.option("--since", metavar="COMMIT", help="Compare with this commit. [default: HEAD, or its parent if nothing differs]")
+@click.option("--since", metavar="COMMIT", help="Compare with this commit. [default: HEAD, or its parent if no file is edited]")
 @click.option("--list", "only_list", is_flag=True, help="Name the test folders, and run nothing.")
 @click.argument("pytest_options", nargs=-1, type=click.UNPROCESSED)
 def main(since: str | None, only_list: bool, pytest_options: Sequence[str]) -> None:
     """Run all tests of the changed folders, except those of the long jobs."""
-    changed = changed_files(since) if since else changed_files("HEAD") or changed_files("HEAD~")
+    since = since or default_base()
+    changed = changed_files(since)
     folders = folders_to_test(changed)
     if not folders:
-        raise click.ClickException(f"no tests belong to the changed files: {', '.join(changed) or 'none'}")
-    click.echo(f"Changed files: {len(changed)}. Their tests: {' '.join(map(str, folders))}")
+        raise click.ClickException(
+            f"no tests belong to the files that have changed since {since}: {', '.join(changed) or 'none'}"
+        )
+    click.echo(f"Changed since {since}: {join_limited(changed)}\nTheir tests: {' '.join(map(str, folders))}")
     if not only_list:
         files = sorted({str(file.relative_to(ROOT)) for folder in folders for file in (ROOT / folder).rglob(TEST_FILES)})
         workers = ["-n", str(min(len(files), WORKERS_MAX)), "--dist", "loadfile"]
+        if OPTIONS_FOR_ONE_PROCESS.intersection(pytest_options):
+            workers = []
         os.chdir(ROOT)
         os.execv(sys.executable, [sys.executable, "-m", "pytest", "-m", "not nightly", *workers, *pytest_options, *files])
+
+
+def default_base() -> str:
+    """Return HEAD if tracked files are edited or if it has no parent, as in a shallow clone, and otherwise its parent."""
+    has_parent = len(_git("log", "-z", "-2", "--format=%H")) == 2
+    return "HEAD~" if has_parent and not _git("diff", "-z", "--name-only", "HEAD", "--") else "HEAD"
 
 
 def changed_files(commit: str) -> list[str]:
@@ -88,7 +102,7 @@ def _nearest_with_tests(folder: PurePosixPath) -> PurePosixPath | None:
 
 
 def _git(*arguments: str) -> list[str]:
-    """Run a git command that prints paths with `-z`, and return the paths."""
+    """Run a git command that prints a list with `-z`, and return its entries."""
     done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, timeout=GIT_TIMEOUT_S, check=False)
     if done.returncode:
         raise click.ClickException(f"git cannot list the changed files: {os.fsdecode(done.stderr).strip()}")

@@ -6,7 +6,7 @@ import click
 import pytest
 
 from tools import changed_tests
-from tools.changed_tests import ROOT, changed_files, folders_to_test
+from tools.changed_tests import ROOT, changed_files, default_base, folders_to_test
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from tools.changed_tests import ROOT, changed_files, folders_to_test
         ("tests/partitions/scripts/any.txt", "partitions"),
         ("tests/conftest.py", "support"),
         ("docs/guides/start.md", "docs packaging"),
-        ("README.md", "packaging"),
+        ("docker-compose.yml", "compose packaging"),
     ],
 )
 def test_a_file_selects_the_tests_of_its_folder(file, folders):
@@ -42,3 +42,15 @@ def test_new_moved_and_edited_files_count_as_changed(tmp_path, monkeypatch):
     assert changed_files("HEAD") == ["edited", "moved", "old", "new fïle"]
     with pytest.raises(click.ClickException, match="no-such-commit"):
         changed_files("no-such-commit")
+
+
+def test_the_last_commit_is_tested_unless_a_tracked_file_is_edited(tmp_path, monkeypatch):
+    monkeypatch.setattr(changed_tests, "ROOT", tmp_path)
+    commit = "git add . && git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm message"
+    for script, expected in [
+        (f"git init -q && touch first && {commit}", []),
+        (f"touch second && {commit} && touch notes", ["second", "notes"]),
+        ("echo text > first", ["first", "notes"]),
+    ]:
+        subprocess.run(["sh", "-c", script], cwd=tmp_path, check=True, timeout=60)
+        assert changed_files(default_base()) == expected
