@@ -17,7 +17,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 # Several targets install into the same .venv.
 .NOTPARALLEL:
-.PHONY: help demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
+.PHONY: help setup demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 # What a seed of the simulator does depends on it.
 test test-changed test-rest test-all coverage: export PYTHONHASHSEED := 0
@@ -128,6 +128,8 @@ figures: $(INSTALLED) ## replace the published benchmark figures, in about 80 mi
 	$(BIN)/python -m tools.bench figures $(ARGS)
 
 ### Building
+
+setup: $(INSTALLED) ## only set up .venv, for an editor or for plain `pytest`
 
 proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and wire/messages.txt and its stubs from kio
 	@test -d .venv/protoc || { echo "make: proto needs Python 3.11 or 3.12: make clean proto PYTHON=python3.12" >&2; exit 1; }

@@ -5,10 +5,12 @@ import os
 import sys
 import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+import quorumlog.wire
 from tests import sorting
 from tests.support import forked_nodes, machine, sharding
 
@@ -34,13 +36,14 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
     option.markexpr = option.markexpr or "quick"
     if option.markexpr != "quick" or hasattr(config, "workerinput") or getattr(option, "dist", None) != "no":
         return
-    is_debugged = option.usepdb or option.capture == "no" or getattr(option, "lf", False)
+    is_debugged = option.capture == "no" or any(getattr(option, name, False) for name in ("usepdb", "trace", "lf", "stepwise"))
     if not (is_debugged or option.collectonly or option.numprocesses == 0):
         sharding.start_workers(config, option.numprocesses or QUICK_WORKERS)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(*GC_THRESHOLDS)
+    refuse_other_checkout()
     hide_development_cluster(config)
     settings.load_profile("quick" if config.option.markexpr == "quick" else "quorumlog")
     config.pluginmanager.register(sorting)
@@ -55,6 +58,14 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     has_simulated = any(report.nodeid.startswith("tests/sim/") for report in reports)
     if has_simulated and sys.flags.hash_randomization and not config.pluginmanager.has_plugin("dsession"):
         terminalreporter.write_line("The simulator repeats the runs of `make test` exactly only with PYTHONHASHSEED=0.")
+
+
+def refuse_other_checkout() -> None:
+    """Raise UsageError if Python imports the product from another checkout, as with the environment of another worktree."""
+    imported = Path(quorumlog.wire.__file__).resolve().parents[1]
+    own = Path(__file__).resolve().parents[1]
+    if imported != own and (imported / ".git").exists():
+        raise pytest.UsageError(f"this Python would test the code in {imported}: run `make setup` in {own}, and use its .venv")
 
 
 def hide_development_cluster(config: pytest.Config) -> None:

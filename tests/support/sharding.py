@@ -4,6 +4,7 @@ In its usual modes, every worker of xdist imports all tests. With `--dist each`,
 only has to ignore the files of the other workers. A checksum of its path assigns a file, which mixes the folders.
 """
 
+import tempfile
 import zlib
 from pathlib import Path
 
@@ -15,7 +16,9 @@ def start_workers(config: pytest.Config, count: int) -> None:
     config.option.numprocesses = count
     config.option.dist = "each"
     config.option.maxworkerrestart = "0"  # a replacement would own no files; a crash fails the run
-    config.pluginmanager.register(Controller())
+    folder = tempfile.TemporaryDirectory(prefix="shards-")
+    config.add_cleanup(folder.cleanup)
+    config.pluginmanager.register(Controller(Path(folder.name, "stop")))
 
 
 def is_shard(workerinput: dict) -> bool:
@@ -25,23 +28,31 @@ def is_shard(workerinput: dict) -> bool:
 
 def pytest_configure(config: pytest.Config) -> None:
     if is_shard(getattr(config, "workerinput", {})):
-        config.pluginmanager.register(OwnFiles())
+        config.pluginmanager.register(Shard())
 
 
-class OwnFiles:
-    """A plugin for a worker, which ignores the test files of the other workers."""
+class Shard:
+    """A plugin for a worker, which ignores the test files of the other workers, and stops when the stop file exists."""
 
     def pytest_ignore_collect(self, collection_path: Path, config: pytest.Config) -> bool | None:
         path = collection_path.relative_to(config.rootpath).as_posix()
         owner = f"gw{zlib.crc32(path.encode()) % config.workerinput['workercount']}"
         return None if collection_path.is_dir() or owner == config.workerinput["workerid"] else True
 
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        if Path(item.config.workerinput["stop_file"]).exists():
+            item.session.shouldfail = "stopping after the failures of other workers"
+
 
 class Controller:
     """A plugin for xdist's controller, which marks the workers as shards, and checks that all their tests have run."""
 
+    def __init__(self, stop_file: Path) -> None:
+        self._stop_file = stop_file
+
     def pytest_configure_node(self, node) -> None:
         node.workerinput["is_shard"] = True
+        node.workerinput["stop_file"] = str(self._stop_file)
 
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         self._session = session
@@ -57,6 +68,8 @@ class Controller:
 
     def pytest_runtest_logfinish(self) -> None:
         self._finished_count += 1
+        if self._session.shouldfail:  # for `-x`: xdist's own request to stop waits behind all tests of a worker
+            self._stop_file.touch()
 
     def pytest_testnodedown(self, error: object) -> None:
         self._has_lost_worker |= error is not None

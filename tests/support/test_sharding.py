@@ -27,6 +27,24 @@ wait_until(lambda: os.path.exists("collected"))
 os._exit(0)
 """
 COUNTED = "print({0}, file=open('imports', 'a'), flush=True)\ndef test(): pass"
+WAITS_FOR_STOP = """
+import os
+from tests.support.waiting import wait_until
+def test_first(pytestconfig): wait_until(lambda: os.path.exists(pytestconfig.workerinput["stop_file"]))
+def test_second(): pass
+def test_third(): open("third", "w").close()
+"""
+
+
+def run_pytest(folder, *options):
+    (folder / "conftest.py").write_text(CONFTEST)
+    environment = os.environ | {
+        "PYTHONPATH": str(Path(__file__).parents[2]),
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PYTEST_ADDOPTS": "",
+    }
+    command = [sys.executable, "-m", "pytest", "-p", "xdist.plugin", *options]
+    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=100, check=False)
 
 
 @pytest.mark.slow
@@ -40,16 +58,18 @@ COUNTED = "print({0}, file=open('imports', 'a'), flush=True)\ndef test(): pass"
     ],
 )
 def test_each_file_is_imported_once_and_a_broken_one_fails_the_run(tmp_path, last_file, status, summary):
-    (tmp_path / "conftest.py").write_text(CONFTEST)
     (tmp_path / "test_last.py").write_text(last_file)
     for number in range(8):
         (tmp_path / f"test_{number}.py").write_text(COUNTED.format(number))
-    environment = os.environ | {
-        "PYTHONPATH": str(Path(__file__).parents[2]),
-        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-        "PYTEST_ADDOPTS": "",
-    }
-    command = [sys.executable, "-m", "pytest", "-p", "xdist.plugin"]
-    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=100, check=False)
+    done = run_pytest(tmp_path)
     assert done.returncode == status and summary in done.stdout, done.stdout + done.stderr
     assert sorted((tmp_path / "imports").read_text().split()) == list("01234567")
+
+
+@pytest.mark.slow
+def test_the_first_failure_stops_all_workers_on_request(tmp_path):
+    (tmp_path / "test_0.py").write_text("def test(): assert False")
+    (tmp_path / "test_1.py").write_text(WAITS_FOR_STOP)  # a file of the other worker
+    done = run_pytest(tmp_path, "-x")
+    assert done.returncode and "1 failed" in done.stdout and " passed" in done.stdout, done.stdout + done.stderr
+    assert not (tmp_path / "third").exists()
