@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from quorumlog.metadata.levels import JOURNAL
 from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.sim.clients.operator import placements, still_uneven, still_used
+from tests.sim.machine import FIRST_PORT
 
 if TYPE_CHECKING:
     from tests.sim.world import SimulatedCluster
@@ -44,6 +45,19 @@ class Conditions:
                 used, port = machine.node.addresses.of(voter), self._world.machines[voter].port
                 if used is None or used.port != port:
                     return f"node {machine.node_id} looks for voter {voter} at {used}, and it listens at port {port}"
+        return None
+
+    def all_moves_logged(self) -> str | None:
+        """Describe a voter that has moved, and whose metadata log lacks its new address, or return None.
+
+        Its registration as a broker hides this only while the quorum has a leader.
+        """
+        for voter in self._world.present_voters():
+            machine = self._world.machines[voter]
+            if machine.node is not None and machine.port != FIRST_PORT:
+                logged = machine.node.addresses.logged.get(voter)
+                if logged is None or logged.port != machine.port:
+                    return f"voter {voter} listens at port {machine.port}, and its log has {logged}"
         return None
 
     def out_of_service(self) -> str | None:

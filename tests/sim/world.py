@@ -258,6 +258,7 @@ class SimulatedCluster:
         healed_at = self.loop.now
         await self.until_whole()
         await self._until(self._conditions.all_found, START_WITHIN_S, "not all nodes know where the voters are")
+        await self._until(self._conditions.all_moves_logged, START_WITHIN_S, "a voter's move is not in the metadata log")
         self.in_sync_after_s = self.loop.now - healed_at
         if self.delays is not None:
             self.delays.on_in_sync(self.loop.now)
