@@ -9,13 +9,13 @@ import ctypes
 import os
 import re
 from contextlib import suppress
+from functools import cache
 
 # On these file systems syncfs makes the data durable, and reports failed writes (Linux 5.8, `errseq_t` of the super block). On
 # others it may do nothing (FUSE), or hide errors.
 _SUITABLE = {0xEF53: "ext4", 0x58465342: "xfs", 0x9123683E: "btrfs"}
 _TMPFS = 0x01021994
 _LINUX_MIN = (5, 8)
-_LIBC = ctypes.CDLL(None, use_errno=True)
 _SYNC_FILE_RANGE_WRITE = 2
 _STATFS_WORDS = 32  # more than any `struct statfs`, whose first word is the type
 
@@ -34,7 +34,7 @@ class FileSystem:
 
     def sync(self) -> None:
         """Make all files of the file system durable. Blocks without holding the GIL. Raises OSError."""
-        if _LIBC.syncfs(self._fd) != 0:
+        if _libc().syncfs(self._fd) != 0:
             error_number = ctypes.get_errno()
             raise OSError(error_number, os.strerror(error_number))
 
@@ -56,8 +56,14 @@ def begin_writing(fd: int, start: int, size: int) -> None:
 
     Errors are reported only by a later sync.
     """
-    if hasattr(_LIBC, "sync_file_range"):
-        _LIBC.sync_file_range(fd, ctypes.c_int64(start), ctypes.c_int64(size), _SYNC_FILE_RANGE_WRITE)
+    if hasattr(_libc(), "sync_file_range"):
+        _libc().sync_file_range(fd, ctypes.c_int64(start), ctypes.c_int64(size), _SYNC_FILE_RANGE_WRITE)
+
+
+@cache
+def _libc() -> ctypes.CDLL:
+    """Return the C library. It is loaded at its first use, because nodes in memory import this module on Windows, too."""
+    return ctypes.CDLL(None, use_errno=True)
 
 
 def _can_sync(fd: int) -> bool:
@@ -65,12 +71,12 @@ def _can_sync(fd: int) -> bool:
     release = re.match(r"(\d+)\.(\d+)", os.uname().release)
     if os.uname().sysname != "Linux" or release is None or (int(release[1]), int(release[2])) < _LINUX_MIN:
         return False
-    return hasattr(_LIBC, "syncfs") and _type_of(fd) in _SUITABLE
+    return hasattr(_libc(), "syncfs") and _type_of(fd) in _SUITABLE
 
 
 def _type_of(fd: int) -> int | None:
     """Return Linux's magic number of the descriptor's file system, or None if it is unknown."""
     status = (ctypes.c_long * _STATFS_WORDS)()
-    if os.uname().sysname != "Linux" or _LIBC.fstatfs(fd, status) != 0:
+    if os.uname().sysname != "Linux" or _libc().fstatfs(fd, status) != 0:
         return None
     return int(status[0])
