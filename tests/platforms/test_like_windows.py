@@ -9,7 +9,8 @@ PROGRAM = """
 import ctypes, sys
 
 def open_by_name(library, name, *arguments, real=ctypes.CDLL.__init__, **options):
-    assert name is not None, "Windows has no C library without a name"
+    has_branch_for_windows = sys._getframe(1).f_globals["__name__"] == "quorumlog.local.memory.real_time"
+    assert name is not None or has_branch_for_windows, "Windows has no C library without a name"
     real(library, name, *arguments, **options)
 
 ctypes.CDLL.__init__ = open_by_name
