@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import sys
 
 import pytest
 from click.testing import CliRunner
@@ -45,6 +46,20 @@ def run(tmp_path, monkeypatch, clone):
 
 def job(name, script, minutes=1, needs=(), suite="nightly"):
     return f"[{suite}.{name}]\nabout = ''\nrun = '''{script}'''\nminutes = {minutes}\nneeds = {list(needs)}\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["TERM", "INT"])
+def test_a_second_signal_leaves_no_job_behind(tmp_path, name):
+    """If a process group is terminated, the runner gets the signal twice, because `make` passes it on."""
+    script = f"trap 'kill -{name} $PPID; sleep 2; touch {tmp_path}/cleaned; exit' INT; "
+    (tmp_path / "jobs.toml").write_text(job("a", script + f"sleep 1; kill -{name} $PPID; for _ in $(seq 60); do sleep 1; done"))
+    program = (
+        "import pathlib, sys; from tools.jobs import __main__ as command, catalogue; command.LOGS = pathlib.Path(sys.argv[1]); "
+        "catalogue.CATALOGUE = command.LOGS / 'jobs.toml'; command.main(['nightly'])"
+    )
+    done = subprocess.run([sys.executable, "-c", program, tmp_path], cwd=ROOT, capture_output=True, timeout=100, check=False)
+    assert done.returncode == 1 and (tmp_path / "cleaned").exists(), done.stderr
 
 
 def test_a_failure_hides_no_other_result(run, tmp_path):

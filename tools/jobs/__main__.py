@@ -16,6 +16,7 @@ from tools.jobs.catalogue import LONG_SUITES, ROOT, Job, read_jobs
 from tools.jobs.passes import Passes, digest_inputs
 from tools.jobs.running import Outcome, Result, run_job
 
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 LOGS = ROOT / "build" / "jobs"
 REPEATED_LINES = 20
 LINE_END = 150  # characters that are shown of each end of a long line
@@ -35,7 +36,8 @@ def main(suite: str, names: Sequence[str], only_list: bool, resume: bool, minute
         listed = [(job.name, f"{job.minutes:g} min", job.about, " ".join(job.folders)) for job in jobs]
         _print(jobs, listed, ("job", "limit", "checks", "" if suite == "ci" else "folders"), output)
         return
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in STOP_SIGNALS:
+        signal.signal(number, _interrupt_once)
     deadline = time.monotonic() + (math.inf if minutes is None else 60 * minutes)
     is_ci = os.environ.get("CI") == "true"
     is_strict = suite in LONG_SUITES or is_ci
@@ -101,6 +103,13 @@ def _print(items: Sequence[Job | Result], rows: Sequence[Sequence[str]], heads: 
     widths = [max(map(len, column)) for column in zip(heads, *rows, strict=True)]
     for row in (heads, *rows):
         click.echo("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
+
+
+def _interrupt_once(_number: int, _frame: object) -> None:
+    """Raise KeyboardInterrupt, and ignore later signals, which would leave the job running. `make` repeats a SIGTERM."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
 
 
 if __name__ == "__main__":

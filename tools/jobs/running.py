@@ -102,14 +102,15 @@ def _show(output: BinaryIO) -> None:
 def _end(process: subprocess.Popen[bytes]) -> None:
     """Interrupt a job that still runs as Ctrl-C would, and then kill what remains, also in other sessions."""
     if process.poll() is None:
-        descendants = psutil.Process(process.pid).children(recursive=True)
+        root = psutil.Process(process.pid)
+        members = [root, *root.children(recursive=True)]
         os.killpg(process.pid, signal.SIGINT)
         deadline = time.monotonic() + GRACE_S
-        while any(_is_in_group(one, process.pid) for one in descendants) and time.monotonic() < deadline:
+        while any(_is_in_group(member, process.pid) for member in members) and time.monotonic() < deadline:
             time.sleep(POLL_S)
-        for one in descendants:
+        for member in members:
             with contextlib.suppress(psutil.NoSuchProcess):
-                one.kill()
+                member.kill()
     with contextlib.suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
     process.wait(GRACE_S)
