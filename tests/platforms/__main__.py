@@ -25,7 +25,7 @@ KIT_TESTS = (
     *("-m", "pytest", "-q", "-p", "no:cacheprovider", "-m", "not process", "tests/testing", "tests/local/memory"),
     "--ignore=tests/local/memory/test_storage.py",  # it shares code with the tests of the real disk and of RocksDB
 )
-OF_KIT_TESTS = ("aiokafka", "hypothesis", "kafka-python", "matplotlib", "pytest-timeout", "time-machine")
+OF_KIT_TESTS = ("aiokafka", "httpx2", "hypothesis", "kafka-python", "matplotlib", "pytest-timeout", "time-machine")
 
 
 def run(*command, cwd, **environment):
