@@ -22,10 +22,12 @@ NEXT_VERSION = "3.15"
 TIMEOUT_S = 1200
 PYTEST = ("-m", "pytest", "-q", "-p", "no:cacheprovider", "test_readme.py", "test_trial.py")
 KIT_TESTS = (
-    *("-m", "pytest", "-q", "-p", "no:cacheprovider", "-m", "not process", "tests/testing", "tests/local/memory"),
+    *("-m", "pytest", "-q", "-p", "no:cacheprovider", "-m", "not process"),
+    "tests/local/memory",  # first: some of its tests need a process in which the shared cluster has not started
+    "tests/testing",
     "--ignore=tests/local/memory/test_storage.py",  # it shares code with the tests of the real disk and of RocksDB
 )
-OF_KIT_TESTS = ("aiokafka", "httpx2", "hypothesis", "kafka-python", "matplotlib", "pytest-timeout", "time-machine")
+OF_KIT_TESTS = ("aiokafka", "httpx2", "hypothesis", "kafka-python", "matplotlib", "pytest-timeout", "sqlalchemy", "time-machine")
 
 
 def run(*command, cwd, **environment):

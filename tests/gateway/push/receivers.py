@@ -59,7 +59,8 @@ class Hook(ThreadingHTTPServer):
     def __init__(self, respond=lambda _: 204, *, listens=True, tls=None, host=LOOPBACK, port=0):
         super().__init__((host, port), Handler, bind_and_activate=False)
         self.respond, self.requests, self.connections, self.closing = respond, [], 0, threading.Event()
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        if hasattr(socket, "SO_REUSEPORT"):  # not on Windows
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         self.socket.bind(self.server_address)  # not `server_bind`, which looks up the name of the host
         self.port = self.socket.getsockname()[1]
         self.url = f"{'https' if tls else 'http'}://hook.test:{self.port}/in?a=1"
