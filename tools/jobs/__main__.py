@@ -36,8 +36,8 @@ def main(suite: str, names: Sequence[str], only_list: bool, resume: bool, minute
         listed = [(job.name, f"{job.minutes:g} min", job.about, " ".join(job.folders)) for job in jobs]
         _print(jobs, listed, ("job", "limit", "checks", "" if suite == "ci" else "folders"), output)
         return
-    for number in STOP_SIGNALS:
-        signal.signal(number, _interrupt_once)
+    for stop_signal in STOP_SIGNALS:
+        signal.signal(stop_signal, _interrupt_once)
     deadline = time.monotonic() + (math.inf if minutes is None else 60 * minutes)
     is_ci = os.environ.get("CI") == "true"
     is_strict = suite in LONG_SUITES or is_ci
@@ -107,8 +107,8 @@ def _print(items: Sequence[Job | Result], rows: Sequence[Sequence[str]], heads: 
 
 def _interrupt_once(_number: int, _frame: object) -> None:
     """Raise KeyboardInterrupt, and ignore later signals, which would leave the job running. `make` repeats a SIGTERM."""
-    for number in STOP_SIGNALS:
-        signal.signal(number, signal.SIG_IGN)
+    for stop_signal in STOP_SIGNALS:
+        signal.signal(stop_signal, signal.SIG_IGN)
     raise KeyboardInterrupt
 
 
