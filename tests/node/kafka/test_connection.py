@@ -16,6 +16,7 @@ from quorumlog.node.kafka.dispatch import EncodedResponse
 from quorumlog.node.kafka.large_requests import PAUSE_S
 from quorumlog.node.kafka.tls.port import PlaintextDelivery
 from quorumlog.wire.catalogue import FETCH, PRODUCE
+from tests.cluster.raw import framed, request_frame
 from tests.fakes import virtual_time
 from tests.node.kafka.listener_harness import (
     METADATA,
@@ -570,9 +571,8 @@ def test_a_silent_connection_is_closed() -> None:
 
 
 def produce_request(number, acks=0):
-    """Return the frame of an empty Produce request whose correlation id is `number`."""
-    frame = struct.pack(">hhihhhii", PRODUCE, 3, number, -1, -1, acks, 1000, 0)
-    return struct.pack(">i", len(frame)) + frame
+    """Return the frame of an empty Produce request whose correlation id and timeout are `number`."""
+    return framed(request_frame("produce", 3, {"acks": acks, "timeout_ms": number, "topic_data": []}, correlation_id=number))
 
 
 class SlowHandlers:
@@ -604,13 +604,15 @@ def test_produce_requests_without_a_response_are_handled_although_the_client_has
     async def scenario():
         served = []
         connection, transport = ListenerHarness(recording(served)).connect()
-        connection.data_received(b"".join(map(produce_request, range(5 * REQUESTS_PER_TURN))))
+        frames = [produce_request(number) for number in range(5 * REQUESTS_PER_TURN)]
+        bodies = [frame[12:] for frame in frames]  # after the size, API key, version and correlation id
+        connection.data_received(b"".join(frames))
         assert transport.reading
         protocol = PlaintextDelivery(connection, memoryview(bytearray(1))) if uses_tls else connection
         if not protocol.eof_received():
             transport.close()
         await turns()
-        assert len(served) == 5 * REQUESTS_PER_TURN
+        assert served == bodies
         assert transport.closed
 
     asyncio.run(scenario())
