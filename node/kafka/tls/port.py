@@ -178,6 +178,8 @@ class Handshake(asyncio.Protocol):
         connection = self._port.make_connection()
         connection.client.principal = principal
         self._port.clients.replace(self, connection)
+        # While the connection pauses reading, the loop would read ahead, and discard those requests at the end of the stream.
+        transport.set_read_buffer_limits(high=1, low=0)  # type: ignore[attr-defined]  # only TLS transports have it
         transport.set_protocol(PlaintextDelivery(connection, self._port.received))
         connection.connection_made(transport)
         if principal != ANONYMOUS:

@@ -13,8 +13,10 @@ from cryptography.x509.oid import NameOID
 from quorumlog.node.kafka import listeners as listeners_module
 from quorumlog.node.kafka.dispatch import EncodedResponse
 from quorumlog.node.kafka.tls import port as tls_port
+from tests.cluster.raw import framed, request_frame
 from tests.node.certificates import Authority
 from tests.node.kafka.tls_harness import FRAME, TIMEOUT_S, NamingDispatcher, TlsListenerHarness, answer_in
+from tests.support.waiting import async_wait_until
 
 
 def test_a_certificate_names_its_client(tmp_path: Path) -> None:
@@ -216,3 +218,30 @@ def test_a_refused_client_receives_an_alert(tmp_path: Path, version: ssl.TLSVers
 
     stage.play(scene)
     assert stage.results == [("TLS", "", False)] * 2
+
+
+def test_acks_0_requests_are_handled_if_their_client_closes_while_reading_is_paused(tmp_path, monkeypatch):
+    """The event loop must not read ahead to the end of the stream, because it then discards what it has not decrypted."""
+    frame = framed(request_frame("produce", 3, {"acks": 0, "timeout_ms": 1, "topic_data": []}))
+    served = []
+
+    def dispatch(_dispatcher, request, client):
+        if not served:
+            client.throttled_until = asyncio.get_running_loop().time() + 0.5
+        served.append(bytes(request))
+        return EncodedResponse(())
+
+    monkeypatch.setattr(NamingDispatcher, "dispatch", dispatch)
+
+    async def scene(stage):
+        with stage.client_context().wrap_socket(socket.socket(), server_hostname="localhost") as client:
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await asyncio.to_thread(client.connect, ("127.0.0.1", stage.port))
+            client.sendall(frame)
+            await async_wait_until(lambda: served, "the client is throttled")
+            client.sendall(frame * 9)
+            client.shutdown(socket.SHUT_WR)
+            await stage.quiet()
+
+    TlsListenerHarness(tmp_path).play(scene)
+    assert served == [frame[4:]] * 10
