@@ -77,7 +77,8 @@ class KafkaConnection(asyncio.Protocol):
     """One Kafka client's connection: it reads requests, dispatches them, and writes the responses in request order.
 
     It owns the tasks that await responses, and cancels them when the client disconnects. Only Produce requests with acks=0
-    are finished first, because such a producer disconnects as soon as it has written, and never sends them again.
+    are finished first, together with a request that has started before them. Such a producer disconnects as soon as it has
+    written, and never sends them again.
     """
 
     def __init__(
@@ -436,9 +437,11 @@ class KafkaConnection(asyncio.Protocol):
             return
         self._gone = True
         self._drop_all()
-        if self._transport is not None and not self._transport.is_closing():
+        if self._transport is None:
+            return
+        if not self._transport.is_closing():
             self._clients.log_refusal(self.client.host, reason)
-            self._transport.abort()
+        self._transport.abort()  # a closing transport keeps its buffer for as long as the client does not read
 
     def refuse_after(self, delay_s: float, reason: object) -> None:
         """Stop reading from the client, and close the connection after `delay_s`."""

@@ -1,12 +1,14 @@
 """Tests of `KafkaConnection`: response order, backpressure, fairness, and eviction under memory limits."""
 
 import asyncio
+import socket
 import struct
 from collections.abc import Awaitable
 from itertools import product
 
 import pytest
 
+from quorumlog.host import loop
 from quorumlog.host.ports import StorageError
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.api import BadRequest
@@ -25,6 +27,7 @@ from tests.node.kafka.listener_harness import (
     ListenerHarness,
     request,
 )
+from tests.support.waiting import async_wait_until
 
 
 def echo(frame: memoryview) -> EncodedResponse:
@@ -655,6 +658,25 @@ def test_no_request_outlives_a_connection_that_the_node_has_closed(has_client_le
         handlers.check_released()
 
     virtual_time.run(scenario())
+
+
+def test_a_client_that_half_closes_and_does_not_read_is_disconnected():
+    """The transport waits without a limit until its buffer is sent, so the idle timeout must end it."""
+
+    async def scenario():
+        response = EncodedResponse((bytes(20 << 20),))
+        harness = ListenerHarness(lambda _frame: response, kafka_listen="127.0.0.1:0")
+        port = await harness.listeners.start(harness.listener)
+        with socket.create_connection(("127.0.0.1", port)) as client:
+            client.sendall(request())
+            client.shutdown(socket.SHUT_WR)
+            [connection] = await async_wait_until(lambda: list(harness.clients.connections), "the client has connected")
+            await async_wait_until(connection._transport.is_closing, "the node has seen the end of the stream")
+            harness.clients.close_idle(idle_max_ms=-1)
+            await async_wait_until(lambda: not harness.clients.connections, "the connection has ended", timeout_s=10)
+        await harness.listeners.close()
+
+    loop.run(scenario())
 
 
 def test_a_handler_is_cleaned_up_if_its_client_disconnects_before_it_starts() -> None:
