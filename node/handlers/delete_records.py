@@ -18,6 +18,7 @@ from contextlib import suppress
 from quorumlog.metadata.configs.protection import check_unprotected
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.requests import TrimRemote
 from quorumlog.partitions.appending import HIGH_WATERMARK
@@ -40,8 +41,10 @@ NO_OFFSET = -1
 class RecordsDeletion:
     """The progress and the result of deleting one partition's records before an offset."""
 
-    def __init__(self, tp: TopicPartition, wanted_offset: int) -> None:
+    def __init__(self, tp: TopicPartition, wanted_offset: int, image: Image) -> None:
+        """Note which topic has the partition's name in `image`. The deletion may begin later, but only in that topic."""
         self.tp = tp
+        self._topic_id = image.topics[tp.topic].topic_id if tp.topic in image.topics else None
         self._offset = wanted_offset
         self._partition: Partition | None = None  # set only while the deletion waits for the ISR
         self._low_watermark = NO_OFFSET
@@ -51,7 +54,7 @@ class RecordsDeletion:
         """Advance the log start offset on this leader, and notify the followers. An error is kept for the response."""
         try:
             if (start_offset := given_up_start(self._offset)) is not None:
-                services.range_repairs.give_up(services.replicas.get(self.tp, services.image), start_offset)
+                services.range_repairs.give_up(self._replica(services), start_offset)
                 self._error_code = ErrorCode.none
                 return
             if is_internal(self.tp.topic):
@@ -59,7 +62,7 @@ class RecordsDeletion:
                     ErrorCode.invalid_topic_exception, f"{self.tp.topic} is an internal topic; clients cannot delete its records"
                 )
             check_unprotected(services.image, self.tp.topic, services.config.broker_defaults, "its records are needed")
-            partition = services.replicas.get(self.tp, services.image)
+            partition = self._replica(services)
             partition.status.check_leads()
             _check_policy(services, self.tp)
             await self._release_delayed(services, partition, deadline)
@@ -71,6 +74,13 @@ class RecordsDeletion:
             return
         self._partition = partition
         services.replicas.effects.perform(partition)
+
+    def _replica(self, services: RecordServices) -> Partition:
+        """Return this node's replica of the partition. Raises ClusterError, also if its topic is newer than the request."""
+        partition = services.replicas.get(self.tp, services.image)
+        if partition.topic_id != self._topic_id:
+            raise ClusterError(ErrorCode.unknown_topic_or_partition, f"{self.tp} was created while the request waited")
+        return partition
 
     async def _release_delayed(self, services: RecordServices, partition: Partition, deadline: float) -> None:
         """Move the waiting delayed records out of the range to delete, to the end of the log. Gives up at the deadline."""
@@ -111,7 +121,10 @@ async def handle_delete_records(services: RecordServices, call: Call[requests.De
     topics = [
         (
             topic.name,
-            [RecordsDeletion(TopicPartition(topic.name, wanted.partition_index), wanted.offset) for wanted in topic.partitions],
+            [
+                RecordsDeletion(TopicPartition(topic.name, wanted.partition_index), wanted.offset, services.image)
+                for wanted in topic.partitions
+            ],
         )
         for topic in call.message.topics
     ]

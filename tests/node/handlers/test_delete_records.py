@@ -6,12 +6,16 @@ from typing import Any
 
 import pytest
 
-from quorumlog.node.handlers.delete_records import handle_delete_records
+from quorumlog.node.handlers.delete_records import RecordsDeletion, handle_delete_records
 from quorumlog.node.handlers.shared import timeouts
 from quorumlog.node.kafka.api import Call
 from quorumlog.security.client import Client
+from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
+from tests.node.cluster import CLIENT, on_nodes
 from tests.node.replication.stream_harness import FOLLOWER, LEADER, Node, ReplicaStreamHarness, image_of, play
+from tests.partitions.delays.stage import record
+from tests.support.races import change_during
 
 
 def delete(
@@ -112,3 +116,20 @@ def test_each_partition_has_its_own_answer() -> None:
         assert await delete(stage, 1) == [(ErrorCode.none, 5)]
 
     play(script)
+
+
+@on_nodes(1)
+async def test_a_partition_behind_a_waiting_one_spares_a_topic_that_was_created_again(cluster):
+    async def create_again():
+        await cluster[1].ask(ApiKey.DELETE_TOPICS, 5, {"topic_names": ["t"], "timeout_ms": 1_000})
+        await cluster.create("t", [1])
+        await cluster[1].produce("t", [record(b"new")])
+
+    for name in ("waiting", "t"):
+        await cluster.create(name, [1])
+    topics = [{"name": name, "partitions": [{"partition_index": 0, "offset": -1}]} for name in ("waiting", "t")]
+    with change_during(RecordsDeletion, "_release_delayed", create_again):
+        response = await cluster[1].ask_as(CLIENT, ApiKey.DELETE_RECORDS, 2, {"topics": topics, "timeout_ms": 5_000})
+    codes = [topic["partitions"][0]["error_code"] for topic in response["topics"]]
+    assert codes == [ErrorCode.none, ErrorCode.unknown_topic_or_partition]
+    assert cluster[1].partition("t").log_start_offset == 0
