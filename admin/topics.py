@@ -23,6 +23,7 @@ LATEST, EARLIEST = -1, -2  # in place of a timestamp
 CLUSTER_DEFAULT = -1
 SEARCH_FACTOR = 8  # of the guesses at the number of partitions, until one is too large
 TIMEOUT_MS = 10_000  # of the controller's decision
+DELETES_BY_ID_FROM = 6  # the version of DeleteTopics
 METADATA_LAG_S = 1.0  # in which a node may not know what another one has created
 KNOWN = "known are "  # in the refusal of a setting, before all names
 UNDELETABLE = {  # the response to DeleteRecords has a code, and no message
@@ -160,8 +161,10 @@ class Topics:
         subject = f"topic {name!r}"
 
         def attempt() -> None:
-            if pins.replaced([name]):
-                return  # the topic that was meant is gone
+            # Only the controller knows whether the pinned topic is gone: a node that lags may show an earlier one.
+            replaced = pins.replaced([name])
+            if replaced and (self._transport.version_of(ApiKey.DELETE_TOPICS) or 0) < DELETES_BY_ID_FROM:
+                raise replaced[name]
             topic_id = pins.id_of(name)
             reference = {"name": name} if topic_id is None else {"name": None, "topic_id": topic_id}
             body = {"topic_names": [name], "topics": [reference], "timeout_ms": TIMEOUT_MS}

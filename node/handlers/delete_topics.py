@@ -6,11 +6,12 @@ from collections import Counter
 from functools import partial
 from uuid import UUID
 
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.requests import DeletedTopic, DeleteTopics, DeleteTopicsReply, TopicReference
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
-from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.errors import NOT_REPEATED, ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 
 from ..kafka.api import Api, Call
@@ -71,15 +72,18 @@ async def _delete(
             results += [_response(topic.name, topic.topic_id, reply.code, reply.message) for topic in topics]
         else:
             assert isinstance(reply, DeleteTopicsReply)
-            results += [_result(topic, deleted) for topic, deleted in zip(topics, reply.topics, strict=True)]
+            results += [_result(services.image, topic, deleted) for topic, deleted in zip(topics, reply.topics, strict=True)]
     return results
 
 
-def _result(requested: TopicReference, deleted: DeletedTopic) -> responses.DeleteTopicsResponse:
+def _result(image: Image, requested: TopicReference, deleted: DeletedTopic) -> responses.DeleteTopicsResponse:
     """Convert the controller's result for one topic. An error refers to the topic as the client did."""
     if deleted.error_code is ErrorCode.none:
         return _response(deleted.name, deleted.topic_id, ErrorCode.none, None)
     if deleted.error_code is ErrorCode.unknown_topic_id and requested.name is not None:
+        if requested.name in image.topics:  # if this node lagged, the client has meant the new topic
+            message = f"topic {requested.name!r} was deleted and created again since this node has seen it; {NOT_REPEATED}"
+            return _response(requested.name, None, ErrorCode.request_timed_out, message)
         return _response(
             requested.name, None, ErrorCode.unknown_topic_or_partition, f"topic {requested.name!r} was deleted already"
         )

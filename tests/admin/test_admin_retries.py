@@ -26,6 +26,7 @@ CHANGES = {
 def test_a_retry_does_not_change_a_recreated_topic(changing):
     with Cluster(1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("orders", partitions=1)
+        first_id = admin.topics.describe("orders").id
         send, attempts = admin.transport.send, []
 
         def lose_response(api, body, **options):
@@ -33,7 +34,9 @@ def test_a_retry_does_not_change_a_recreated_topic(changing):
             if api is not changing:
                 return response
             attempts.append(body)
-            assert len(attempts) == 1
+            if len(attempts) > 1:
+                assert api is ApiKey.DELETE_TOPICS and body["topics"] == [{"name": None, "topic_id": first_id}]
+                return response
             if "orders" in cluster.topics():
                 cluster.delete_topic("orders")
             cluster.create_topic("orders", partitions=1)
@@ -43,6 +46,25 @@ def test_a_retry_does_not_change_a_recreated_topic(changing):
         with patch.object(admin.transport, "send", lose_response), outcome:
             CHANGES[changing](admin)
         assert len(admin.topics.describe("orders").partitions) == 1
+
+
+def test_a_retry_deletes_the_topic_although_a_node_shows_an_earlier_one_of_that_name():
+    with Cluster(1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_topic("orders", partitions=1)
+        send, failures = admin.transport.send, []
+        old_metadata = send(ApiKey.METADATA, {"topics": [{"name": "orders"}], "allow_auto_topic_creation": False})
+        cluster.delete_topic("orders")
+        cluster.create_topic("orders", partitions=1)
+
+        def fail_and_lag(api, body, **options):
+            if api is ApiKey.DELETE_TOPICS and not failures:
+                failures.append(body)
+                raise Refused(ErrorCode.request_timed_out)
+            return old_metadata if api is ApiKey.METADATA and failures else send(api, body, **options)
+
+        with patch.object(admin.transport, "send", fail_and_lag):
+            admin.topics.delete("orders")
+        assert failures and "orders" not in cluster.topics()
 
 
 def test_a_stale_request_is_not_retried():

@@ -136,7 +136,31 @@ async def test_a_delayed_deletion_spares_a_new_topic_at_level_5(cluster):
         cluster, deleting, request_controller(cluster[1], DELETE), request_controller(cluster[1], CREATE), loses_answer=False
     )
     [result] = response["responses"]
-    assert (result["name"], result["error_code"]) == ("t", ErrorCode.unknown_topic_or_partition)
+    assert (result["name"], result["error_code"]) == ("t", ErrorCode.request_timed_out)
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [([DELETE], ErrorCode.unknown_topic_or_partition), ([DELETE, CREATE], ErrorCode.request_timed_out)],
+    ids=["deleted", "created again"],
+)
+def test_a_node_with_old_metadata_calls_a_topic_unknown_only_if_it_is_gone(changes, expected):
+    async def play(cluster):
+        await request_controller(cluster[2], CREATE)
+        client = cluster[2].node.controller_client
+        send = client.request
+
+        async def send_after_changes(*arguments, **options):
+            for change in changes:
+                await request_controller(cluster[1], change)
+            return await send(*arguments, **options)
+
+        with patch.object(client, "request", send_after_changes):
+            response = await cluster[2].ask_as(CLIENT, ApiKey.DELETE_TOPICS, 5, {"topic_names": ["t"], "timeout_ms": 30_000})
+        assert [result["error_code"] for result in response["responses"]] == [expected]
+        assert ("t" in cluster[1].node.cluster.image.topics) == (CREATE in changes)
+
+    on_nodes(2)(play)()
 
 
 @on_nodes(2)
