@@ -23,6 +23,7 @@ OF_OTHER_PROGRAMS = frozenset(
 )
 # What Kubernetes appends to the name of each Service in the namespace, such as `quorumlog` or `quorumlog-console`.
 SERVICE_SUFFIX = r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)?)"
+LINK_SUFFIX = rf"_NAME|_ENV_\w+|{SERVICE_SUFFIX}"  # what `docker run --link` appends to the name of the link
 SIMILARITY_MIN = 0.75  # of a name that is suggested
 
 
@@ -32,17 +33,24 @@ def unknown_variables(variables: Mapping[str, str]) -> dict[str, str]:
     used = {ENVIRONMENT_PREFIX + name for name in known}
     used.update(re.findall(r"passwordenv=\W*(\w+)", variables.get("QUORUMLOG_ADD_SCRAM", "")))
     names = sorted(name for name in variables if name.upper().startswith(ENVIRONMENT_PREFIX))
-    services = [name.removesuffix("_SERVICE_HOST") for name in names if name.endswith("_SERVICE_HOST")]
-    return {
-        name: _advice(name.upper().removeprefix(ENVIRONMENT_PREFIX), known)
-        for name in names
-        if name not in used and not any(re.fullmatch(re.escape(service) + SERVICE_SUFFIX, name) for service in services)
-    }
+    used.update(_injected({name: variables[name] for name in names}))
+    return {name: _advice(name.upper().removeprefix(ENVIRONMENT_PREFIX), known) for name in names if name not in used}
 
 
 def describe_unknown(variables: Mapping[str, str]) -> list[str]:
     """Return a message for each QUORUMLOG_ variable that nothing reads."""
     return [f"the unknown variable {name!r} is ignored; {advice}" for name, advice in unknown_variables(variables).items()]
+
+
+def _injected(variables: Mapping[str, str]) -> set[str]:
+    """Return the names of the variables that Kubernetes has set for a Service, or Docker for a link to another container."""
+    patterns = []
+    for name, value in variables.items():
+        if name.endswith("_SERVICE_HOST"):
+            patterns.append(re.escape(name.removesuffix("_SERVICE_HOST")) + SERVICE_SUFFIX)
+        elif name.endswith("_NAME") and value.startswith("/"):
+            patterns.append(re.escape(name.removesuffix("_NAME")) + f"({LINK_SUFFIX})")
+    return {name for name in variables if any(re.fullmatch(pattern, name) for pattern in patterns)}
 
 
 def _advice(name: str, known: set[str]) -> str:

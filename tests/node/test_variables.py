@@ -34,6 +34,13 @@ def test_variables_injected_by_kubernetes_are_not_reported():
     assert list(unknown_variables(injected | {"QUORUMLOG_HTTP_PORT": "80"})) == ["QUORUMLOG_HTTP_PORT"]
 
 
+def test_variables_injected_by_a_docker_link_are_not_reported():
+    suffixes = ("PORT", "PORT_9092_TCP", "PORT_9092_TCP_ADDR", "ENV_QUORUMLOG_NODE_ID")
+    injected = {"QUORUMLOG_NAME": "/node-2/quorumlog"} | {f"QUORUMLOG_{suffix}": "1" for suffix in suffixes}
+    mistakes = {"QUORUMLOG_CLUSTER_NAME": "prod", "QUORUMLOG_CLUSTER_PORT": "80"}
+    assert list(unknown_variables(injected | mistakes)) == list(mistakes)
+
+
 def test_the_variable_with_the_first_password_is_not_reported():
     first_user = "SCRAM-SHA-512=[name=admin,passwordenv=QUORUMLOG_FIRST]"
     assert unknown_variables({"QUORUMLOG_ADD_SCRAM": first_user, "QUORUMLOG_FIRST": "secret"}) == {}
