@@ -51,7 +51,7 @@ def run_command(config_file: str | None, settings: Sequence[str], format_for: st
             users=os.environ.get(FIRST_USERS_VARIABLE, "").split(),
             ignore_formatted=True,
             only_new_cluster=format_for == "new-cluster",
-            is_only_voter=list(config.voter_addresses) == [config.node_id],
+            configured_voters=list(config.voter_addresses),
         )
     gc.freeze()  # what the imports have created stays, so no collection needs to search it
     sys.exit(run_node(config))

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.node.config import ENVIRONMENT_PREFIX
+from quorumlog.node.storage.opening import STORE_DIRECTORY
 from quorumlog.wire.wording import counted
 
 from .api import Kubernetes
@@ -50,9 +51,9 @@ def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Share
     if reset and reset["node"] == str(pod.node) and "password" in reset:
         shared.new_password.write_text(reset["password"], "utf-8")
         settings = with_reset_listener(settings)
-    is_empty = not any(pod.data_dir.glob("*"))
+    has_store = any((pod.data_dir / STORE_DIRECTORY).glob("*"))
     if kubernetes.secret(release.secret(FOUNDING)) is None:
-        if is_empty:
+        if not has_store:
             _require_cluster(connect)
         settings["replaced_disk"] = "yes"  # the other voters still admit a new disk before it votes
     elif pod.node in FIRST_VOTERS:
@@ -61,16 +62,18 @@ def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Share
     lines = (f"export {ENVIRONMENT_PREFIX}{name.upper()}={shlex.quote(value)}\n" for name, value in settings.items())
     shared.environment.write_text("".join(lines), "utf-8")
     shared.lock.touch()
-    logger.info("node %d starts with %s", pod.node, "an empty volume" if is_empty else "its volume")
+    logger.info("node %d starts with %s", pod.node, "its volume" if has_store else "a volume without a store")
 
 
 def _require_cluster(connect: Callable[[], Admin]) -> None:
     """Raise ChartError unless the cluster has a quorum.
 
-    Otherwise the first voters could begin a second cluster, if all of them have lost their volumes.
+    Otherwise the first voters could begin a second cluster, if all of them have lost their volumes or their stores.
     """
     try:
         with connect() as admin:
             admin.quorum.voters()
     except AdminError as error:
-        raise ChartError(f"the volume is empty, so the node starts only when the others have a quorum: {error}") from error
+        raise ChartError(
+            f"the volume is empty or has lost its store, so the node starts only when the others have a quorum: {error}"
+        ) from error

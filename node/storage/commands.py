@@ -82,8 +82,16 @@ def format_command(
     A voter with a replaced disk counts toward the quorum after it has copied the metadata log and the other voters have admitted
     it. For that, a majority of the other voters must be up.
     """
+    config = click.get_current_context().meta.get(CONFIG)
     format_directory(
-        data_dir, cluster_id, node_id, voters, users, ignore_formatted=ignore_formatted, only_new_cluster=only_new_cluster
+        data_dir,
+        cluster_id,
+        node_id,
+        voters,
+        users,
+        ignore_formatted=ignore_formatted,
+        only_new_cluster=only_new_cluster,
+        configured_voters=list(config.voter_addresses) if config else (),
     )
 
 
@@ -96,19 +104,21 @@ def format_directory(
     *,
     ignore_formatted: bool,
     only_new_cluster: bool,
-    is_only_voter: bool = False,
+    configured_voters: Sequence[int],
 ) -> None:
     """Format a data directory as the command `format` does. Print the result, or exit with the error.
 
     Logs that have lost their store are refused, unless the node may get the metadata from another voter.
     """
     try:
+        voter_ids = [int(part) for part in voters.split(",") if part.strip()]
+        is_only_voter = set(voter_ids or configured_voters) == {node_id}
         with open_storage(data_dir, create=True) as (disk, store):
             if (only_new_cluster or is_only_voter) and read_identity(store) is None:
                 from .remains import refuse_lost_identity
 
                 refuse_lost_identity(disk, store, data_dir)
-            click.echo(_format(store, data_dir, cluster_id, node_id, voters, users, ignore_formatted, only_new_cluster))
+            click.echo(_format(store, data_dir, cluster_id, node_id, voter_ids, users, ignore_formatted, only_new_cluster))
     except (StorageError, StorageRefused, ValueError, OSError) as error:
         refuse(str(error))
 
@@ -118,7 +128,7 @@ def _format(
     data_dir: str,
     cluster_id: str,
     node_id: int,
-    voters: str,
+    voter_ids: list[int],
     users: Sequence[str],
     ignore_formatted: bool,
     only_new_cluster: bool,
@@ -131,7 +141,6 @@ def _format(
                 f"{data_dir} has an incomplete restore: run "
                 "`quorumlog recover --config FILE --from URL` again, or empty the directory"
             )
-        voter_ids = [int(part) for part in voters.split(",") if part.strip()]
         storage_id = str(uuid4())
         if users:
             from ..controller.first_users import parse_users, save_first_users

@@ -88,17 +88,23 @@ def test_a_pod_gets_a_new_key_after_two_thirds_of_the_life_or_for_new_names(kube
     assert key_after(0) == key_after(59) != key_after(61) != key_after(0, renamed)
 
 
-def test_only_an_empty_volume_waits_for_the_other_nodes(kubernetes, tmp_path):
+def test_only_a_volume_without_a_store_waits_for_the_other_nodes(kubernetes, tmp_path):
     pod, shared = Pod(1, "m", "", 1 << 30, tmp_path / "data"), SharedPaths(tmp_path)
     with pytest.raises(ChartError, match="the volume is empty"):
         initialize(kubernetes, RELEASE, pod, shared, unreachable)
     assert not shared.environment.exists()
     (pod.data_dir / "logs").mkdir(parents=True)
+    (pod.data_dir / "store").mkdir()
+    with pytest.raises(ChartError, match="has lost its store"):
+        initialize(kubernetes, RELEASE, pod, shared, unreachable)
+    (pod.data_dir / "store" / "CURRENT").touch()
     initialize(kubernetes, RELEASE, pod, shared, unreachable)
     assert "SCRAM" not in shared.environment.read_text()
 
 
 def test_a_pod_with_ipv6_listens_on_it(kubernetes, tmp_path):
+    (tmp_path / "store").mkdir()
+    (tmp_path / "store" / "CURRENT").touch()
     initialize(kubernetes, RELEASE, Pod(1, "m", "", 1 << 30, tmp_path, has_ipv6=True), SharedPaths(tmp_path), unreachable)
     assert ["[::]:" in line for line in SharedPaths(tmp_path).environment.read_text().splitlines() if "_LISTEN=" in line] == [
         True

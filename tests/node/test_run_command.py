@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorumlog.node import commands, process
+from quorumlog.node.storage.commands import format_command
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.raft.identity import read_identity
 
@@ -51,6 +52,19 @@ def test_the_directory_of_another_cluster_is_not_formatted_again(start, tmp_path
 def test_logs_that_have_lost_their_store_are_formatted_only_to_join_others(start, tmp_path, format_for, voters, is_formatted):
     (tmp_path / "data/logs/orders-0").mkdir(parents=True)
     result = start(f"--format={format_for}", f"--set=voters={voters}")
+    assert (result.exit_code, "quorumlog rebuild" in result.output) == ((0, False) if is_formatted else (1, True))
+    assert (identity_in(tmp_path) is not None) == is_formatted
+
+
+@pytest.mark.parametrize("option", ["--voters", "--config"])
+@pytest.mark.parametrize(("voters", "is_formatted"), [([1], False), ([1, 2, 3], True)])
+def test_format_refuses_the_logs_of_an_only_voter_that_have_lost_their_store(tmp_path, option, voters, is_formatted):
+    (tmp_path / "data/logs/orders-0").mkdir(parents=True)
+    addresses = ",".join(f"{voter}@127.0.0.1:{voter}" for voter in voters)
+    listeners = "".join(f'{name}_listen = "127.0.0.1:0"\n' for name in ("kafka", "peer", "http"))
+    (tmp_path / "node.toml").write_text(f'node_id = 1\ncluster_id = "c"\ndata_dir = "d"\nvoters = "{addresses}"\n{listeners}')
+    value = ",".join(map(str, voters)) if option == "--voters" else str(tmp_path / "node.toml")
+    result = CliRunner().invoke(format_command, [option, value, f"--data-dir={tmp_path}/data", "--cluster-id=c", "--node-id=1"])
     assert (result.exit_code, "quorumlog rebuild" in result.output) == ((0, False) if is_formatted else (1, True))
     assert (identity_in(tmp_path) is not None) == is_formatted
 
