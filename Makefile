@@ -1,15 +1,19 @@
-# Every target sets up .venv first when there is none, or when pyproject.toml or constraints.txt changed.
+# Every target sets up .venv first when there is none, when it does not work, or when pyproject.toml or constraints.txt changed.
 # PYTHON=/path/to/python3.12 chooses the interpreter of a new .venv.
 BIN := .venv/bin
 INSTALLED := .venv/.installed
 INSTALL := PYTHON="$(PYTHON)" tools/install.sh
+# This phony target forces an installation if .venv does not import this checkout, as after a move or a copy.
+REINSTALL := $(shell $(BIN)/python -I -c 'import importlib.util, os; \
+	assert os.path.samefile(importlib.util.find_spec("quorumlog").origin, "package/__init__.py")' 2>/dev/null || echo reinstall)
 # uv compiles no bytecode, and pip none for an editable package. This import writes it for all modules that a node needs.
 COMPILE := $(BIN)/python -c 'import quorumlog.cli.main, quorumlog.node.commands'
 # Generated code needs a protobuf at least as new as its generator. This one is of 4.25, the lower bound in pyproject.toml.
 # It has no wheel from Python 3.13 on, so `make proto` needs an earlier Python.
 OLDEST_PROTOC := grpcio-tools==1.62.3
 # A worker takes the next file when it is free. Tests also wait for clients and timers, so there are more workers than cores.
-BY_FILE := --dist loadfile --no-loadscope-reorder
+# A worker that has crashed is not replaced, because the next one would begin with the same test.
+BY_FILE := --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 
 # Tests start thousands of nodes. Without cached bytecode, each of them would compile all modules again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -17,7 +21,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 # Several targets install into the same .venv.
 .NOTPARALLEL:
-.PHONY: help setup demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
+.PHONY: reinstall help setup demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 # What a seed of the simulator does depends on it.
 test test-changed test-rest test-all coverage: export PYTHONHASHSEED := 0
@@ -160,12 +164,12 @@ help: ## list these targets
 	@touch $@
 
 # Only what `pip install .` installs, so that the demo starts soon.
-.venv/.product: pyproject.toml constraints.txt
+.venv/.product: pyproject.toml constraints.txt $(REINSTALL)
 	@$(INSTALL) -c constraints.txt -e .
 	@$(COMPILE)
 	@touch $@
 
-$(INSTALLED): pyproject.toml constraints.txt
+$(INSTALLED): pyproject.toml constraints.txt $(REINSTALL)
 	@$(INSTALL) -c constraints.txt -e '.[test,dev]'
 	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
 	@$(COMPILE)

@@ -21,6 +21,16 @@ default_python() {
   fi
 }
 
+# The programs of a .venv name its path, so those of a copy would install into the original.
+has_own_pip() {
+  grep -qF "$(pwd -P)/.venv/bin/" .venv/bin/pip && .venv/bin/pip --version
+}
+
+if [ -e .venv/.product ] && ! has_own_pip >/dev/null 2>&1; then
+  echo "Removing .venv, which was moved, copied or damaged"
+  rm -rf .venv
+fi
+
 if [ ! -x .venv/bin/python ] || [ ! -x .venv/bin/pip ]; then
   PYTHON=${PYTHON:-$(default_python)}
   "$PYTHON" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' ||

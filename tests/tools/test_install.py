@@ -49,3 +49,11 @@ def test_an_index_that_only_pip_knows_is_not_bypassed(install):
 def test_packages_are_installed_again_until_the_unfinished_command_has_succeeded(install):
     assert install("a", FAILING="uv pip") == (1, ["uv", "pip"])
     assert [install(package) for package in "baa"] == [(0, ["uv again"]), (0, ["uv again"]), (0, ["uv"])]
+
+
+@pytest.mark.parametrize(("owner", "is_kept"), [(".", True), ("original", False)])
+def test_a_copied_environment_is_removed_instead_of_changing_the_original(install, tmp_path, owner, is_kept):
+    (tmp_path / ".venv/.product").touch()
+    (tmp_path / ".venv/bin/pip").write_text(f"{INSTALLER}# {(tmp_path / owner).resolve()}/.venv/bin/python\n")
+    status, calls = install("a", PYTHON="false")  # which creates no new environment
+    assert (status, "uv" in calls, (tmp_path / ".venv").exists()) == ((0, True, True) if is_kept else (1, False, False))
