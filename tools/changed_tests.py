@@ -55,6 +55,7 @@ def main(since: str | None, only_list: bool, pytest_options: Sequence[str]) -> N
     if not only_list:
         files = sorted({str(file.relative_to(ROOT)) for folder in folders for file in (ROOT / folder).rglob(TEST_FILES)})
         workers = ["-n", str(min(len(files), WORKERS_MAX)), "--dist", "loadfile"]
+        workers += ["--max-worker-restart", "0"]  # a new worker would repeat the test that has crashed
         if OPTIONS_FOR_ONE_PROCESS.intersection(pytest_options):
             workers = []
         os.chdir(ROOT)

@@ -89,7 +89,7 @@ class Machine(NodeHarness):
         return self.node.replicas.partitions[TopicPartition(topic, index)]
 
     def values(self, topic):
-        """Return the committed record values of the topic's partition 0, read from this node."""
+        """Return the committed record values of the topic's partition 0, which this node must lead."""
         partition, data = self.partition(topic), b""
         offset = partition.log_start_offset
         while offset < partition.high_watermark:
@@ -163,7 +163,11 @@ def on_nodes(nodes, **settings):
             async with cluster_of(nodes, **settings) as cluster:
                 await scenario(cluster)
 
-        return lambda: run(main())
+        def test():
+            return run(main())
+
+        test.pytestmark = getattr(scenario, "pytestmark", [])  # the marks that stand below this decorator
+        return test
 
     return decorate
 

@@ -76,6 +76,7 @@ class Controller:
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Fail a run that has lost tests. xdist counts no failure for a worker that dies outside a test."""
-        if session.exitstatus == pytest.ExitCode.OK and (self._has_lost_worker or self._finished_count != self._count):
+        has_no_failure = session.exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
+        if has_no_failure and (self._has_lost_worker or self._finished_count != self._count):
             session.config.get_terminal_writer().line("\nNot all tests have run, because a worker has ended early.", red=True)
             session.exitstatus = pytest.ExitCode.TESTS_FAILED

@@ -67,6 +67,13 @@ def test_each_file_is_imported_once_and_a_broken_one_fails_the_run(tmp_path, las
 
 
 @pytest.mark.slow
+def test_a_worker_that_dies_with_the_only_file_fails_the_run(tmp_path):
+    (tmp_path / "test_0.py").write_text("import os\nos._exit(1)")
+    done = run_pytest(tmp_path)
+    assert done.returncode == 1 and "Not all tests have run" in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.slow
 def test_the_first_failure_stops_all_workers_on_request(tmp_path):
     (tmp_path / "test_0.py").write_text("def test(): assert False")
     (tmp_path / "test_1.py").write_text(WAITS_FOR_STOP)  # a file of the other worker
