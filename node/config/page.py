@@ -32,7 +32,7 @@ In the file, a setting with several values can be a list. A path can begin with 
 
 A node refuses an unknown setting in the file or in an argument. With an unknown `{prefix}` variable it starts, and names the
 variable in its log and in a warning of `cluster health`. The variables of the commands and of `docker-compose.yml`, and those
-that Kubernetes sets for a Service, get no warning.
+that Kubernetes sets for a Service or Docker for a link, get no warning.
 """
 
 SUBJECT = """

@@ -58,7 +58,8 @@ class SimulatedRelease:
     def restart(self, name):
         node = int(name[-1])
         root = self.directory / str(len(self.starts))
-        root.mkdir()
+        (root / "store").mkdir(parents=True)
+        (root / "store" / "CURRENT").touch()
         shared = SharedPaths(root)
         initialize(self.kubernetes, RELEASE, Pod(node, "m", "", 1 << 30, root), shared, pytest.fail)
         self.starts.append((node, "User:ANONYMOUS" in shared.environment.read_text()))

@@ -80,6 +80,7 @@ class Partition:
     log = SimpleNamespace(derived=SimpleNamespace(history=SimpleNamespace(entries=SimpleNamespace(kept_from=lambda end: end))))
 
     def __init__(self, leads: bool) -> None:
+        self.topic_id = UUID(int=1)
         self._leads = leads
 
     @property
