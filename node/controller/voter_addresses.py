@@ -81,6 +81,7 @@ class VoterAddresses:
         self._has_leader = False
         self._reaches: Reaches = lambda _: False
         self._is_known_elsewhere = False  # another node has an older address of this one
+        self._has_moved = False  # an image has shown this node's registration with another address
         self._refusal_count = 0
         self._is_settled = False  # since its start, this node has found its own address in the log, or has changed it
 
@@ -107,6 +108,7 @@ class VoterAddresses:
             self._absent = tuple(node for node, broker in image.brokers.items() if broker.fenced)
             peers = {node: broker.peer for node, broker in image.brokers.items() if broker.peer.host}  # none after a restore
             self._registered = {node: Address(peer.host, peer.port) for node, peer in peers.items()}
+            self._has_moved |= self._has_address and self._registered.get(self._node_id, self._own) != self._own
             # For voters the log decides. An image from a snapshot may predate a move, and no newer one arrives without them.
             self._use_best(node for node in image.brokers if node not in self._voters or node not in self._used)
 
@@ -273,7 +275,10 @@ class VoterAddresses:
         A voter that was added before level 2 is neither in the log nor in all configurations. The log is compared only once after
         the start, because an operator may give the voter another address later.
         """
-        published_address = self.logged.get(self._node_id, self._own if self._node_id in self._configured else None)
+        configured = self._configured.get(self._node_id)
+        if configured is not None and not self._has_moved:
+            configured = self._own  # `voters` may have another name for the same address
+        published_address = self.logged.get(self._node_id, configured)
         return self._node_id in self._voters and (
             self._is_known_elsewhere or (not self._is_settled and published_address != self._own)
         )

@@ -196,6 +196,20 @@ def test_a_voter_that_has_moved_is_found_and_registers_its_address() -> None:
     assert moved.registered == ["h:33"]
 
 
+@pytest.mark.parametrize(
+    ("earlier_port", "configured_port", "expected"),
+    [(3, 3, ["h:33"]), (3, 33, []), (33, 3, [])],
+    ids=["moved", "moved with the setting voters", "known by two addresses"],
+)
+def test_a_moved_voter_that_reaches_a_leader_at_once_registers_its_address(earlier_port, configured_port, expected):
+    voter = SearchingNode(FakeNetwork(n1=1, n3=33), 3, n1=1, n3=configured_port)
+    voter.leader = 1
+    for port in (earlier_port, 33):  # it replays its earlier registration as a broker, and then registers again
+        voter.addresses.on_image(image(), image(n1=1, n3=port), None)
+    run_search(3, voter)
+    assert voter.registered == expected
+
+
 def test_a_voter_registers_its_address_again_after_a_refusal() -> None:
     voter = SearchingNode(FakeNetwork(n1=1, n2=2), 2, n1=1, n2=2)
     voter.addresses.on_voters((1, 2), {2: "other:2"})
@@ -218,7 +232,7 @@ def test_a_leader_that_has_moved_is_found() -> None:
     """A sole voter with a new address announces it to the observers, which could not find it otherwise."""
     net = FakeNetwork(n1=11, n2=2)
     moved, observer = SearchingNode(net, 1, n1=1), SearchingNode(net, 2, n1=1)
-    moved.addresses.on_image(image(), image(n1=1, n2=2), None)
+    moved.addresses.on_image(image(), image(n1=11, n2=2), None)  # only the observer still has the old address
     moved.looks[1], moved.leader = 11, 1
     run_search(2, moved)
     assert (observer.looks[1], moved.registered) == (11, ["h:11"])
