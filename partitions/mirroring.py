@@ -275,14 +275,19 @@ class PartitionMirror:
         Raises MirrorStopped if they cannot continue the log.
         """
         offset = self.end_offset
+        # The producers whose markers may be among the offsets that the source has removed.
+        unmarked = self._open_transactions() if self._has_lagged(wall_ms) else set()
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
             yield from self._skipping(first, wall_ms)
             offset = first
+            unmarked.clear()
         for header, batch in batches:
             if header.next_offset <= offset:
                 continue
             if header.base_offset > offset or (_is_rewritten(header) and self._partition.is_compacted):
-                self._check_absence(wall_ms)
+                may_lack_marker = bool(unmarked) and (header.base_offset > offset or _may_replace_marker(header))
+                self._check_absence(wall_ms, may_lack_marker=may_lack_marker)
+            unmarked.discard(header.producer_id)  # this is its marker, or a batch for which the source keeps the marker
             if _is_filler(header):
                 yield from _fillers(offset, header.next_offset)
             elif header.base_offset < offset:
@@ -292,18 +297,39 @@ class PartitionMirror:
                 yield header, batch
             offset = header.next_offset
 
-    def _check_absence(self, wall_ms: int) -> None:
+    def _has_lagged(self, wall_ms: int) -> bool:
+        """Return whether the copy has been behind its source for longer than `delete.retention.ms`."""
+        return wall_ms - self.caught_up_ms > self._partition.config.delete_retention_ms
+
+    def _open_transactions(self) -> set[int]:
+        """Return the ids of the producers that have an open transaction at the end of the copy, if the topic is compacted."""
+        if not self._partition.is_compacted:
+            return set()
+        producer_ids = set(self._partition.log.producers.transactions.first_offsets)
+        for header in self.withheld.headers():
+            if header.is_control:
+                producer_ids.discard(header.producer_id)
+            elif header.is_transactional:
+                producer_ids.add(header.producer_id)
+        return producer_ids
+
+    def _check_absence(self, wall_ms: int, *, may_lack_marker: bool) -> None:
         """Raise MirrorDiverged, or set `is_suspect`, if the copy has lagged its source for longer than `delete.retention.ms`.
 
         It is called for a range that the source has compacted, which may have lost the tombstone of a copied record, or the
-        marker of a copied transaction. A lag of up to a minute only sets `is_suspect`. Nothing happens if nothing was copied yet.
+        marker of a copied transaction. A lag of up to a minute only sets `is_suspect`, unless the copy `may_lack_marker`: the
+        producer's next marker would then end both transactions, and no comparison could show that. Nothing happens if nothing was
+        copied yet.
         """
-        lag_ms = wall_ms - self.caught_up_ms
-        if self._is_blank or lag_ms <= self._partition.config.delete_retention_ms:
+        if self._is_blank or not self._has_lagged(wall_ms):
             return
-        if lag_ms > ABSENCE_MS_MIN:
+        if wall_ms - self.caught_up_ms > ABSENCE_MS_MIN:
             raise MirrorDiverged(
                 "the copy has lagged for longer than delete.retention.ms, and the source may have removed deletions"
+            )
+        if may_lack_marker:
+            raise MirrorDiverged(
+                "the copy has lagged for longer than delete.retention.ms, and may have missed the end of a transaction"
             )
         self.is_suspect = True
 

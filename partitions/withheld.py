@@ -11,7 +11,7 @@ If the source is lost now, the withheld batches are dropped, and the transaction
 """
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -45,6 +45,9 @@ class WithheldBatches:
     def end_offset(self) -> Offset | None:
         """The offset after the last withheld batch, or None if there is none."""
         return self._waiting[-1].header.next_offset if self._waiting else None
+
+    def headers(self) -> Iterator[BatchHeader]:
+        return (waiting.header for waiting in self._waiting)
 
     def appendable(self, fetched: Sequence[HeaderAndBatch] = ()) -> list[HeaderAndBatch]:
         """Return the next batches that may be appended, out of the withheld ones and then `fetched`. Changes nothing."""

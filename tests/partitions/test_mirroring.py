@@ -175,6 +175,34 @@ def test_a_short_absence_from_a_topic_that_forgets_deletions_quickly_makes_the_c
     assert mirror.copy.is_suspect
 
 
+def marker_at(offset, *, commits):
+    return at(offset, build_marker(Marker(commits, 0), producer_id=7, producer_epoch=0, wall_ms=1000))
+
+
+@pytest.mark.parametrize("is_withheld", [False, True])
+def test_a_copy_that_may_have_missed_the_marker_of_an_open_transaction_stops(is_withheld):
+    """The commit marker of the producer's next transaction would also commit the aborted record."""
+    mirror = Mirror(COMPACTED)
+    mirror.copy.withheld.cut = 0 if is_withheld else None
+    mirror.take(at(0, transactional([b"a"], producer_id=7)), marker_at(1, commits=True))
+    mirror.take(at(2, transactional([b"aborted"], producer_id=7, sequence=1)))
+    next_transaction = at(4, transactional([b"b"], producer_id=7, sequence=2)), marker_at(5, commits=True)
+    with pytest.raises(MirrorDiverged, match="may have missed the end of a transaction"):
+        mirror.take(*next_transaction, wall_ms=2000)
+
+
+@pytest.mark.parametrize(
+    ("before_the_gap", "wall_ms"),
+    [([marker_at(1, commits=False)], 2000), ([at(1, transactional([b"b"], producer_id=7, sequence=1))], 2000), ([], 1000)],
+    ids=["its marker", "another of its batches", "no lag"],
+)
+def test_a_copy_with_an_open_transaction_continues_if_the_marker_cannot_be_gone(before_the_gap, wall_ms):
+    mirror = Mirror(COMPACTED)
+    mirror.take(at(0, transactional([b"a"], producer_id=7)))
+    mirror.take(*before_the_gap, plain(5, b"c"), wall_ms=wall_ms)
+    assert mirror.partition.log_end_offset == 6
+
+
 def test_a_source_whose_epoch_ends_before_the_copy_has_diverged():
     mirror = Mirror()
     mirror.take(plain(0, b"a", b"b"))

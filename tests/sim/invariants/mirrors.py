@@ -287,6 +287,8 @@ class MirrorIsAPrefix(Invariant):
         if "last of its key" in reason and any(match.lacks_a_deletion() for match in self._follow(mirrored)):
             return
         (log,), end = logs, mirrored.ledger.end
+        if "end of a transaction" in reason and log.is_compacted_after_transaction(end):
+            return
         if not (log.start > end or log.has_lost(mirrored.furthest)):
             raise Violation("stops-have-a-cause", f"{mirrored} ends at {end}, the source starts at {log.start}: {reason}")
 

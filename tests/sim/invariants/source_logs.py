@@ -61,6 +61,23 @@ class SourceLog:
             self.histories.append(history)
         history.append(header)
 
+    def is_compacted_after_transaction(self, copied_end: int) -> bool:
+        """Return whether compaction has removed a batch from `copied_end` on, before which a transaction was open.
+
+        A mirror cannot tell whether the removed batch was the marker of that transaction.
+        """
+        for history in self.histories:
+            open_ids: set[int] = set()
+            for header in history:
+                is_gone = id_of(header) in self.removed or any(not form.record_count for form in self.forms[id_of(header)])
+                if open_ids and is_gone and header.next_offset > copied_end:
+                    return True
+                if header.is_control:
+                    open_ids.discard(header.producer_id)
+                elif header.is_transactional:
+                    open_ids.add(header.producer_id)
+        return False
+
     def has_lost(self, below: int) -> bool:
         """Return whether a leader has lacked a committed record below the offset `below`."""
         return any(
