@@ -8,6 +8,7 @@ newest batches of the copy can wait in memory for the rest of their transactions
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from math import inf
 
 from quorumlog.host.ports import Buffer
 from quorumlog.wire.batches import DELETE_HORIZON, HEADER_SIZE, BatchHeader, OldFormat, check_crc, is_old_format, read_header
@@ -62,6 +63,8 @@ class PartitionMirror:
         self.caught_up_ms = caught_up_ms
         self._goal = 0, self.caught_up_ms  # the source's end at a time; when it is reached, that time is `caught_up_ms`
         self._held: HeaderAndBatch | None = None  # a paired entry that waits for the next batch
+        # By producer of an open transaction: a time at which the source's leader still had one of its batches.
+        self._seen_at: dict[int, float] = {}
         self.withheld = WithheldBatches()
         # The source's log start before the last cut. A service may since have deleted input that a failover would need again.
         self.start_before_cut: Offset = 0
@@ -106,6 +109,7 @@ class PartitionMirror:
         """Make the next fetch begin with the last copied batch and compare it, because the source may have truncated its log."""
         self._is_compared = False
         self._held = None
+        self._seen_at.clear()  # another replica may have compacted its log earlier
         self.withheld.on_contact_lost()
 
     def check_epoch(self, epoch: LeaderEpoch, end: Offset) -> None:
@@ -128,11 +132,14 @@ class PartitionMirror:
         if self.fetch_offset == refused:
             raise SourceBehind(f"the source's log ends before offset {refused}: it was truncated, or created again")
 
-    def append_fetched(self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int) -> AppendResult | None:
+    def append_fetched(
+        self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int, requested_at: float = -inf
+    ) -> AppendResult | None:
         """Append the batches that the source returned for `fetch_offset`, with empty batches for gaps.
 
         Return None if nothing is new. `start` and `end` are the source's log start offset and high watermark. The local log start
-        follows `start`. Raises MirrorStopped, BatchError or ClusterError, and then appends nothing.
+        follows `start`. The fetch was sent at `requested_at`. Raises MirrorStopped, BatchError or ClusterError, and then appends
+        nothing.
         """
         try:
             batches = list(whole_batches(records))
@@ -150,11 +157,12 @@ class PartitionMirror:
             self.start_before_cut = self.source_start
             self.withheld.drop()  # the source has deleted them too
         batches, held = convert_delay_entries(self._held, batches) if self.takes_entries else (_without_entries(batches), None)
-        run = list(self._new_batches(batches, wall_ms))
+        run = list(self._new_batches(batches, now, wall_ms))
         if not run and self._may_skip and start == end > self.end_offset:
             run = self._skipping(end, wall_ms)
         last = next((header for header, _ in reversed(run) if _is_comparable(header)), self._last)
         appended = self.append_released(run, now=now, wall_ms=wall_ms)
+        self._note_transactions(run, requested_at)
         self._last = last
         self._is_compared = True
         self._held = held if held is not None and held[0].base_offset >= self.end_offset else None
@@ -269,14 +277,14 @@ class PartitionMirror:
                 return
         raise MirrorDiverged(f"the source has other records at offset {ours.base_offset}: it was truncated, or created again")
 
-    def _new_batches(self, batches: list[HeaderAndBatch], wall_ms: int) -> Iterator[HeaderAndBatch]:
+    def _new_batches(self, batches: list[HeaderAndBatch], now: float, wall_ms: int) -> Iterator[HeaderAndBatch]:
         """Yield the fetched batches beyond the end of the log, with empty batches for the offsets that the source lacks.
 
         Raises MirrorStopped if they cannot continue the log.
         """
         offset = self.end_offset
         # The producers whose markers may be among the offsets that the source has removed.
-        unmarked = self._open_transactions() if self._has_lagged(wall_ms) else set()
+        unmarked = self._stale_transactions(now) if self._has_lagged(wall_ms) else set()
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
             yield from self._skipping(first, wall_ms)
             offset = first
@@ -301,8 +309,18 @@ class PartitionMirror:
         """Return whether the copy has been behind its source for longer than `delete.retention.ms`."""
         return wall_ms - self.caught_up_ms > self._partition.config.delete_retention_ms
 
-    def _open_transactions(self) -> set[int]:
-        """Return the ids of the producers that have an open transaction at the end of the copy, if the topic is compacted."""
+    def _note_transactions(self, run: list[HeaderAndBatch], seen_at: float) -> None:
+        for header, _ in run:
+            if header.is_control:
+                self._seen_at.pop(header.producer_id, None)
+            elif header.is_transactional:
+                self._seen_at[header.producer_id] = seen_at
+
+    def _stale_transactions(self, now: float) -> set[int]:
+        """Return the producers whose transaction is open at the end of the copy, and whose marker the source may have removed.
+
+        Compaction keeps a marker for `delete.retention.ms` after it has removed the last batch of that transaction.
+        """
         if not self._partition.is_compacted:
             return set()
         producer_ids = set(self._partition.log.producers.transactions.first_offsets)
@@ -311,7 +329,8 @@ class PartitionMirror:
                 producer_ids.discard(header.producer_id)
             elif header.is_transactional:
                 producer_ids.add(header.producer_id)
-        return producer_ids
+        kept_since = now - self._partition.config.delete_retention_ms / 1000
+        return {producer_id for producer_id in producer_ids if self._seen_at.get(producer_id, -inf) < kept_since}
 
     def _check_absence(self, wall_ms: int, *, may_lack_marker: bool) -> None:
         """Raise MirrorDiverged, or set `is_suspect`, if the copy has lagged its source for longer than `delete.retention.ms`.

@@ -1,5 +1,6 @@
 """Tests of mirroring another cluster's partition: offset gaps, divergence checks, and ending the mirror."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -201,6 +202,23 @@ def test_a_copy_with_an_open_transaction_continues_if_the_marker_cannot_be_gone(
     mirror.take(at(0, transactional([b"a"], producer_id=7)))
     mirror.take(*before_the_gap, plain(5, b"c"), wall_ms=wall_ms)
     assert mirror.partition.log_end_offset == 6
+
+
+@pytest.mark.parametrize(
+    ("age_s", "has_new_leader", "stops"),
+    [(0.0, False, False), (0.0, True, True), (5.0, False, True)],
+    ids=["recent", "elsewhere", "old"],
+)
+def test_a_lagging_copy_continues_if_the_source_has_just_had_the_open_transaction(age_s, has_new_leader, stops):
+    """Otherwise the first copy of a topic with a tiny `delete.retention.ms` could never finish."""
+    mirror = Mirror(COMPACTED)
+    first = at(0, transactional([b"a"], producer_id=7))
+    mirror.copy.append_fetched(first, start=0, end=6, now=age_s, wall_ms=2000, requested_at=0.0)
+    if has_new_leader:
+        mirror.copy.require_comparison()
+    with pytest.raises(MirrorDiverged, match="end of a transaction") if stops else nullcontext():
+        mirror.copy.append_fetched(first + plain(5, b"c"), start=0, end=6, now=age_s, wall_ms=2000, requested_at=age_s)
+    assert mirror.partition.log_end_offset == (1 if stops else 6)
 
 
 def test_a_source_whose_epoch_ends_before_the_copy_has_diverged():

@@ -206,7 +206,7 @@ class Copier:
                     out_of_range.append(led_copy)
                     continue
                 try:
-                    self._append(led_copy, fetched)
+                    self._append(led_copy, fetched, requested_at)
                     led_copy.on_fetched(requested_at)
                 except FAILURES as error:
                     self._fail_one(led_copy, error)
@@ -227,12 +227,12 @@ class Copier:
             for withheld in of_partitions:
                 withheld.cut = None
 
-    def _append(self, led_copy: LedCopy, fetched: Struct) -> None:
+    def _append(self, led_copy: LedCopy, fetched: Struct, requested_at: float) -> None:
         """Append one partition's fetched records to its copy. If the disk is full, advance the log start, and raise DiskFull."""
         check(fetched.error_code, str(led_copy.partition.tp))
         records = fetched.records or b""
         start = fetched.log_start_offset
-        take = partial(led_copy.copy.append_fetched, records, start=start, end=fetched.high_watermark)
+        take = partial(led_copy.copy.append_fetched, records, start=start, end=fetched.high_watermark, requested_at=requested_at)
         try:
             appended = self._writes.write_decided(led_copy.partition, take, new_bytes=len(records))
         except DiskFull:
