@@ -46,7 +46,7 @@ from ..kafka.large_requests import PART_ITEMS, TIME_SLICE_S, TURN_S
 from ..kafka.permissions import TOPIC, TRANSACTION, WRITE, RequiredPermission
 from ..kafka.services import RecordServices
 from ..leading.write import WriteRound
-from .shared.freshness import check_fresh
+from .shared.freshness import check_fresh, check_not_replaced
 from .shared.produce_answer import ALL, LEADER, NONE, PendingProduceResponse, ProducedBatch
 
 # The first versions that allow zstd, know TRANSACTION_ABORTABLE, and add the partition to the transaction implicitly.
@@ -215,6 +215,7 @@ class Appends:
             message = f"{tp}: zstd is allowed in produce requests from version {ZSTD_FROM} on"
             raise ClusterError(ErrorCode.unsupported_compression_type, message)
         partition.status.check_leads()
+        check_not_replaced(services, tp)
         return partition, records
 
     # --- after the inspection

@@ -1,8 +1,9 @@
 """Makes the clients of a node that may be cut off from the cluster try other nodes.
 
 A node that reaches no majority of the voters cannot tell whether they are down, or have replaced it. In the first case its
-clients have nowhere else to go, and can still read. So it alternates. First it closes their connections, and answers no
-request that names a topic whose leaders may have changed. Clients that find another node stay there. Then it serves the others.
+clients have nowhere else to go, and can still read. So it alternates. First it closes their connections, gives no metadata of
+topics whose leaders may have changed, and refuses batches for such partitions. Clients that find another node stay there. Then it
+serves the others.
 """
 
 import asyncio
@@ -10,7 +11,7 @@ from collections.abc import Callable
 
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import PartitionState
-from quorumlog.wire.ids import NodeId
+from quorumlog.wire.ids import NodeId, TopicPartition
 
 from ..controller.broker_session import BrokerSession
 from ..controller.cluster_view import ClusterView
@@ -48,6 +49,13 @@ class Isolation:
             return False
         topic = self._cluster.image.topics.get(topic_name)
         return topic is not None and any(map(self._may_have_moved, topic.partitions.values()))
+
+    def refuses_batches(self, tp: TopicPartition) -> bool:
+        """Return whether producers should now look for another leader of this partition."""
+        if not self._silent or not self._session.is_lost:
+            return False
+        state = self._cluster.image.partition(tp.topic, tp.partition)
+        return state is not None and self._may_have_moved(state)
 
     async def run(self) -> None:
         now = asyncio.get_running_loop().time

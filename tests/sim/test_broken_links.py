@@ -7,14 +7,22 @@ from collections import Counter
 
 import pytest
 
-from tests.sim.drawn import run_seeds
-from tests.sim.scenarios.broken_links import EXAMPLES, among_five, among_three, run
+from quorumlog.wire.errors import ErrorCode
+from tests.sim.drawn import finish, run_seeds
+from tests.sim.scenarios.broken_links import EXAMPLES, ReconnectingCluster, among_five, among_three, run
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", EXAMPLES.values(), ids=EXAMPLES)
 def test_clients_make_progress(damage) -> None:
     assert run(1, damage).is_promised
+
+
+@pytest.mark.slow
+def test_a_node_that_sends_its_clients_away_refuses_the_batches_of_those_that_return() -> None:
+    world = ReconnectingCluster(1)
+    finish(world)
+    assert world.error_code == ErrorCode.not_leader_or_follower
 
 
 @pytest.mark.slow

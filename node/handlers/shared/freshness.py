@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import LeaderEpoch, Offset
+from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 
 from ...kafka.api import BadRequest
 from ...kafka.services import Basics
@@ -33,6 +33,16 @@ def check_fresh(services: Basics) -> None:
     """Raise NOT_LEADER_OR_FOLLOWER if this node has lost contact with the controller, which may have elected other leaders."""
     if not services.session.is_fresh:
         raise ClusterError(ErrorCode.not_leader_or_follower, f"node {services.config.node_id} has lost touch with the controller")
+
+
+def check_not_replaced(services: Basics, tp: TopicPartition) -> None:
+    """Raise NOT_LEADER_OR_FOLLOWER if this node is sending its clients away, and a silent node may lead the partition now.
+
+    A batch could not be committed here, and would wait for its timeout. Java's producer reconnects before it has new metadata,
+    and sends nothing to the new leader while such a batch is in flight.
+    """
+    if services.isolation.refuses_batches(tp):
+        raise ClusterError(ErrorCode.not_leader_or_follower, CUT_OFF)
 
 
 def check_not_behind(services: Basics, partition: Partition, *, offset: Offset, epoch: LeaderEpoch) -> None:

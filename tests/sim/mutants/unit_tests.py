@@ -4,6 +4,9 @@ UNIT_TESTS = {
     "elects-an-incomplete-replica-for-its-links": (
         "metadata/test_links.py::test_a_leader_that_has_already_ejected_its_followers_is_replaced_by_one_of_them"
     ),
+    "isolated-node-holds-a-batch": (
+        "sim/test_broken_links.py::test_a_node_that_sends_its_clients_away_refuses_the_batches_of_those_that_return"
+    ),
     "lake-expects-ordered-rows": "lake/test_deletions.py::test_the_current_keys_do_not_depend_on_the_order_of_the_rows",
     "chaos-ignores-altered-records": (
         "chaos/command/test_result.py::test_an_altered_record_violates_the_run_although_nothing_is_lost"

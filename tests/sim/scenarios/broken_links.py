@@ -7,6 +7,7 @@ ignores new connections.
 import asyncio
 import random
 from collections import defaultdict
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import combinations, pairwise, permutations
 from unittest.mock import patch
@@ -15,6 +16,8 @@ from quorumlog.checker.history import Outcome, Poll, Send
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from quorumlog.node.links.isolation import SERVING_S
+from quorumlog.wire.catalogue import PRODUCE
+from quorumlog.wire.records.record import Record, build_batch
 from tests.sim.clients.client import Client
 from tests.sim.clients.connection import METADATA
 from tests.sim.clients.group_plan import CONSUMER, COOPERATIVE, GroupOp, GroupPlan, GroupsPlan
@@ -267,6 +270,38 @@ class BrokenCluster(SimulatedCluster):
             if self._damage.is_firewall or (link.target, link.source) not in self._links
         ]:
             raise Violation("broken-links-are-named", f"these links work: {wrong}")
+
+
+class ReconnectingCluster(BrokenCluster):
+    """A cluster with a node that is cut off from the others, and a producer that writes to it again as soon as it is sent away.
+
+    Java's producer does that before its metadata arrives. While that batch waits, it sends nothing to the new leader.
+    """
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed, EXAMPLES["around one node"])
+        self.error_code: int | None = None  # of that batch; None without a response
+
+    def _make_fault(self, fault):
+        description, stop_askers = super()._make_fault(fault)
+        node_id = self._links[0][1]
+        partition = next(number for number, state in self.image().topics[INPUT].partitions.items() if state.leader == node_id)
+        writer = self.loop.create_task(self._write_again(node_id, partition), context=self._clients.main.context.copy())
+        return description, lambda: (stop_askers(), writer.cancel())
+
+    async def _write_again(self, node_id: int, partition: int) -> None:
+        client = Client("reconnecting producer", self.wire, [node_id], random.Random(node_id))
+        partition_data = [{"index": partition, "records": build_batch([Record(value=b"late")])}]
+        body = {"acks": -1, "timeout_ms": 30_000, "topic_data": [{"name": INPUT, "partition_data": partition_data}]}
+        try:
+            first = await client.reach(node_id)
+            while not first.is_lost:
+                await asyncio.sleep(0.1)
+            with suppress(ConnectionError):
+                answer = await (await client.reach(node_id)).ask(PRODUCE, body)
+                self.error_code = answer.responses[0].partition_responses[0].error_code
+        finally:
+            await client.close()
 
 
 def run(seed: int, damage: Damage) -> BrokenCluster:
