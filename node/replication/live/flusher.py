@@ -65,6 +65,7 @@ class Flusher:
         self._wakeup = Wakeup()
         self._is_closing = self._is_syncing = False
         self._round_over: asyncio.Event | None = None  # exists while somebody waits for the running round
+        self._checkpoints_written: asyncio.Event | None = None  # exists while somebody waits for the next checkpoints
         self.durations = Durations()  # of the rounds that synced something
         self.rounds = 0
         self.files_synced = 0
@@ -79,6 +80,13 @@ class Flusher:
         """Schedule the checkpoints of partitions that were journaled."""
         self._without_checkpoint |= synced_ends
         self._wake()
+
+    async def sync_checkpoints(self) -> None:
+        """Write the scheduled checkpoints in the next round, and wait until the store has synced them and all earlier ones."""
+        written = self._checkpoints_written = self._checkpoints_written or asyncio.Event()
+        self._wake()
+        await written.wait()
+        await self._store_worker.run(self._store.sync)
 
     def forget(self, partition: Partition) -> None:
         """Drop the pending sync and checkpoint of a partition that is being closed or deleted."""
@@ -122,6 +130,8 @@ class Flusher:
             self._task = None
 
     def _are_checkpoints_due(self) -> bool:
+        if self._checkpoints_written is not None:
+            return True
         return bool(self._without_checkpoint) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
 
     async def _round(self) -> None:
@@ -139,7 +149,9 @@ class Flusher:
             flushes = {partition: flush for partition in dirty if (flush := partition.flushes.begin()) is not None}
             self._without_checkpoint |= flushes
         checkpoints: dict[Partition, SyncedEnd] = {}
+        checkpoints_written = self._checkpoints_written
         if self._are_checkpoints_due():
+            self._checkpoints_written = None
             self._checkpointed_at = self._clock.now()
             checkpoints = self._without_checkpoint
             self._without_checkpoint = {}
@@ -164,6 +176,8 @@ class Flusher:
             self._on_flushed(flushes)
         if checkpoints:
             self._on_checkpoint(checkpoints)
+        if checkpoints_written is not None:
+            checkpoints_written.set()
         if checkpoints and self._store_sync is None and self._clock.now() - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
             self._store_sync = self._tasks.spawn(self._sync_store(), "sync the store")
 

@@ -37,11 +37,12 @@ class Settling:
         self._synced.mark(partitions)
 
     async def settle_all(self) -> None:
-        """Settle the journaled logs now, because a write-back is about to release their entries.
+        """Settle the journaled logs now and make their checkpoints durable, before a write-back releases their entries.
 
         Without an entry or a checkpoint, a recovery would take damage of their batches for an unfinished write.
         """
         await self._journaled.visit_all()
+        await self._flusher.sync_checkpoints()
 
     def forget(self, partition: Partition) -> None:
         """Cancel all work for a partition that is being closed or deleted."""

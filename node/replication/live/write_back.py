@@ -33,7 +33,7 @@ SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could
 class WriteBack:
     """The task that maintains the node's journal file: it creates it, syncs segments to free its blocks, and removes it.
 
-    `wait_for_round_end` waits for the running flush round, and `settle_logs` schedules the checkpoints of the journaled logs.
+    `wait_for_round_end` waits for the running flush round, and `settle_logs` gives the journaled logs durable checkpoints.
     The node owns this object, which owns the worker.
     """
 

@@ -38,6 +38,17 @@ ROUNDS: tuple[Mutant, ...] = (
         judge="journal",
     ),
     Mutant(
+        name="releases-entries-before-their-checkpoints",
+        breaks="Each synced batch has an entry in the journal or a durable checkpoint.",
+        needs="A power failure soon after a write-back; for clients, also a batch that rots on all replicas.",
+        edits=(
+            edit(
+                "quorumlog.node.replication.live.settling:Settling.settle_all", ("await self._flusher.sync_checkpoints()", "pass")
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
         name="checks-sequences-with-old-producers",
         breaks="The producers catch up with the small batches before they are read.",
         needs="Several small batches of an idempotent producer.",

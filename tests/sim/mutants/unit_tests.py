@@ -7,6 +7,9 @@ UNIT_TESTS = {
     "isolated-node-holds-a-batch": (
         "sim/test_broken_links.py::test_a_node_that_sends_its_clients_away_refuses_the_batches_of_those_that_return"
     ),
+    "releases-entries-before-their-checkpoints": (
+        "node/replication/live/test_write_back.py::test_the_records_that_a_write_back_releases_have_a_durable_checkpoint"
+    ),
     "lake-expects-ordered-rows": "lake/test_deletions.py::test_the_current_keys_do_not_depend_on_the_order_of_the_rows",
     "chaos-ignores-altered-records": (
         "chaos/command/test_result.py::test_an_altered_record_violates_the_run_although_nothing_is_lost"

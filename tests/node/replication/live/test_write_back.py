@@ -113,13 +113,14 @@ def test_write_backs_keep_the_journal_from_filling_up() -> None:
     play(script, journal_bytes=1 << 17)
 
 
-def test_the_records_that_a_write_back_releases_get_a_checkpoint() -> None:
+def test_the_records_that_a_write_back_releases_have_a_durable_checkpoint() -> None:
     async def script(node: Node) -> None:
         await node.produce(4)
         node.journal.on_due(0.0)
         await asyncio.sleep(0.5)
         log = node.logs[0].log
         assert read_checkpoint(node.store, log.keys).recovery_point == log.end_offset
+        assert node.store.unsynced_count() == 0
 
     play(script)
 
