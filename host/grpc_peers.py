@@ -10,6 +10,7 @@ import asyncio
 import logging
 import ssl
 from collections.abc import Coroutine
+from functools import partial
 from typing import Any
 from weakref import WeakSet
 
@@ -72,6 +73,7 @@ class GrpcPeers:
         self._opening_s: dict[NodeId, float] = {}  # how long the last handshake with each node has taken
         self._stopped = False
         self._streams: WeakSet[RpcStream] = WeakSet()  # an open one is held by its link
+        self._silent_nodes: set[NodeId] = set()  # a stream of theirs has fallen silent, and none was opened since
         self._handling: set[asyncio.Task[None]] = set()
 
     # Set up and tear down
@@ -152,8 +154,9 @@ class GrpcPeers:
         """Return whether the node's port refuses a connection, in one attempt of at most 0.5 s.
 
         A dying process closes its sockets one by one, so its port may begin to refuse only some ms after a stream has ended.
+        If a stream has fallen silent instead, the refusal may come from a firewall before a running node, and does not count.
         """
-        if node_id not in self._addresses:
+        if node_id not in self._addresses or node_id in self._silent_nodes:
             return False
         host, port = self._addresses[node_id]
         try:
@@ -200,8 +203,13 @@ class GrpcPeers:
             link.abort("it was not accepted")
             raise
         self._opening_s[node_id] = loop.time() - began_at
-        self._streams.add(stream)
+        self._add_stream(stream, link)
         return stream
+
+    def _add_stream(self, stream: RpcStream, link: Link) -> None:
+        self._streams.add(stream)
+        self._silent_nodes.discard(stream.node_id)
+        link.on_silence = partial(self._silent_nodes.add, stream.node_id)
 
     def _hello_in(self, fields: Fields, path: str) -> Hello:
         """Return the hello in these headers. Raises PeerRefused if it is missing, or not addressed to this node."""
@@ -242,7 +250,7 @@ class GrpcPeers:
         if path in self._stream_handlers:
             stream = ServedStream(source, link, stream_id)
             link.send_headers(stream_id, response_headers(self._hello(source).to_metadata()))
-            self._streams.add(stream)
+            self._add_stream(stream, link)
             self._spawn(self._handle_stream(path, stream), path)
         elif path in self._call_handlers:
             call = ServedCall(source, link, stream_id)

@@ -63,6 +63,7 @@ class Link(asyncio.BufferedProtocol):
         self.lost = asyncio.Event()
         self.host = ""  # the address of the other side
         self.certificate: bytes | None = None  # the other side's certificate (DER), verified against our CA; None without TLS
+        self.on_silence: Callable[[], None] = lambda: None  # called before the connection is aborted for its silence
         self._buffer = buffer
         self._on_request = on_request
         self._http2 = Http2(is_client=on_request is None)
@@ -218,6 +219,7 @@ class Link(asyncio.BufferedProtocol):
         self._ticks += 1
         ping_ticks, ticks_max = (PING_TICKS, SILENT_TICKS_MAX) if self.receivers else (IDLE_PING_TICKS, IDLE_TICKS_MAX)
         if self._ticks - self._received_tick > ticks_max:
+            self.on_silence()
             self.abort(f"nothing has arrived for {ticks_max * TICK_S:g} s")
             return
         if self._ticks - max(self._pinged_tick, min(self._received_tick, self._sent_tick)) >= ping_ticks:

@@ -55,6 +55,13 @@ class NamespaceNetwork:
     def cut(self, sender: int, receiver: int) -> None:
         self._firewall(receiver, "-A", "INPUT", "-s", self.address(sender), "-j", "DROP")
 
+    def reject(self, sender: int, receiver: int) -> None:
+        """Answer the sender's TCP packets with ICMP's "port unreachable": old connections fall silent, and new ones are refused.
+
+        The rule is on the sender, because Linux limits the rate of ICMP messages to other machines.
+        """
+        self._firewall(sender, "-A", "OUTPUT", "-p", "tcp", "-d", self.address(receiver), "-j", "REJECT")
+
     def isolate(self, node: int) -> None:
         """Drop all packets to and from the node, except on its loopback interface."""
         self._firewall(node, "-A", "INPUT", "!", "-i", "lo", "-j", "DROP")

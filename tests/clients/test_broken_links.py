@@ -33,15 +33,16 @@ TRIALS = {
 @pytest.mark.needs("networks", "java")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
-    "cut_from",
+    ("cut_from", "rule"),
     [
-        ("other",),
-        pytest.param(("controller",), marks=pytest.mark.nightly),
-        pytest.param(("controller", "other"), marks=pytest.mark.nightly),
+        (("other",), "drop"),
+        pytest.param(("controller",), "drop", marks=pytest.mark.nightly),
+        pytest.param(("controller", "other"), "drop", marks=pytest.mark.nightly),
+        pytest.param(("controller", "other"), "reject", marks=pytest.mark.nightly),
     ],
-    ids=" and ".join,
+    ids=lambda value: value if isinstance(value, str) else " and ".join(value),
 )
-def test_clients_continue_while_a_node_is_cut_off_from(cut_from, tmp_path):
+def test_clients_continue_while_a_node_is_cut_off_from(cut_from, rule, tmp_path):
     with ExitStack() as stack:
         target = stack.enter_context(closing(LocalTarget(SETTINGS)))
         commands = {name: CLIENTS[name](Access(target.bootstrap)) for name in ("confluent-kafka", "java")}
@@ -55,9 +56,10 @@ def test_clients_continue_while_a_node_is_cut_off_from(cut_from, tmp_path):
                 trials[client.name, title] = trial = start(cluster, client)
                 wait_until(trial.is_running, f"{client.name}, {title}: it has begun", timeout_s=WAIT_S)
 
+        cut = target.links.cut if rule == "drop" else target.links.reject
         for role in cut_from:
-            target.links.cut(cluster.victim, getattr(cluster, role))
-            target.links.cut(getattr(cluster, role), cluster.victim)
+            cut(cluster.victim, getattr(cluster, role))
+            cut(getattr(cluster, role), cluster.victim)
         cut_at = time.monotonic()
         wait_until(lambda: all(trial.is_done(cut_at) for trial in trials.values()), "the clients finish", timeout_s=90, pause_s=1)
 

@@ -652,6 +652,31 @@ def test_a_silent_peer_is_given_up_after_three_seconds() -> None:
     run(main())
 
 
+@pytest.mark.slow
+def test_a_refusal_after_a_silence_counts_only_when_the_peer_has_been_reached_again() -> None:
+    """A firewall that rejects packets silences the old connections, and refuses new ones while the process runs."""
+
+    async def main() -> None:
+        async with serving(1) as (first, _), child_process() as (pid, port):
+            first.set_address(2, LOOPBACK, port)
+            stream = await first.connect(2, "hold", TIMEOUT_S)
+            assert await stream.receive() == b"held"
+            os.kill(pid, signal.SIGSTOP)
+            with pytest.raises(PeerGone, match="nothing has arrived"):
+                await asyncio.wait_for(stream.receive(), TIMEOUT_S)
+            with socket.socket() as not_listening:
+                not_listening.bind((LOOPBACK, 0))
+                first.set_address(2, *not_listening.getsockname())
+                assert not await first.is_refused(2)
+                os.kill(pid, signal.SIGCONT)
+                first.set_address(2, LOOPBACK, port)
+                await (await first.connect(2, "hold", TIMEOUT_S)).close()
+                first.set_address(2, *not_listening.getsockname())
+                assert await first.is_refused(2)
+
+    run(main())
+
+
 @contextmanager
 def silent_port() -> Iterator[int]:
     """Yield a loopback port whose accept queue is full, so that connection attempts get no response."""

@@ -294,9 +294,10 @@ class ReconnectingCluster(BrokenCluster):
         partition_data = [{"index": partition, "records": build_batch([Record(value=b"late")])}]
         body = {"acks": -1, "timeout_ms": 30_000, "topic_data": [{"name": INPUT, "partition_data": partition_data}]}
         try:
-            first = await client.reach(node_id)
-            while not first.is_lost:
-                await asyncio.sleep(0.1)
+            await client.reach(node_id)
+            is_sent_away = asyncio.Event()
+            client.on_change = is_sent_away.set
+            await is_sent_away.wait()
             with suppress(ConnectionError):
                 answer = await (await client.reach(node_id)).ask(PRODUCE, body)
                 self.error_code = answer.responses[0].partition_responses[0].error_code
