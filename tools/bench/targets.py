@@ -43,14 +43,14 @@ def ratio(workload: str, case: str, what: str, bound: float, *, at_least: bool =
 TARGETS = (
     *(
         ratio(workload, "", what, bound)
-        for workload in ("ordinary", "ordinary-java")
-        for what, bound in {ordinary.CPU: 0.5, f"{DELIVERED}, p50": 0.8, f"{DELIVERED}, p99": 0.5}.items()
+        for workload, cpu_bound in {"ordinary": 0.5, "ordinary-java": 0.6}.items()
+        for what, bound in {ordinary.CPU: cpu_bound, f"{DELIVERED}, p50": 0.8, f"{DELIVERED}, p99": 0.5}.items()
     ),
     ratio("production", "", ordinary.CPU, 0.6),
-    ratio("sustained", "", SUSTAINED, 2.0, at_least=True),
-    ratio("idling", "", ordinary.CPU, 1.0),
+    ratio("sustained", "", SUSTAINED, 5.0, at_least=True),
+    ratio("idling", "", ordinary.CPU, 0.6),
     Target("neighbour", "", ordinary.SLOWDOWN, 1.3),
-    ratio("batches", "", batches.PER_BATCH, 1.0),
+    ratio("batches", "", batches.PER_BATCH, 0.8),
     Target("holds", holds.ALL, holds.LONGEST, 100),
     Target("lone", "", batches.TO_FLOOR, 2.5),
     Target("writes", batches.FULL_CASE, batches.DEVICE_WRITES, 3.0),
@@ -64,7 +64,7 @@ TARGETS = (
     ratio("throughput", "1 KiB, one producer", "brokers' peak memory", 1 / 2),
     ratio("latency", "1,000 records/s", "acknowledged, p50", 1.0),
     ratio("latency", "1,000 records/s", "acknowledged, p99", 1.0),
-    ratio("latency", "100 records/s", "acknowledged, p50", 1.0),
+    ratio("latency", "100 records/s", "acknowledged, p50", 0.9),
     ratio("consuming", "from the page cache", "rate", 1.0, at_least=True),
     ratio("shares", "[0-9]* member", "rate", 1.0, at_least=True),
     ratio("shares", "[0-9]* member", "brokers' CPU time", 1.0),

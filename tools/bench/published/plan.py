@@ -65,6 +65,7 @@ ORDINARY = (
     _on_ordinary_cluster("ordinary-java", ordinary.measure_java),
     # These need new clusters. The 300 partitions would cost CPU time, and so would their deletion, which Kafka delays.
     Step("batches", dict.fromkeys((OURS, KAFKA), Turn(batches.measure_small))),
+    Step("production", dict.fromkeys((OURS, KAFKA), Turn(ordinary.measure_production))),
     Step("writes", {OURS: Turn(batches.measure_writes)}),
     Step("lone", {OURS: Turn(batches.measure_lone)}),
 )
@@ -74,6 +75,7 @@ BASIC = (
     _on_warm_cluster("throughput", throughput.measure),
     _on_warm_cluster("consuming", partial(consuming.measure, from_disk=False)),
     _on_warm_cluster("latency", latency.measure, seconds=4.0),
+    Step("distance", {OURS: Turn(latency.measure_distant), KAFKA: Turn(latency.measure_distant, JVM)}),
     Step(
         "encryption",
         {OURS: Turn(encryption.measure, {"warm_up_s": 2.0}), KAFKA: Turn(encryption.measure_encrypted, JVM)},

@@ -39,6 +39,9 @@ ROWS = {
     ("ordinary-java", "* records/s", ordinary.CPU): "Ordinary load, Java: CPU time",
     ("ordinary-java", "* records/s", f"{DELIVERED}, p50"): "Ordinary load, Java: time to the consumer, p50",
     ("ordinary-java", "* records/s", f"{DELIVERED}, p99"): "Ordinary load, Java: time to the consumer, p99",
+    ("production", "* records/s", ordinary.CPU): "Ordinary load with TLS, SCRAM, ACLs and lz4: CPU time",
+    ("production", "* records/s", f"{DELIVERED}, p50"): "Ordinary load with TLS, SCRAM, ACLs and lz4: time to the consumer, p50",
+    ("production", "* records/s", f"{DELIVERED}, p99"): "Ordinary load with TLS, SCRAM, ACLs and lz4: time to the consumer, p99",
     ("sustained", ordinary.UNDER_LIMIT, SUSTAINED): "Ordinary load: highest rate with a {case}",
     ("idling", ordinary.IDLE_CLIENTS, ordinary.CPU): "300 idle partitions with their clients: CPU time",
     ("idling", ordinary.NO_CLIENT, ordinary.CPU): "300 idle partitions without clients: CPU time",
@@ -59,6 +62,8 @@ ROWS = {
     ("consuming", "4 consumers and a producer", "rate"): "Consume 1 KiB, four consumers beside a producer",
     LATENCY: "Latency at 100 single records/s, p50",
     ("latency", "100 records/s", P99): "Latency at 100 single records/s, p99",
+    ("distance", latency.DISTANT, P50): "Latency at 100 records/s with 2 ms between the nodes, p50",
+    ("distance", latency.DISTANT_SYNCED, P50): "Latency with 2 ms between the nodes if Kafka syncs each batch, p50",
     ("latency", latency.MODERATE, P50): "Latency at 1,000 records/s, p50",
     ("latency", latency.MODERATE, P99): "Latency at 1,000 records/s, p99",
     ("latency", latency.HEAVY, P50): "Latency at 20,000 records/s, p50",
@@ -230,6 +235,7 @@ def _compilers(data: Data, workloads: list[str]) -> Iterator[str]:
         "ordinary": "the ordinary load",
         "ordinary-java": "Java's clients",
         "batches": "small batches",
+        "production": "the load with TLS",
     }.items():
         duration, compiling = (data.key(workload, warming.CASE, what) for what in (warming.DURATION, offering.COMPILING))
         if workload in workloads and duration and compiling and data.figures.values(compiling, KAFKA):
