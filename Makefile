@@ -128,7 +128,7 @@ shop: $(INSTALLED) ## run the example shop, with PostgreSQL, the outbox, change 
 bench: $(INSTALLED) ## run the benchmarks; PEER=kafka or PEER=nats compares, ARGS="--only throughput,latency" selects
 	$(BIN)/python -m tools.bench $(ARGS)
 
-figures: $(INSTALLED) ## replace the published benchmark figures, in about 80 minutes; ARGS="--only ordinary" or ARGS=--quick
+figures: $(INSTALLED) ## replace the published benchmark figures, in about 90 minutes; ARGS="--only ordinary" or ARGS=--quick
 	$(BIN)/python -m tools.bench figures $(ARGS)
 
 ### Building
