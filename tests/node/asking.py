@@ -25,6 +25,8 @@ from tests.node.complete import missing_fields
 
 UNCHECKED = Authorizer(lambda: Image(""))
 """An authorizer that allows every client to do everything."""
+CONNECTED = SimpleNamespace(refuses_batches=lambda tp: False)
+"""The `Isolation` of a node that reaches the others."""
 
 
 def call_api(services: Any, key: int, version: int, body: dict[str, Any]) -> Any:

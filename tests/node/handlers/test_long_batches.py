@@ -26,7 +26,7 @@ from quorumlog.wire.produce import ProducePartition, ProduceRequest, ProduceTopi
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import InlineWorker, LoopClock, VirtualTimeLoop, run
-from tests.node.asking import UNCHECKED, leading, writes
+from tests.node.asking import CONNECTED, UNCHECKED, leading, writes
 from tests.node.handlers.acls import ALICE, permit
 from tests.node.handlers.guarded_topic import WRITE_T, run_with_acls
 from tests.node.handlers.stage import NodeHarness
@@ -38,6 +38,7 @@ BATCH = build_batch([Record(value=b"x")])
 def services_with(append: Any) -> Any:
     return SimpleNamespace(
         authorizer=UNCHECKED,
+        isolation=CONNECTED,
         writes=writes(),
         replicas=SimpleNamespace(get=lambda *_: leading(append)),
         image=Image("c"),

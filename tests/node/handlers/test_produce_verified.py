@@ -27,7 +27,7 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.produce import ProducePartition, ProduceRequest, ProduceTopic
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import run, turns
-from tests.node.asking import UNCHECKED, leading, writes
+from tests.node.asking import CONNECTED, UNCHECKED, leading, writes
 
 
 class FakeVerifier:
@@ -60,6 +60,7 @@ def test_a_disk_failure_after_verification_stops_the_node() -> None:
         partition = leading(fail, transaction_to_verify=lambda header: VerificationGuard())
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
+            isolation=CONNECTED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
             image=Image("c", topics={"t": None}),
@@ -96,6 +97,7 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
         )
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
+            isolation=CONNECTED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition, effects=SimpleNamespace(perform=lambda *_: None), committed=waits),
             image=Image("c", topics={"t": None}),
@@ -129,6 +131,7 @@ def test_a_batch_with_an_outdated_verification_gets_a_retriable_error(version: i
         partition = leading(append, transaction_to_verify=lambda header: VerificationGuard())
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
+            isolation=CONNECTED,
             verifier=fake_verifier,
             replicas=SimpleNamespace(get=lambda *_: partition),
             image=Image("c", topics={"t": None}),
@@ -177,6 +180,7 @@ def test_no_batch_overtakes_those_that_wait_for_the_coordinator() -> None:
         )
         services: Any = SimpleNamespace(
             authorizer=UNCHECKED,
+            isolation=CONNECTED,
             verifier=TransactionVerifier(
                 1, cast(Any, None), cast(Any, SimpleNamespace(image=image)), cast(Any, peers), Tasks(fatal.append)
             ),
