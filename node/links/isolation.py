@@ -45,14 +45,14 @@ class Isolation:
 
     def withholds(self, topic_name: str) -> bool:
         """Return whether clients should now get the leaders of this topic from another node."""
-        if not self._silent or not self._session.is_lost:
+        if not self._is_sending_away():
             return False
         topic = self._cluster.image.topics.get(topic_name)
         return topic is not None and any(map(self._may_have_moved, topic.partitions.values()))
 
     def refuses_batches(self, tp: TopicPartition) -> bool:
         """Return whether producers should now look for another leader of this partition."""
-        if not self._silent or not self._session.is_lost:
+        if not self._is_sending_away():
             return False
         state = self._cluster.image.partition(tp.topic, tp.partition)
         return state is not None and self._may_have_moved(state)
@@ -82,6 +82,9 @@ class Isolation:
         unreachable = list(self._peers.reachability.unreachable)
         refusals = await asyncio.gather(*map(self._peers.is_refused, unreachable))
         return frozenset(node_id for node_id, is_refused in zip(unreachable, refusals, strict=True) if not is_refused)
+
+    def _is_sending_away(self) -> bool:
+        return bool(self._silent) and self._session.is_lost
 
     def _may_have_moved(self, state: PartitionState) -> bool:
         """Return whether a silent node could have been elected as the partition's leader."""
