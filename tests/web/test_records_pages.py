@@ -218,6 +218,18 @@ def test_keyboard_focus_survives_paging_and_dialogs(browse, api, cluster):
     expect(page.get_by_role("button", name="Produce")).to_be_focused()
 
 
+def test_a_dialog_takes_the_keyboard_as_soon_as_it_is_rendered(browse, api, cluster):
+    page = browse(api).open(f"records?topic={filled(cluster, [{'value': 'x'}])}")
+    has_focus_when_rendered = """button => new Promise(resolve => {
+        new MutationObserver(() => {
+            const dialog = document.querySelector("dialog");
+            if (dialog) resolve(dialog.contains(document.activeElement));
+        }).observe(document.body, { childList: true, subtree: true });
+        button.click();
+    })"""
+    assert page.get_by_role("button", name="Produce").evaluate(has_focus_when_rendered)
+
+
 def test_a_page_whose_files_do_not_load_says_why(browse, api):
     tab = browse(api)
     tab.page.route("**/static/**", lambda route: route.fulfill(status=404))

@@ -1,6 +1,6 @@
 // Each change goes one way: button -> form -> preview -> confirmation -> notification.
 import { reloadAll, session } from "../lib/api.js";
-import { classes, html, shared, useEffect, useId, useRef, useState } from "../lib/ui.js";
+import { classes, html, shared, useEffect, useId, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { Dependents, readDependents } from "./dependents.js";
 import { Field } from "./field.js";
 import { Problem } from "./states.js";
@@ -25,7 +25,8 @@ export function Notification() {
 export function Dialog({ title, wide, onClose, children }) {
   const element = useRef();
   const id = useId();
-  useEffect(() => {
+  // A plain effect runs after the next frame. Keys that were pressed meanwhile would go to the page behind the dialog.
+  useLayoutEffect(() => {
     const opener = document.activeElement;
     element.current.showModal();
     return () => setTimeout(() => opener.focus());
