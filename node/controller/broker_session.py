@@ -126,9 +126,14 @@ class BrokerSession:
         """Whether other nodes may lead this broker's partitions unknown to it, as when its disk hangs or a link is cut."""
         return self._clock.now() < self._outdated_until and not self.is_fresh
 
-    def on_fenced_elsewhere(self) -> None:
-        """Mark this broker as outdated if it has lost the controller, because newer metadata of another node shows it fenced."""
-        if self.services and self.is_lost:
+    async def on_fenced_elsewhere(self, index: int) -> None:
+        """Mark this broker as outdated if it has lost the controller, and cannot get the metadata that shows it fenced.
+
+        `index` is that of another node's image. After a pause of this process, the metadata is already on its way.
+        """
+        if not self.services or not self.is_lost:
+            return
+        if not await self._cluster.wait_until(lambda image: image.index >= index, self._interval_s) and self.is_lost:
             self._note_outdated()
 
     async def request_stop(self, timeout_s: float) -> bool:

@@ -10,7 +10,6 @@ controller probes the others. They forward its report, and it learns from them w
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 
 from quorumlog.host.ports import PeerGone, PeerStream
@@ -125,10 +124,13 @@ class LinkMonitor:
 
     async def _serve(self, stream: PeerStream) -> None:
         """Exchange one message with the other end of a probe, and act on it. Raises PeerGone."""
-        with suppress(TimeoutError):
+        try:
             async with asyncio.timeout(PROBE_TIMEOUT_S):
                 await stream.send([self._message_for(stream.node_id).SerializeToString()])
-                self._on_message(stream.node_id, parsed(pb.LinkProbe, await stream.receive()))
+                message = parsed(pb.LinkProbe, await stream.receive())
+        except TimeoutError:
+            return
+        await self._on_message(stream.node_id, message)
 
     def _message_for(self, node_id: NodeId) -> pb.LinkProbe:
         image = self._cluster.image
@@ -137,9 +139,9 @@ class LinkMonitor:
             message.report.CopyFrom(ControllerRequest.FromString(encode_request(ReportLinks(self._node_id, self.broken_links()))))
         return message
 
-    def _on_message(self, node_id: NodeId, message: pb.LinkProbe) -> None:
+    async def _on_message(self, node_id: NodeId, message: pb.LinkProbe) -> None:
         if message.is_receiver_fenced and message.index > self._cluster.image.index:
-            self._session.on_fenced_elsewhere()
+            await self._session.on_fenced_elsewhere(message.index)
         if message.report.HasField("report_links") and self._session.is_fresh and self._cluster.image.level >= LINKS:
             self._forward(ReportLinks(node_id, REQUEST.from_message(message.report).broken))
 

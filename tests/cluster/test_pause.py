@@ -110,6 +110,10 @@ class PinnedProducer:
                 continue
             try:
                 answer = self._node.receive().responses[0].partition_responses[0]
+            except ConnectionError:  # a node whose metadata is late after a pause closes its connections instead of responding
+                if self.awake.is_set():
+                    self._observed.refused_after += len(self._unanswered)
+                return
             except OSError:
                 return
             self._note(*self._unanswered.pop(0), answer.error_code, answer.base_offset)

@@ -327,6 +327,24 @@ def test_a_broker_whose_image_stands_still_is_outdated_and_stays_fenced() -> Non
     run_scenario(script)
 
 
+@pytest.mark.parametrize("does_metadata_arrive", [True, False])
+def test_a_broker_that_is_fenced_elsewhere_is_outdated_only_if_the_metadata_does_not_arrive(does_metadata_arrive) -> None:
+    """A node that resumes after a pause may get another node's probe just before the metadata. It keeps its clients."""
+
+    async def script(stage: BrokerSessionHarness) -> None:
+        await asyncio.sleep(1)
+        for controller in stage.controllers.values():
+            controller.silent = True
+        await asyncio.sleep(3 * TIMEOUT_S)
+        newer = replace(stage.cluster.image, index=stage.cluster.image.index + 1)
+        if does_metadata_arrive:
+            asyncio.get_running_loop().call_later(0.01, stage.cluster.publish, newer, ())
+        await stage.session.on_fenced_elsewhere(newer.index)
+        assert stage.session.is_outdated != does_metadata_arrive
+
+    run_scenario(script)
+
+
 def test_a_deferred_registration_is_repeated() -> None:
     async def script(stage: BrokerSessionHarness) -> None:
         controller = stage.controllers[2]

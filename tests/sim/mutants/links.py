@@ -26,7 +26,7 @@ LINKS: tuple[Mutant, ...] = (
         name="replaced-node-keeps-its-clients",
         breaks="A node that learns from another one that it is fenced sends its clients away.",
         needs="A broken link between a leader and the controller.",
-        edits=(edit(f"{MONITOR}._on_message", ("self._session.on_fenced_elsewhere()", "pass")),),
+        edits=(edit(f"{MONITOR}._on_message", ("await self._session.on_fenced_elsewhere(message.index)", "pass")),),
         seeds=7,
         judge="broken-links",
     ),
