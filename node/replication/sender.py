@@ -257,6 +257,8 @@ class ReplicaSender:
             self.drop(partition)
             if partition.comparison.accepts_damaged_logs:
                 self._replicas.log_comparisons.compare(partition, self.follower, begin.broker_epoch, position)
+            else:
+                partition.comparison.on_damaged_position(self.follower, position, self._clock.now())
             may_truncate = partition.leader.allow_truncation(self.follower, begin.leader_epoch)
             if (uncompared := partition.leader.uncompared_epoch_for(position)) is not None:
                 return uncompared

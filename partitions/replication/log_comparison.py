@@ -35,6 +35,7 @@ from ..status import ReplicaStatus
 from .replica import ReplicaCore
 
 HANDOVER_EPOCHS_MAX = 2  # a resignation and the next election begin one leader epoch each
+REPAIR_WAIT_S = 15.0  # for a damaged follower that is ahead; its repair first asks the absent replicas for a patch
 
 IsLive = Callable[[NodeId], bool]
 
@@ -57,6 +58,7 @@ class Wait:
     were_complete: frozenset[NodeId]  # the ISR and the ELR just before the election; empty if this node has not seen them
     witnesses: frozenset[NodeId]  # the followers that can confirm the leader's log
     compared: set[NodeId] = field(default_factory=set)  # followers that do not take over
+    is_extended: bool = False  # the deadline has been moved for a follower's repair
 
     @property
     def has_witness(self) -> bool:
@@ -112,6 +114,13 @@ class LogComparison:
                 self._log.note_uncompared_epoch(self._replica.leader_epoch)  # its own tail may be the committed one
             return verdict
         return self.accept(follower, now, is_live)
+
+    def on_damaged_position(self, follower: NodeId, position: FollowerPosition, now: float) -> None:
+        """Extend the wait once if the valid part of a damaged follower's log is ahead. It is compared after its repair."""
+        wait = self.wait
+        if wait is not None and not wait.is_extended and self._can_compare(follower, position) and self._is_ahead(position):
+            wait.is_extended = True
+            wait.deadline = max(wait.deadline, now + REPAIR_WAIT_S)
 
     def accept(self, follower: NodeId, now: float, is_live: IsLive) -> Verdict:
         """Count a follower that does not take over, and return ACCEPT or DEFER.

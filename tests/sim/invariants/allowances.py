@@ -69,6 +69,10 @@ class Allowance(Enum):
         "The first replica waits for a second one, for at most `replica_lag_time_max_ms`. If the better log is not back by then, "
         "the partition continues with the outdated log, and the others save and report what it lacks.",
     )
+    SAVED_BEHIND_GAP = (
+        "The same, if one disk has lost the batch, and no disk has an earlier one that this disk has lost with it.",
+        "If the other disks are damaged at its first missing record, they also save and report their later records.",
+    )
     TWO_OUTDATED_DISKS = (
         "A committed batch is only under stray/, reported or not, if two disks have lost that batch after it was synced.",
         "If two disks have lost the same committed records, the third may only keep them for a week, without a report.",

@@ -258,4 +258,11 @@ OUTAGES: tuple[Mutant, ...] = (
         "A short log that comes first, and a longer one with a corrupt batch.",
         edit(f"{SENDER}._check_position", ("partition.comparison.accepts_damaged_logs", "False")),
     ),
+    _in_plan(
+        "does-not-wait-for-a-repair",
+        "After an outage, a leader waits for the repair of a running follower whose valid log is ahead.",
+        "A disk that has gone back in time, a corrupt batch on the second, and a third node that is late.",
+        edit(f"{COMPARISON}.on_damaged_position", ("now + REPAIR_WAIT_S", "now")),
+        plan="outdated-leader-and-follower-in-repair",
+    ),
 )

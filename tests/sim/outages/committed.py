@@ -43,6 +43,14 @@ class CommittedBatches:
         """Return the nodes whose disks have lost the batch after they had synced it."""
         return {node_id for node_id, batches in self.lost.items() if batch in batches}
 
+    def is_behind_gap(self, batch: bytes) -> bool:
+        """Return whether a disk has lost the batch, and the first batch that it has lost is on no disk at all."""
+        for node_id in self.lost_by(batch):
+            first_lost = min(self.lost[node_id], key=lambda lost: self.headers[lost].base_offset)
+            if first_lost not in self.kept:
+                return True
+        return False
+
     def add(self, batch: bytes, header: BatchHeader) -> None:
         self.headers[batch] = header
         if self.is_compacted:

@@ -233,6 +233,8 @@ class OutageWorld(SimulatedCluster):
                     set_aside[batch] = Allowance.SAVED_AFTER_ELECTION
                 elif batch in reported and committed.lost_by(batch) & self._latecomers.leaders_without(node_id, committed.tp):
                     set_aside[batch] = Allowance.SAVED_AFTER_OUTAGE
+                elif batch in reported and committed.is_behind_gap(batch):
+                    set_aside[batch] = Allowance.SAVED_BEHIND_GAP
                 elif len(committed.lost_by(batch)) > 1:
                     set_aside.setdefault(batch, Allowance.TWO_OUTDATED_DISKS)
         return set_aside
