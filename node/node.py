@@ -276,6 +276,7 @@ class Node:
         return ControllerConfig(
             session_timeout_s=config.session_timeout_ms / 1000,
             leader_rebalance_interval_s=config.leader_rebalance_interval_s or float("inf"),
+            partitions_max=config.partitions_max,
             changes_at_once_max=config.partitions_handled_at_once_max,
             broker_defaults=config.broker_defaults,
         )

@@ -97,6 +97,10 @@ class NodeConfig(StreamsSettings):
         kafka="leader.imbalance.check.interval.seconds",
     )
 
+    partitions_max: int = setting(
+        "Maximum number of partitions in the cluster. The value of the active controller applies.", 100_000, minimum=1
+    )
+
     num_partitions: int = broker_setting("num.partitions")
     default_replication_factor: int = setting(
         "Number of replicas of a new topic if the request does not contain it. 0: three, or the number of voters "
@@ -273,6 +277,15 @@ class NodeConfig(StreamsSettings):
     request_bytes_total_max: int = setting("Memory for the requests of all connections.", 512 << 20, minimum=1 << 20)
     response_bytes_total_max: int = setting(
         "Memory for the responses of all connections that clients have not received yet.", 512 << 20, minimum=1 << 20
+    )
+    event_id_bytes_total_max: int = setting(
+        "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 128 << 20, minimum=0
+    )
+    producer_bytes_total_max: int = setting(
+        "Memory for the sequence numbers of the idempotent producers of all partitions.", 128 << 20, minimum=0
+    )
+    segment_files_open_max: int = setting(
+        "Maximum number of segment files that stay open. Others are opened when they are needed.", 100_000, minimum=8
     )
     connections_max: int = setting(
         "Maximum number of client connections. The broker setting `max.connections` overrides it.",

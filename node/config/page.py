@@ -50,6 +50,7 @@ SUBJECTS = {
     "Authentication": "sasl_ oauth_ delegation_ allow_anonymous_ allow_passwords_ authentication_ connection_failed_ "
     "connections_max_reauth_",
     "Authorization and the audit log": "authorization super_users allow_everyone_ audit_",
+    "Memory and files": "memory_ open_files_ request_bytes_total_ response_ event_id_ producer_ segment_files_",
     "Defaults of topics": "num_partitions default_replication_ min_insync_ auto_create_ segment_ index_ message_",
     "Disks, retention and compaction": "flush_ journal_ follower_ disk_ retention_ scrub_ log_cleaner_ checkpoint_",
     "Tiered storage": "remote_",
@@ -59,7 +60,7 @@ SUBJECTS = {
     "Streams groups": "group_streams_",
     "Consumer groups": "group_ offset",
     "Transactions": "transaction",
-    "Connections and requests": "request_ response_ connection pipelined_ fetch_",
+    "Connections and requests": "request_ connection pipelined_ fetch_",
     "Logs and telemetry": "log_ otlp_ trace_",
 }
 
