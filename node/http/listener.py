@@ -8,14 +8,13 @@ import logging
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Any
 
 import uvicorn
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
-from uvicorn.protocols.http.h11_impl import H11Protocol
+from uvicorn.server import ServerState
 
 from quorumlog.host import text
 from quorumlog.host.http_server import server_config
@@ -25,13 +24,12 @@ from quorumlog.host.sleep import sleep
 from ..config import Address, ConfigError
 from ..listening import listening_sockets
 from ..tasks import Tasks, wait_at_most
-from .login import CERTIFICATE
+from .connections import CloseIfCrowded, HttpConnection
 from .port import BACKLOG, HttpPort
 
 logger = logging.getLogger(__name__)
 
 Readiness = Callable[[], str | None]
-CONNECTIONS_MAX = 100
 
 
 class HttpListener:
@@ -74,21 +72,23 @@ class HttpListener:
         """Start to serve HTTP on one or two addresses. Raises ConfigError if it cannot listen there."""
         routes = [Route("/healthz", self._healthz), Route("/readyz", self._readyz), Route("/metrics", self._metrics)]
         routes += self._routes
-        config = server_config(
-            Starlette(routes=routes), _Connection, log_level="warning", access_log=False, timeout_graceful_shutdown=1
-        )
+        state = ServerState()
+        app = CloseIfCrowded(Starlette(routes=routes), state.connections)
+        config = server_config(app, HttpConnection, log_level="warning", access_log=False, timeout_graceful_shutdown=1)
         config.load()
-        self._server = _Server(config)
+        self._server = _Server(config, state)
         beside = [address] if second_address is None else [address, second_address]
         sockets = listening_sockets("http_listen", address, backlog=BACKLOG, beside=beside)
         self.port = sockets[0].getsockname()[1]
-        state = self._server.server_state
 
-        def connect() -> _Connection:
-            return _Connection(config, state, {})
+        def connect() -> HttpConnection:
+            return HttpConnection(config, state, {})
 
         def serve(sockets: list[socket.socket]) -> None:
-            self._ports += [HttpPort(bound, self._tasks, connect, self._tls, needs_tls=self._needs_tls) for bound in sockets]
+            self._ports += [
+                HttpPort(bound, self._tasks, connect, state.connections, self._tls, needs_tls=self._needs_tls)
+                for bound in sockets
+            ]
 
         serve(sockets)
         if second_address is not None:
@@ -152,29 +152,12 @@ def is_user(authorization: str, users: Sequence[bytes]) -> bool:
     return scheme.lower() == "basic" and any(hmac.compare_digest(given, user) for user in users)
 
 
-class _Connection(H11Protocol):
-    """An HTTP connection that records the client's certificate, and aborts the oldest connection if there are too many.
-
-    An honest client needs milliseconds, and health checks must succeed.
-    """
-
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        self.began = self.loop.time()
-        super().connection_made(transport)
-        if (tls := transport.get_extra_info("ssl_object")) is not None:
-            self.app_state[CERTIFICATE] = tls.getpeercert(binary_form=True)
-        others: list[Any] = [connection for connection in self.connections if connection is not self]
-        if len(others) >= CONNECTIONS_MAX:
-            oldest = min(others, key=lambda connection: connection.began)
-            self.connections.discard(oldest)
-            oldest.transport.abort()
-
-
 class _Server(uvicorn.Server):
     """A uvicorn server that leaves signals to the node, and runs until `is_over` is set."""
 
-    def __init__(self, config: uvicorn.Config) -> None:
+    def __init__(self, config: uvicorn.Config, state: ServerState) -> None:
         super().__init__(config)
+        self.server_state = state
         self.is_over = asyncio.Event()
 
     async def main_loop(self) -> None:

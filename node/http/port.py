@@ -10,17 +10,19 @@ import socket
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from ssl import SSLContext
+from typing import Any
 
 from quorumlog.host.renewal import ReloadedValue
 from quorumlog.host.sleep import sleep
 
 from ..tasks import Tasks, cancel_and_wait
+from .connections import CONNECTIONS_MAX, STALLED_S, try_close_stalled
 
 logger = logging.getLogger(__name__)
 
 TLS_HANDSHAKE = b"\x16"  # the type of the first record; no method of HTTP begins with it
 BACKLOG = 2048
-PENDING_CONNECTIONS_MAX = 100  # connections that have sent nothing yet, or are in their handshake
+ROOM_CHECK_S = 0.01
 BEGIN_TIMEOUT_S = 10.0
 ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example because this process has too many open files
 
@@ -28,7 +30,7 @@ ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example b
 class HttpPort:
     """The listening socket of the HTTP server, which accepts clients with or without TLS.
 
-    Owned by `HttpListener`. It owns `bound`, and each connection until a protocol has it.
+    Owned by `HttpListener`. It owns `bound`, and each connection until a protocol has it. `connections` are those of the server.
     """
 
     def __init__(
@@ -36,6 +38,7 @@ class HttpPort:
         bound: socket.socket,
         tasks: Tasks,
         make_protocol: Callable[[], asyncio.Protocol],
+        connections: set[Any],
         tls: ReloadedValue[SSLContext] | None,
         *,
         needs_tls: bool,
@@ -43,9 +46,10 @@ class HttpPort:
         self._socket = bound
         self._tasks = tasks
         self._make_protocol = make_protocol
+        self._connections = connections
         self._tls = tls
         self._needs_tls = needs_tls
-        self._beginning: dict[asyncio.Task[None], None] = {}  # the oldest first
+        self._beginning: dict[asyncio.Task[None], float] = {}  # with the time of its start; the oldest first
         self._accepting = tasks.spawn(self._accept(), "accept HTTP clients")
 
     async def close(self) -> None:
@@ -62,11 +66,20 @@ class HttpPort:
                 await sleep(ACCEPT_PAUSE_S)
                 continue
             task = self._tasks.spawn(self._begin(accepted), "begin an HTTP connection")
-            self._beginning[task] = None
+            self._beginning[task] = asyncio.get_running_loop().time()
             task.add_done_callback(self._beginning.pop)
             await sleep(0)  # the task owns the socket from here on
-            if len(self._beginning) > PENDING_CONNECTIONS_MAX:  # an honest client needs milliseconds
-                await cancel_and_wait(next(iter(self._beginning)))
+            await self._wait_for_room()
+
+    async def _wait_for_room(self) -> None:
+        """Wait until the connections are within their limit again, and close stalled ones for that. New clients wait."""
+        now = asyncio.get_running_loop().time
+        while len(self._beginning) + len(self._connections) > CONNECTIONS_MAX:
+            oldest = next(iter(self._beginning), None)
+            if oldest is not None and now() - self._beginning[oldest] > STALLED_S:
+                await cancel_and_wait(oldest)
+            elif not try_close_stalled(self._connections):
+                await sleep(ROOM_CHECK_S)
 
     async def _begin(self, accepted: socket.socket) -> None:
         """Find out whether an accepted client uses TLS, perform the handshake if so, and hand the connection to a protocol."""

@@ -11,7 +11,8 @@ import pytest
 
 from quorumlog.host.loop import run
 from quorumlog.node.config import Address, ConfigError, load_config
-from quorumlog.node.http.listener import CONNECTIONS_MAX, HttpListener, read_users
+from quorumlog.node.http.connections import CONNECTIONS_MAX
+from quorumlog.node.http.listener import HttpListener, read_users
 from quorumlog.node.kafka.tls.certificates import Certificates
 from quorumlog.node.kafka.tls.contexts import renewed_context
 from quorumlog.node.tasks import Tasks
@@ -91,6 +92,30 @@ def test_idle_connections_do_not_block_the_health_check() -> None:
             one.close()
         await listener.close()
 
+    run(main())
+
+
+def test_a_crowd_of_clients_takes_turns_and_none_is_cut_off() -> None:
+    async def slow_metrics() -> bytes:
+        await asyncio.sleep(0.05)
+        return b"up 1"
+
+    async def scrape(port: int) -> bytes:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        writer.write(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
+        writers.append(writer)  # like a client's pool of connections
+        return await reader.readuntil(b"up 1")
+
+    async def main() -> None:
+        listener = HttpListener(Tasks(lambda _: None), not_ready=lambda: None, render_metrics=slow_metrics)
+        await listener.start(Address("127.0.0.1", 0))
+        responses = await asyncio.gather(*(scrape(listener.port) for _ in range(3 * CONNECTIONS_MAX)))
+        assert sum(b"connection: close" not in response.lower() for response in responses) <= CONNECTIONS_MAX // 2
+        for writer in writers:
+            writer.close()
+        await listener.close()
+
+    writers = []
     run(main())
 
 
