@@ -7,11 +7,14 @@ from collections.abc import Sequence
 
 import click
 
+from quorumlog.host.cgroups import read_memory_limit
+from quorumlog.host.limits import allow_all_open_files
 from quorumlog.metadata.features import page as combinations_page
 from quorumlog.raft.identity import FIRST_GENERATION
 
 from .config import ConfigError, load_config, parse_settings
 from .config import page as settings_page
+from .config.budgets import ProcessLimits
 from .config.variables import describe_unknown
 from .process import run_node
 from .storage.commands import FIRST_USERS_VARIABLE, format_directory
@@ -37,9 +40,10 @@ from .telemetry import page as metrics_page
 )
 def run_command(config_file: str | None, settings: Sequence[str], format_for: str | None = None) -> None:
     """Run a node until SIGTERM or SIGINT."""
+    limits = ProcessLimits(read_memory_limit(), allow_all_open_files())
     try:
         # `run_node` checks the risks again, when it knows the generation of the data directory.
-        config = load_config(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION)
+        config = load_config(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION, limits=limits)
     except ConfigError as error:
         refuse("\n".join([str(error), *describe_unknown(os.environ)]))  # a missing setting may be misspelled
     if format_for:

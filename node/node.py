@@ -31,6 +31,7 @@ from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 from quorumlog.wire.ids import NodeId, Term
 
 from .api_table import API_TABLE
+from .budgets import Budgets, fetch_caches
 from .clocks.agreed_clock import AgreedClock
 from .clocks.agreement import Agreement
 from .clocks.clocks import Clocks
@@ -70,9 +71,7 @@ from .kafka.authentication import Authenticator
 from .kafka.client_metrics import ClientMetrics
 from .kafka.clients import ClientConnections
 from .kafka.dispatch import Dispatcher
-from .kafka.fetch_sessions import FetchSessions
 from .kafka.large_requests import LargeRequests
-from .kafka.last_fetches import LastFetches
 from .kafka.listeners import KafkaListeners
 from .kafka.services import Services
 from .kafka.throttling import Throttling
@@ -458,6 +457,8 @@ class Node:
         producer_ids = ProducerIdSupply(self.controller_client, self.session, config.node_id)
         markers = MarkerWriter(self.leading, self._groups)
         transactions = self._make_transactions(producer_ids, markers)
+        fetch_sessions, last_fetches = fetch_caches(config, self.replicas.reads, host.rng.randint)
+        self.budgets = Budgets(config, self.clients, fetch_sessions, last_fetches, self.features.shares.sessions)
         core = CoreReports(
             config,
             self.leading,
@@ -495,6 +496,7 @@ class Node:
             reporters=[
                 *core.reporters(),
                 *comparison_reporters(self.leading, self.replica_comparer),
+                self.budgets.reporter(),
                 log_levels_reporter(self.log_levels),
                 address_reporter(self.addresses),
                 variables_reporter(host.unknown_variables),
@@ -504,14 +506,13 @@ class Node:
             topic_descriptions=TopicDescriptions(),
             client_metrics=ClientMetrics(),
             producer_ids=producer_ids,
-            fetch_sessions=FetchSessions(self.replicas.reads, host.rng.randint, sessions_max=config.fetch_sessions_max),
-            last_fetches=LastFetches(self.replicas.reads),
+            fetch_sessions=fetch_sessions,
+            last_fetches=last_fetches,
             groups=self._groups,
             transactions=transactions,
             markers=markers,
             verifier=TransactionVerifier(config.node_id, transactions, self.cluster, self.peers, self._tasks),
-            answer_room=self.clients.answer_room,
-            reserve_answer_room=self.clients.answers.reserve,
+            responses=self.clients.responses,
             authenticator=self._make_authenticator(),
             authorizer=self._authorizer,
             api_versions={key: api.advertised_versions for key, api in API_TABLE.items()},

@@ -19,7 +19,6 @@ from quorumlog.host.cpu import read_waited_s
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.disk_counters import DiskCounters
 from quorumlog.host.grpc_peers import GrpcPeers
-from quorumlog.host.limits import allow_enough_open_files
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import release_freed_memory, tune_malloc
 from quorumlog.host.object_stores import open_object_store
@@ -67,8 +66,13 @@ def run_node(config: NodeConfig) -> int:
     for warning in describe_unknown(os.environ):
         logger.warning("%s", warning)
     _warn_without_bytecode()
-    tune_malloc()
-    allow_enough_open_files()
+    tune_malloc(config.memory_bytes)
+    logger.info(
+        "this node has %d MiB of memory, and files for %d connections and %d open segments",
+        config.memory_bytes >> 20,
+        config.connections_max,
+        config.segment_files_open_max,
+    )
     return run_loop(_run(config, started))
 
 
@@ -201,6 +205,7 @@ def _make_telemetry(node: Node, certificates: Certificates, schema_routes: Schem
         replica_comparer=node.replica_comparer,
         dispatcher=node.dispatcher,
         clients=node.clients,
+        budgets=node.budgets,
         decisions=decisions,
         starvation=Starvation(node.host.clock.now, session_timeout_s=node.config.session_timeout_ms / 1000),
         is_controller=lambda: node.controller is not None and node.controller.is_active,

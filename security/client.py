@@ -19,6 +19,7 @@ class Client:
     host: str  # its address, without a port
     listener: str = ""  # name of the listener to which it is connected
     principal: Principal = ANONYMOUS
+    tenant: str = ""  # the tenant of its user when it authenticated, whose share of the memory it uses; "" for none
     token_id: str | None = None  # of the delegation token with which it authenticated
     throttled_until: float = 0.0  # end of the throttling by a quota, in event loop time; 0: not throttled
     in_burst_until: float = 0.0  # until then it counts as using a quota's burst reserve, in event loop time; 0: it never did

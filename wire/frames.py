@@ -36,6 +36,11 @@ class FrameReader:
         """The number of buffered bytes of the frame that is still incomplete."""
         return len(self._unfinished)
 
+    @property
+    def missing_bytes(self) -> int:
+        """The number of bytes that the incomplete frame, or its size field, still lacks. 0 between frames."""
+        return self._wanted - len(self._unfinished) if self._unfinished else 0
+
     def receive(self, data: bytes) -> list[memoryview]:
         """Consume received bytes, and return the frames that they complete, as read-only views.
 

@@ -29,6 +29,7 @@ from quorumlog.local.layout import (
     voter_count,
 )
 from quorumlog.node.config import ConfigError, load_config
+from quorumlog.node.config.budgets import MEMORY_BYTES_MIN
 from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 
 AUTO = "auto"
@@ -200,8 +201,11 @@ def _check(file: HostFile) -> None:
 def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[HostedNode]:
     """Return the nodes to run on this machine, with their settings. Raises LocalClusterError for an invalid setting."""
     nodes = []
-    for index, node_id in _indexed_nodes(file, resources):
-        settings = _settings_of(file, index, node_id) | file.settings | file.node.get(str(node_id), {})
+    resources = resources or read_resources()
+    indexed_nodes = _indexed_nodes(file, resources)
+    memory = {"memory_bytes": max(MEMORY_BYTES_MIN, resources.memory_bytes // len(indexed_nodes))}
+    for index, node_id in indexed_nodes:
+        settings = _settings_of(file, index, node_id) | memory | file.settings | file.node.get(str(node_id), {})
         # Only the node can read the generation of a directory that exists. It checks the risks when it starts.
         generation = FIRST_GENERATION if Path(expand_path(str(settings["data_dir"]))).exists() else GENERATION
         try:
@@ -229,7 +233,7 @@ def wanted_count(file: HostFile, resources: Resources) -> int:
     return resources.node_count if file.nodes == AUTO else int(file.nodes) or len(file.node_ids)
 
 
-def _indexed_nodes(file: HostFile, resources: Resources | None) -> list[tuple[int, int]]:
+def _indexed_nodes(file: HostFile, resources: Resources) -> list[tuple[int, int]]:
     """Return (port index, node id) for each node of this machine."""
     if (number := file.number) is None:
         return list(enumerate(file.node_ids))
@@ -238,7 +242,7 @@ def _indexed_nodes(file: HostFile, resources: Resources | None) -> list[tuple[in
     }
     earlier = earlier_nodes(Path(file.data_dir))
     earlier |= {node_id for node_id, path in custom_data_dirs.items() if host_number_of(node_id) == number and _has_data(path)}
-    ids = chosen_nodes(number, count=wanted_count(file, resources or read_resources()), earlier=earlier)
+    ids = chosen_nodes(number, count=wanted_count(file, resources), earlier=earlier)
     return [(nodes_of_host(number).index(node_id), node_id) for node_id in ids]
 
 

@@ -1,19 +1,12 @@
 """The cores and the memory that this process may use, and how many nodes they are enough for."""
 
-import os
-import re
-from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-import psutil
-
+from quorumlog.host.cgroups import PROCESS, read_core_limit, read_memory_limit
 from quorumlog.host.peer_identity import NODES_MAX
 
 NODE_BYTES = 1280 << 20  # 1 GiB of requests and responses at their default limits, and a process with thousands of replicas
-PROCESS = Path("/proc/self")
-MEMORY_LIMITS = ("memory.max", "memory.high", "memory.limit_in_bytes")  # the last one is of cgroup v1
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,51 +25,4 @@ class Resources:
 
 def read_resources(process: Path = PROCESS) -> Resources:
     """Return the whole cores and the memory that the machine, the CPU affinity and the cgroups allow this process."""
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    for group in _groups(process, "cpu"):
-        with suppress(ValueError):  # no quota
-            quota, period = _numbers(group, "cpu.max") or _numbers(group, "cpu.cfs_quota_us", "cpu.cfs_period_us")
-            cores = min(cores, max(1, quota // period))
-    limits: list[int] = []
-    for group in _groups(process, "memory"):
-        # With cgroups v1, memory.stat adds the limit of ancestors that a container cannot see.
-        inherited = re.findall(r"^hierarchical_memory_limit ([0-9]+)$", _text(group / "memory.stat"), re.MULTILINE)
-        limits += _numbers(group, *MEMORY_LIMITS)
-        limits += map(int, inherited)
-    return Resources(cores, min([psutil.virtual_memory().total, *limits]))
-
-
-def _groups(process: Path, controller: str) -> Iterator[Path]:
-    """Yield the directories of the process's cgroup and of its visible ancestors, whose limits apply too. See cgroups(7)."""
-    for line in _text(process / "cgroup").splitlines():
-        _, controllers, group = line.split(":", 2)
-        if controllers and controller not in controllers.split(","):
-            continue
-        for root, directory in _mounts(process, controller if controllers else None):
-            if Path(group).is_relative_to(root):  # a container mounts only its part of the tree
-                inner = Path(group).relative_to(root)
-                yield from (directory / ancestor for ancestor in (inner, *inner.parents))
-
-
-def _mounts(process: Path, controller: str | None) -> Iterator[tuple[Path, Path]]:
-    """Yield (mounted cgroup, mount point) for each mount of a cgroup v1 controller, or of v2 if `controller` is None."""
-    for line in _text(process / "mountinfo").splitlines():
-        mount, _, source = (part.split(" ") for part in line.partition(" - "))
-        if (source[0] == "cgroup" and controller in source[-1].split(",")) if controller else source[0] == "cgroup2":
-            yield _unescaped(mount[3]), _unescaped(mount[4])
-
-
-def _unescaped(path: str) -> Path:
-    return Path(re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), path))
-
-
-def _numbers(group: Path, *files: str) -> list[int]:
-    """Return the numbers in these files of a cgroup, without "max" and -1, which mean no limit."""
-    return [int(word) for file in files for word in _text(group / file).split() if word.isdigit()]
-
-
-def _text(path: Path) -> str:
-    try:
-        return os.fsdecode(path.read_bytes())
-    except OSError:  # another system than Linux, or a controller that is not enabled
-        return ""
+    return Resources(read_core_limit(process), read_memory_limit(process))

@@ -24,6 +24,7 @@ from quorumlog.security.tokens import SECRET_LENGTH_MIN
 from quorumlog.wire.errors import ClusterError
 
 from .address import ConfigError, parse_address, parse_voters
+from .budgets import MEMORY_BYTES_MIN, ProcessLimits, with_shares
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
 from .risks import check_risks
@@ -50,12 +51,14 @@ def load_config(
     environment: Mapping[str, str] | None = None,
     overrides: Mapping[str, str] | None = None,
     generation: int = GENERATION,
+    limits: ProcessLimits | None = None,
 ) -> NodeConfig:
     """Load and validate a node's settings from a TOML file, the environment and overrides; later sources win.
 
     Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
 
-    `generation` is that of the data directory, and decides which risks are refused (risks.py).
+    `generation` is that of the data directory, and decides which risks are refused (risks.py). The defaults are
+    fitted to the `limits` of the process (budgets.py).
     """
     try:
         text = "" if file is None else read_text(file)
@@ -66,7 +69,7 @@ def load_config(
     names = {spec.name: ENVIRONMENT_PREFIX + spec.name.upper() for spec in fields(NodeConfig)}
     overriding = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(overrides or {})
     try:
-        return _checked(file_values | overriding, generation)
+        return _checked(file_values | overriding, generation, limits or ProcessLimits())
     except ConfigError as error:
         # The message begins with the name of the setting.
         message = str(error).removeprefix("unknown setting '")
@@ -89,7 +92,7 @@ def parse_settings(settings: Sequence[str]) -> dict[str, str]:
     return parsed
 
 
-def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
+def _checked(values: Mapping[str, Any], generation: int, limits: ProcessLimits) -> NodeConfig:
     """Convert raw values into a `NodeConfig`, and run all checks on it. Raises ConfigError."""
     specs = {spec.name: spec for spec in fields(NodeConfig)}
     for name in values:
@@ -99,6 +102,9 @@ def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
         if name not in values and spec.default is dataclasses.MISSING:
             raise ConfigError(f"{name} is not set: {spec.metadata['doc']}")
     config = NodeConfig(**{name: _convert(specs[name], value) for name, value in values.items()})
+    if 0 < config.memory_bytes < MEMORY_BYTES_MIN:
+        raise ConfigError(f"memory_bytes is {config.memory_bytes}; a node needs at least {MEMORY_BYTES_MIN}")
+    config = with_shares(config, limits, chosen=values)
     _check_together(config)
     check_risks(config, generation)
     return config

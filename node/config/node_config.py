@@ -274,9 +274,18 @@ class NodeConfig(StreamsSettings):
         minimum=1024,
         kafka="socket.request.max.bytes",
     )
+    memory_bytes: int = setting(
+        "Memory that this node may use, of which the settings below get [shares](limits.md#memory-and-files). 0: the limit "
+        "of its cgroup, or else the machine's memory.",
+        0,
+        minimum=0,
+    )
     request_bytes_total_max: int = setting("Memory for the requests of all connections.", 512 << 20, minimum=1 << 20)
     response_bytes_total_max: int = setting(
         "Memory for the responses of all connections that clients have not received yet.", 512 << 20, minimum=1 << 20
+    )
+    fetch_session_bytes_total_max: int = setting(
+        "Memory for remembering the partitions of consumers. Without it, a fetch costs more CPU time.", 150_000_000, minimum=0
     )
     event_id_bytes_total_max: int = setting(
         "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 128 << 20, minimum=0

@@ -63,6 +63,7 @@ from ..kafka.api import Api, Call
 from ..kafka.fetch_sessions import NO_SESSION, FetchSession, ReadSummary, requested_partitions
 from ..kafka.large_requests import STRUCTS_AT_ONCE_MAX
 from ..kafka.last_fetches import LastFetch
+from ..kafka.memory.responses import SMALL_BYTES
 from ..kafka.permissions import READ, TOPIC, RequiredPermission
 from ..kafka.services import RecordServices
 from ..kafka.watched import WantedPartition, WatchedPartitions
@@ -76,6 +77,7 @@ from .shared.standing_fetch import WAIT_MAX_S, StandingFetch
 TIMER_ERROR_S = 0.0005  # uvloop rounds its timers to milliseconds
 PAUSE_MIN_S, PAUSE_MAX_S = 0.005, 0.1  # until the next read, if the client wants more than one byte
 REMOTE_WAIT_S = 0.5  # an empty response waits at least this long for the object store, as in Kafka
+MEMORY_WAIT_S = 10.0  # for a turn if the memory for responses is full; then the response has no records
 COLD_ROUNDS = 4  # most prefetches if there is already enough data: aborted transactions, index, segment, rest of a large batch
 READS_AT_ONCE_MAX = 500  # partitions that an attempt reads without a pause
 FOLLOWERS_FROM = 11  # an older client would not know why a follower is behind
@@ -227,6 +229,8 @@ class Fetch:
         # The response is sent when it has this many bytes, so the number must not exceed the response's limit.
         self._min_bytes = min(self._request.min_bytes, self._bytes_max)
         self._reserved_bytes = 0  # of the node's memory for responses, for records that are kept during pauses
+        self._has_turn = False  # it has waited for that memory
+        self._is_without_records = False  # it has waited in vain
         self._prefetched = PrefetchedRanges()
         self._placeholders = Placeholders(for_old_client=call.version < SKIPS_CONTROL_FROM) if _gets_placeholders(call) else None
         self._with_entries = self._placeholders is None and _is_of_mirror(call)
@@ -252,7 +256,8 @@ class Fetch:
         if self.is_large or len(items) > READS_AT_ONCE_MAX:
             return self.wait_and_answer({}, wait_s)
         attempt = self.attempt(items)
-        if not attempt.miss and (self.is_enough(attempt) or (wait_s <= TIMER_ERROR_S and not attempt.is_arriving)):
+        is_due = self.is_enough(attempt) or (wait_s <= TIMER_ERROR_S and not attempt.is_arriving)
+        if is_due and not attempt.miss and not self._lacks_memory(attempt):
             return self.answer(attempt)
         return self.wait_and_answer(attempt.miss, wait_s)
 
@@ -305,6 +310,7 @@ class Fetch:
         is_last = False
         cold_rounds = 0
         remote_deadline = max(deadline, now() + REMOTE_WAIT_S)
+        memory_deadline = deadline + MEMORY_WAIT_S
         self._subscribe(progress)
         try:
             while True:
@@ -315,6 +321,11 @@ class Fetch:
                 progress.clear()
                 attempt = await self._attempt_in_turns()
                 misses = attempt.miss
+                if self._lacks_memory(attempt):
+                    del attempt
+                    misses = {}
+                    await self._wait_for_memory(memory_deadline - now())
+                    continue
                 is_worth_more = not cold_rounds or (attempt.has_unread and cold_rounds < COLD_ROUNDS)
                 if misses and not is_last and (is_worth_more or not self.is_enough(attempt)):
                     del attempt
@@ -335,6 +346,16 @@ class Fetch:
             progress.close()
             self._unsubscribe(progress)
 
+    def _lacks_memory(self, attempt: FetchAttempt) -> bool:
+        """Return whether the records of an attempt must be dropped, because the memory for responses is full."""
+        return attempt.size > SMALL_BYTES and self._services.responses.must_wait(self._client.tenant, has_turn=self._has_turn)
+
+    async def _wait_for_memory(self, timeout_s: float) -> None:
+        self._reserve(0)
+        self._prefetched = PrefetchedRanges()  # they may leave the page cache meanwhile
+        self._has_turn = await self._services.responses.wait_for_turn(self._client.tenant, timeout_s)
+        self._is_without_records = not self._has_turn
+
     async def _attempt_in_turns(self) -> FetchAttempt:
         """Make an attempt, with pauses for other clients if it has many partitions to read."""
         items = self.to_read()
@@ -342,7 +363,7 @@ class Fetch:
             return self.attempt(items)
         attempt = FetchAttempt(self._room(), has_paused=True)
         async for item in self._services.large_requests.iterate_with_pauses(items):
-            attempt.room = min(attempt.room, self._services.answer_room())  # other requests take room during the pauses
+            attempt.room = min(attempt.room, self._room())  # other requests take room during the pauses
             self._read_into(attempt, (item,))
             self._reserve(attempt.size)
             if attempt.skips_rest:
@@ -352,7 +373,7 @@ class Fetch:
     def _reserve(self, size: int) -> None:
         """Set the bytes that this request takes from the room of other responses."""
         if size != self._reserved_bytes:
-            self._services.reserve_answer_room(size - self._reserved_bytes)
+            self._services.responses.reserve(size - self._reserved_bytes)
             self._reserved_bytes = size
 
     def _conclude(self, attempt: FetchAttempt) -> int:
@@ -370,6 +391,7 @@ class Fetch:
             isolation_level=request.isolation_level,
             uses_topic_ids=self._version >= TOPIC_IDS_FROM,
             now=self._services.clock.now(),
+            tenant=self._client.tenant,
         )
         if session is None:
             return NO_SESSION
@@ -394,15 +416,16 @@ class Fetch:
 
     def _room(self) -> int:
         """Return how many bytes of records the response may have, given the request's limit and the node's free memory."""
-        return min(self._bytes_max, self._services.answer_room())
+        return 0 if self._is_without_records else min(self._bytes_max, self._services.responses.room(self._client.tenant))
 
     def _read(self, attempt: FetchAttempt, item: WantedPartition) -> PartitionRead:
         """Read one partition within the remaining byte limit, add the result or the error to the attempt, and return it."""
         # The first batch is returned whole even if it exceeds the limits. Otherwise the reader could not continue (KIP-74).
         limit = min(item.wanted.partition_max_bytes, attempt.room)
+        needs_batch = not (attempt.size or attempt.miss or self._is_without_records)
         read = PartitionRead(item, self._tp(item))
         try:
-            read.result = self._read_partition(read, limit if attempt.size or attempt.miss else max(1, limit))
+            read.result = self._read_partition(read, max(1, limit) if needs_batch else limit)
             miss = read.result.miss
             if miss is not None and miss.arrival is not None:
                 attempt.is_arriving = True

@@ -135,6 +135,8 @@ class ShareFetch:
         ] = {}  # acquired records, and the wait until their locks are stored
         self._errors: dict[TopicIdPartition, ClusterError] = {}
         self._cache_misses: list[CacheMiss] = []  # what to prefetch from disk before the next attempt
+        self._lacks_memory = False  # the last attempt found the memory for responses full
+        self._has_turn = False  # it has waited for that memory
         self._is_interrupted = False  # the last attempt stopped early, so the next one follows without a wait
 
     def _new_demand(self) -> AcquisitionBudget:
@@ -156,7 +158,7 @@ class ShareFetch:
     def attempt(self, *, is_last: bool) -> None:
         """Try once to acquire records from the session's partitions, without waiting. The last attempt ignores `min_bytes`."""
         self._cache_misses = []
-        self._is_interrupted = False
+        self._is_interrupted = self._lacks_memory = False
         if self._is_done:
             return
         if (config := self._services.shares.config_of(self._session.group_id)) is not self._config:  # changed during the wait
@@ -167,7 +169,11 @@ class ShareFetch:
             return
         if self._services.shares.is_paused(self._config):
             return
-        room = min(self._bytes_max, self._services.answer_room())
+        tenant = self._call.client.tenant
+        room = min(self._bytes_max, self._services.responses.room(tenant))
+        self._lacks_memory = self._services.responses.must_wait(tenant, has_turn=self._has_turn)
+        if self._lacks_memory:
+            return
         for share in shares:
             room -= self._take(share, room)
         if self._config.limits_members and not self._session.may_fetch_ahead:
@@ -272,6 +278,8 @@ class ShareFetch:
                         return
                 elif now() >= deadline:
                     return
+                elif self._lacks_memory:
+                    self._has_turn = await self._services.responses.wait_for_turn(self._call.client.tenant, deadline - now())
                 elif self._is_interrupted:
                     await sleep(0)
                 elif self._services.shares.summons.take_early_response(self._session):

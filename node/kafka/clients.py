@@ -1,9 +1,4 @@
-"""All clients of a node together: how many may be connected, and how many bytes the node holds for them.
-
-A client can make a node hold two things: requests that are not handled yet, and responses that the client has not read yet. Each
-has a `Budget` over all connections. When it is exceeded, the connection that has made no progress for the longest time is
-closed.
-"""
+"""All clients of a node together: how many may be connected, and the owners of the memory that they use (`memory/`)."""
 
 import asyncio
 import logging
@@ -18,32 +13,27 @@ from quorumlog.security.client import Client
 from ..config import NodeConfig
 from ..loop_budget import LoopBudget
 from ..measures.requests import RequestTimes
-from .budget import Budget
 from .connection_limits import ConnectionLimits, UserConnections
+from .memory.requests import RequestMemory, Sender
+from .memory.responses import ResponseMemory
 from .throttling import rates_of
 
 logger = logging.getLogger(__name__)
 
 HELD_MAX = 500  # connections that are kept open for a while before they are refused
 PAUSE_KEPT_S = 11.0  # longer throttling ends when quotas change; a sensible quota causes no more than this
-REFRESH_S = 0.02  # least time between two sums of what all clients have read
 LOGGED_REFUSALS_MAX = 20  # per round of REFUSAL_ROUND_S: a hostile client must not fill the log's disk
 LOGGED_PER_CLIENT_MAX = 5  # of these, so that the reasons of other clients are still seen
 REFUSAL_ROUND_S = 10.0
 
 
-class ClientConnection(Protocol):
+class ClientConnection(Sender, Protocol):
     """The interface through which `ClientConnections` limits, inspects and closes one client's connection."""
 
-    client: Client
     received_at: float
 
     @property
     def is_waiting(self) -> bool: ...
-
-    def account_answers(self) -> None: ...
-
-    def refuse(self, reason: object) -> None: ...
 
     def refuse_after(self, delay_s: float, reason: object) -> None: ...
 
@@ -81,14 +71,14 @@ class ClientConnections:
         self._super_users = config.access_policy.super_users
         self._of_users = UserConnections()
         self.connections: dict[ClientConnection, None] = {}  # no set: its order would differ from run to run
-        self.requests: Budget[ClientConnection] = Budget(config.request_bytes_total_max)
-        self.answers: Budget[ClientConnection] = Budget(config.response_bytes_total_max)
+        self.requests = RequestMemory(config.request_bytes_total_max, lambda: self.connections)
+        self.responses = ResponseMemory(config.response_bytes_total_max)
         self._held: set[ClientConnection] = set()  # until they are refused
         self.connections_refused = 0
         self.refused = 0
         self._refusals_logged: set[tuple[str, str]] = set()  # in this round
         self._refusal_round_ends = 0.0
-        self._refreshed_at = float("-inf")
+        self.full_at = float("-inf")  # when a connection was last refused because the node had too many, by the loop's time
 
     def replace(self, handshake: ClientConnection, connection: ClientConnection) -> None:
         """Replace a successful TLS handshake by its connection. The connection is not counted against the limits again."""
@@ -103,6 +93,8 @@ class ClientConnections:
         refusal = self.limits.enter(connection.client.host)
         if refusal is not None:
             self.connections_refused += 1
+            if self.limits.is_exceeded:
+                self.full_at = asyncio.get_running_loop().time()
             connection.refuse(refusal)
         elif (wait_s := self._wait_of_connection(connection.client.host)) > 0:
             self.connections_refused += 1
@@ -115,7 +107,10 @@ class ClientConnections:
         """
         if connection not in self.connections or str(connection.client.principal) in self._super_users:
             return
-        refusal = self._of_users.enter(connection.client, tenants_of(self._image()))
+        tenants = tenants_of(self._image())
+        if (tenant := tenants.by_user.get(connection.client.principal.name)) is not None:
+            connection.client.tenant = tenant.name
+        refusal = self._of_users.enter(connection.client, tenants)
         if refusal is not None:
             self.connections_refused += 1
             connection.refuse(refusal)
@@ -139,33 +134,6 @@ class ClientConnections:
         self.limits.leave(connection.client.host)
         self._of_users.leave(connection.client)
         self.on_left(connection.client)
-
-    def answer_room(self) -> int:
-        """Return the number of bytes that one more response may have. It shrinks as clients leave more responses unread."""
-        if self.answers.bytes > self.answers.bytes_max // 2:
-            self._refresh_answers()
-        return self.answers.room
-
-    def check_bounds(self) -> None:
-        """Close connections, those without progress for the longest time first, until both budgets are kept."""
-        while self.requests.is_exceeded:
-            self.requests.owners[0].refuse(
-                f"the buffered requests of all clients exceed the limit ({self.requests.bytes} bytes), and this one is stalled"
-            )
-        if self.answers.is_exceeded:
-            self._refresh_answers()
-        while self.answers.is_exceeded:
-            self.answers.owners[0].refuse(
-                f"the responses to all clients exceed the limit ({self.answers.bytes} bytes), and this client is not reading"
-            )
-
-    def _refresh_answers(self) -> None:
-        """Recount the unread response bytes of each connection, at most once in REFRESH_S."""
-        now = asyncio.get_running_loop().time()
-        if now - self._refreshed_at >= REFRESH_S:
-            self._refreshed_at = now
-            for connection in self.answers.owners:
-                connection.account_answers()
 
     def on_image(self, old: Image, image: Image, _records: object) -> None:
         """If quotas have changed, end long pauses: a quota that was much too small by mistake could stop clients for hours.

@@ -98,6 +98,7 @@ class KafkaConnection(asyncio.Protocol):
         self._reader = FrameReader(config.request_bytes_max)
         self._pipelined_max = config.pipelined_requests_max
         self._dispatcher = dispatcher
+        self._requests = clients.requests
         self._now = clients.now
         self._times = clients.times
         self._loop_budget = clients.loop_budget
@@ -122,6 +123,7 @@ class KafkaConnection(asyncio.Protocol):
         self._pump_is_due = self._send_is_due = False  # a callback to start requests, or to send responses, is scheduled
         self._gone = False  # the connection was lost or refused
         self._is_closed_by_node = False
+        self._is_refusal_due = False  # `refuse_after` was called
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         self.received_at = self._loop.time()
@@ -135,6 +137,12 @@ class KafkaConnection(asyncio.Protocol):
         """Whether a request is being handled. Such a connection is not idle."""
         return bool(self._tasks or self._waiting)
 
+    @property
+    def is_held_up(self) -> bool:
+        """Whether its requests wait for the node: for a commit, a quota, or the handling of a large request."""
+        awaits_commit = bool(self._slots) and self._slots[0].api_key == PRODUCE
+        return self._writable and (awaits_commit or self.client.throttled_until > 0 or self.client.is_pipelining_paused)
+
     # --- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -144,6 +152,7 @@ class KafkaConnection(asyncio.Protocol):
         self._clients.enter(self)
         if self.client.sasl is None:
             self._clients.on_identified(self)
+        self.update_reading()
 
     def connection_lost(self, error: Exception | None) -> None:
         if not self._gone and not self._is_closed_by_node and self._try_continue_without_client():
@@ -173,9 +182,14 @@ class KafkaConnection(asyncio.Protocol):
         for frame in frames:
             self._frames.append((api_key_of(frame), frame, now))
             self._queued_bytes += len(frame)
+        if self._accounted_bytes:  # first, because these bytes use up a grant
+            self._account_requests(received_bytes=len(data))
         if frames:
             self._pump()
-        self._account_requests(progress=bool(frames))
+        else:
+            self._account_requests()
+        if self._requests.is_scarce:
+            self.update_reading()
 
     def pause_writing(self) -> None:
         self._writable = False
@@ -206,18 +220,18 @@ class KafkaConnection(asyncio.Protocol):
 
     # --- starting requests
 
-    def _account_requests(self, *, progress: bool) -> None:
-        """Report the bytes of this connection's unhandled requests to the node's budget, and enforce the budget."""
+    def _account_requests(self, *, received_bytes: int = 0, has_started: bool = False) -> None:
+        """Report the bytes of this connection's unhandled requests to the node's memory for requests."""
         request_bytes = self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
         if (request_bytes or self._accounted_bytes) and not self._gone:
             self._accounted_bytes = request_bytes
-            self._clients.requests.hold(self, request_bytes, progress=progress)
-            self._clients.check_bounds()
+            self._requests.hold(self, request_bytes, received_bytes=received_bytes, has_started=has_started)
 
     def _pump(self) -> None:
         """Start the queued requests that may start now, a few in each turn of the event loop, and pause or resume reading."""
         if self._pump_is_due:
-            self._read_if_room()
+            self._account_requests()
+            self.update_reading()
             return
         if not self._frames and self._reading and not self._accounted_bytes and not self.client.throttled_until:
             return  # as after most responses: nothing to start, to release or to pause
@@ -239,8 +253,8 @@ class KafkaConnection(asyncio.Protocol):
             self._pump_is_due = True
             self._loop.call_soon(self._run_scheduled_pump)
         if not self._gone:
-            self._account_requests(progress=started > 0)
-            self._read_if_room()
+            self._account_requests(has_started=started > 0)
+            self.update_reading()
             if self.client.throttled_until and self._pause is None:
                 self._pause = self._loop.call_at(self.client.throttled_until, self._end_pause)
 
@@ -410,7 +424,7 @@ class KafkaConnection(asyncio.Protocol):
                 self.close()
         self.account_answers()
         if self._unsent_bytes:
-            self._clients.check_bounds()
+            self._clients.responses.enforce_limit()
 
     def _write_next(self, transport: asyncio.Transport) -> None:
         """Write the first response, and with it the small ones that are ready behind it."""
@@ -431,20 +445,26 @@ class KafkaConnection(asyncio.Protocol):
             self._times.add(slot.api_key, slot.received, slot.dispatched, slot.returned, slot.answered, written)
 
     def account_answers(self) -> None:
-        """Report to the node's budget how many bytes of responses this connection has not sent yet."""
+        """Report to the node's memory for responses how many bytes of responses this connection has not sent yet."""
         if self._gone or self._transport is None:
             return
         unsent = self._ready_bytes + self._transport.get_write_buffer_size()
         for piece in self._pieces:
             unsent += sum(map(len, piece))
         if unsent != self._unsent_bytes:
-            self._clients.answers.hold(self, unsent, progress=unsent < self._unsent_bytes)
+            self._clients.responses.hold(self, unsent)
             self._unsent_bytes = unsent
 
-    def _read_if_room(self) -> None:
-        """Pause reading from the socket while the request queue is full or the client is throttled; otherwise resume it."""
+    def update_reading(self) -> None:
+        """Pause reading while the request queue is full, the client is throttled, or it must wait for memory; else resume."""
+        if self._gone or self._is_refusal_due:
+            return
         has_room = len(self._frames) < self._pipelined_max and self._queued_bytes < QUEUED_BYTES_MAX
-        self._set_reading(has_room and not self.client.throttled_until)
+        may_read = has_room and not self.client.throttled_until
+        if may_read and self._requests.is_scarce:
+            may_read = self._requests.may_read(self, missing_bytes=self._reader.missing_bytes, has_queue=bool(self._frames))
+        if may_read is not self._reading:
+            self._set_reading(may_read)
 
     def _set_reading(self, wanted: bool) -> None:
         """Resume or pause reading from the socket."""
@@ -470,6 +490,7 @@ class KafkaConnection(asyncio.Protocol):
 
     def refuse_after(self, delay_s: float, reason: object) -> None:
         """Stop reading from the client, and close the connection after `delay_s`."""
+        self._is_refusal_due = True
         self._set_reading(False)
         self._pause = self._loop.call_later(delay_s, self.refuse, reason)
 
@@ -498,12 +519,12 @@ class KafkaConnection(asyncio.Protocol):
         return True
 
     def _drop_all(self) -> None:
-        """Discard all queued requests and unsent responses, and release their bytes in the node's budgets."""
+        """Discard all queued requests and unsent responses, and release their memory."""
         if self._pause is not None:
             self._pause.cancel()
         self._frames.clear()
         self._slots.clear()
         self._pieces.clear()
         self._queued_bytes = self._ready_bytes = self._alone_bytes = 0
-        self._clients.requests.hold(self, 0)
-        self._clients.answers.hold(self, 0)
+        self._requests.hold(self, 0)
+        self._clients.responses.hold(self, 0)

@@ -20,12 +20,19 @@ class ConnectionLimits:
         self._setting = setting
         self._by_address: Counter[str] = Counter()
 
+    @property
+    def connections_max(self) -> int:
+        return int(self._setting(MAX_CONNECTIONS))
+
+    @property
+    def is_exceeded(self) -> bool:
+        return self._by_address.total() > self.connections_max
+
     def enter(self, address: str) -> str | None:
         """Count a new connection, and return the reason to refuse it, or None. A refused connection must `leave`, too."""
         self._by_address[address] += 1
-        limit = int(self._setting(MAX_CONNECTIONS))
-        if self._by_address.total() > limit:
-            return f"{limit} connections are open already, as many as {MAX_CONNECTIONS} allows"
+        if self.is_exceeded:
+            return f"{self.connections_max} connections are open already, as many as {MAX_CONNECTIONS} allows"
         overrides = _parse_overrides(self._setting(MAX_CONNECTIONS_OVERRIDES))
         override = overrides.get(address)
         limit = int(self._setting(MAX_CONNECTIONS_PER_IP)) if override is None else override

@@ -12,6 +12,7 @@ example, a consumer is at offset 5 of partition A and at offset 9 of B, which ar
 If a response is lost, the consumer's epoch no longer matches. It gets an error, and begins a new session with a full fetch.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -19,12 +20,14 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.fetch import INITIAL_EPOCH, FetchedPartition, FetchRequest, FetchResponse, FetchTopic
 
 from ..replication.waits import ReadWaits
+from .memory.waiting_line import NO_TENANT, TENANT_DIVISOR
 from .watched import UNSENT, Offsets, WantedPartition, WatchedPartitions, grouped_by_topic
 
 NO_SESSION = 0
 EPOCH_MAX = ID_MAX = 2**31 - 1
 SESSIONS_MAX = 1_000
-PARTITIONS_MAX = 200_000  # of all sessions together, at about 500 bytes each
+PARTITIONS_MAX = 200_000  # of all sessions together
+PARTITION_BYTES = 500
 EVICTION_S = 120.0  # a session that was used or created within this time is not replaced by another one
 
 
@@ -43,8 +46,9 @@ class FetchSession(WatchedPartitions):
     It lives from a full fetch until the client closes it or it is evicted.
     """
 
-    def __init__(self, session_id: int, *, uses_topic_ids: bool, watches: ReadWaits, now: float) -> None:
+    def __init__(self, session_id: int, *, uses_topic_ids: bool, watches: ReadWaits, now: float, tenant: str = NO_TENANT) -> None:
         super().__init__(watches)
+        self.tenant = tenant  # of the client that has opened it
         self.id = session_id
         self.epoch = INITIAL_EPOCH + 1  # expected in the next request
         self.uses_topic_ids = uses_topic_ids
@@ -119,7 +123,7 @@ class FetchSession(WatchedPartitions):
 
 
 class FetchSessions:
-    """The node's cache of fetch sessions, limited in sessions and in partitions.
+    """The node's cache of fetch sessions, limited in sessions and in partitions. A tenant gets half of each.
 
     If there is no room for a session, the consumer continues without one, and names all its partitions in each request.
     """
@@ -138,6 +142,8 @@ class FetchSessions:
         self._partitions_max = partitions_max
         self._sessions: dict[int, FetchSession] = {}  # the least recently used first
         self.partition_count = 0  # the sum over all sessions
+        self._tenant_sessions: Counter[str] = Counter()
+        self._tenant_partitions: Counter[str] = Counter()
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -151,30 +157,36 @@ class FetchSessions:
         session = self._expected(request, uses_topic_ids=uses_topic_ids)
         size = len(session)
         session.update(request)
-        self.partition_count += len(session) - size
+        self._count(session.tenant, partitions=len(session) - size)
         if not len(session):
             self._remove(session)
             return None
-        if self.partition_count > self._partitions_max:
+        if self.partition_count > self._partitions_max or self._exceeds_share(session.tenant):
             self._remove(session)
             raise ClusterError(
                 ErrorCode.fetch_session_id_not_found,
-                f"fetch session {session.id} is closed: all have more than {self._partitions_max} partitions together",
+                f"fetch session {session.id} is closed: the sessions of the node or of the tenant have too many partitions",
             )
         session.advance(now)
         self._sessions[session.id] = self._sessions.pop(session.id)
         return session
 
     def open(
-        self, partitions: Sequence[WantedPartition], *, isolation_level: int, uses_topic_ids: bool, now: float
+        self,
+        partitions: Sequence[WantedPartition],
+        *,
+        isolation_level: int,
+        uses_topic_ids: bool,
+        now: float,
+        tenant: str = NO_TENANT,
     ) -> FetchSession | None:
         """Create a session for the partitions of a full fetch. Return None if it has no partitions, or if there is no room."""
-        if not partitions or not self._has_room(len(partitions), now):
+        if not partitions or not self._has_share(tenant, len(partitions), now) or not self._has_room(len(partitions), now):
             return None
-        session = FetchSession(self._new_id(), uses_topic_ids=uses_topic_ids, watches=self._watches, now=now)
+        session = FetchSession(self._new_id(), uses_topic_ids=uses_topic_ids, watches=self._watches, now=now, tenant=tenant)
         session.adopt(partitions, isolation_level)
         self._sessions[session.id] = session
-        self.partition_count += len(session)
+        self._count(tenant, sessions=1, partitions=len(session))
         return session
 
     def close(self, session_id: int) -> None:
@@ -199,6 +211,27 @@ class FetchSessions:
                 f"fetch session {session.id} began with topic {'ids' if session.uses_topic_ids else 'names'}, and must keep them",
             )
         return session
+
+    def _count(self, tenant: str, *, sessions: int = 0, partitions: int) -> None:
+        self.partition_count += partitions
+        self._tenant_sessions[tenant] += sessions
+        self._tenant_partitions[tenant] += partitions
+
+    def _exceeds_share(self, tenant: str, *, sessions: int = 0, partitions: int = 0) -> bool:
+        """Return whether a tenant has more than its share, with so many further sessions and partitions."""
+        return tenant != NO_TENANT and (
+            (self._tenant_sessions[tenant] + sessions) * TENANT_DIVISOR > self._sessions_max
+            or (self._tenant_partitions[tenant] + partitions) * TENANT_DIVISOR > self._partitions_max
+        )
+
+    def _has_share(self, tenant: str, size: int, now: float) -> bool:
+        """Evict idle sessions until a new one with `size` partitions fits the tenant's share, and return whether it does."""
+        while self._exceeds_share(tenant, sessions=1, partitions=size):
+            evicted = self._idle_session(now)
+            if evicted is None:
+                return False
+            self._remove(evicted)
+        return True
 
     def _has_room(self, size: int, now: float) -> bool:
         """Evict sessions until a new one with `size` partitions fits, and return whether it does.
@@ -233,7 +266,7 @@ class FetchSessions:
 
     def _remove(self, session: FetchSession) -> None:
         del self._sessions[session.id]
-        self.partition_count -= len(session)
+        self._count(session.tenant, sessions=-1, partitions=-len(session))
         session.close()
 
 

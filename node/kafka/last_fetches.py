@@ -25,7 +25,8 @@ from quorumlog.wire.packed_fetch import PackedPartition, PackedTopics
 from ..replication.waits import ReadWaits
 from .watched import WantedPartition, WatchedPartitions, grouped_by_topic
 
-PARTITIONS_MAX = 50_000  # of all connections together, at about 1 kB each
+PARTITIONS_MAX = 50_000  # of all connections together
+PARTITION_BYTES = 1_000
 PER_CONNECTION_MAX = 4_000  # so many may have to be decoded without a pause
 
 TopicKey = tuple[str | None, int]
@@ -131,6 +132,10 @@ class LastFetches:
         self._partitions_max = self._room = partitions_max
         self._demand = 0  # of all connections
         self._of: dict[Client, LastFetch] = {}
+
+    @property
+    def partition_count(self) -> int:
+        return self._partitions_max - self._room
 
     def remember(self, client: Client, topics: PackedTopics, terms: Hashable) -> LastFetch | None:
         """Update the connection's `LastFetch` with this request, and return it. None if the request cannot be remembered."""

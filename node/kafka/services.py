@@ -38,6 +38,7 @@ from .client_metrics import ClientMetrics
 from .fetch_sessions import FetchSessions
 from .large_requests import LargeRequests
 from .last_fetches import LastFetches
+from .memory.responses import ResponseMemory
 from .throttling import Throttling
 from .topic_descriptions import TopicDescriptions
 
@@ -78,8 +79,7 @@ class RecordServices(Basics):
     last_fetches: LastFetches
     cold_reads: ColdReads
     controller: ControllerClient
-    answer_room: Callable[[], int]  # bytes that a response may have now, so that all fit into memory
-    reserve_answer_room: Callable[[int], None]  # for an unfinished response; a negative size gives the bytes back
+    responses: ResponseMemory
 
 
 @dataclass(kw_only=True)

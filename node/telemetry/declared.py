@@ -51,6 +51,15 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             kafka="successful-authentication-total, failed-authentication-total",
         ),
     ),
+    "Memory and files": (
+        gauge(
+            "budget.used",
+            "Bytes, files or sessions in use of each [share](limits.md#memory-and-files). `setting` names its limit",
+            labels=("setting",),
+        ),
+        gauge("budget.limit", "Limit of each share", labels=("setting",)),
+        gauge("budget.exhausted", "1 if clients have noticed the limit of a share within the last minute", labels=("setting",)),
+    ),
     "Partitions of this node": (
         gauge(
             "partitions",

@@ -17,6 +17,7 @@ from quorumlog.security.subscriptions import state_of
 from quorumlog.wire.catalogue import api_name
 from quorumlog.wire.values import Value
 
+from ..budgets import Budgets
 from ..compaction.compactor import Compactor
 from ..features.feature import NodeFeature
 from ..kafka.clients import ClientConnections
@@ -45,6 +46,7 @@ class Sources(Value, frozen=True):
     dispatcher: Dispatcher
     hint_sender: HintSender
     clients: ClientConnections
+    budgets: Budgets
     decisions: Decisions
     starvation: Starvation
     is_controller: Callable[[], bool]
@@ -59,8 +61,12 @@ def observers(sources: Sources) -> dict[str, Observe]:
     """Return the observers of all gauges and counters, by the name of the metric."""
     services = sources.services
     answers = sources.schema_answers
+    shares = sources.budgets.shares
     return {
         **_of_clients(services, sources.dispatcher, sources.clients),
+        "budget.used": by_label("setting", lambda: {share.setting: share.used for share in shares()}),
+        "budget.limit": by_label("setting", lambda: {share.setting: share.limit for share in shares()}),
+        "budget.exhausted": by_label("setting", lambda: {share.setting: int(bool(share.effect)) for share in shares()}),
         "refresh.hints": single(lambda: sources.hint_sender.hint_count),
         **_of_partitions(services, sources.decisions),
         "partitions.differing": single(sources.replica_comparer.differing_count),
@@ -119,7 +125,7 @@ def _of_clients(services: Services, dispatcher: Dispatcher, clients: ClientConne
         "connections.refused": single(lambda: clients.connections_refused),
         "requests.refused": single(lambda: clients.refused),
         "requests.held": single(lambda: clients.requests.bytes),
-        "answers.held": single(lambda: clients.answers.bytes),
+        "answers.held": single(lambda: clients.responses.bytes),
         "throttled": by_label("quota", lambda: services.throttling.throttled_s),
         "authentications": lambda: [
             Observation(count, {"mechanism": mechanism, "result": "accepted" if is_accepted else "failed"})

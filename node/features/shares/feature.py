@@ -99,7 +99,9 @@ class ShareGroupService(NodeFeature):
         self._replicas = leading.replicas
         self._clock = leading.clock
         self._tasks = leading.tasks
-        self.sessions = ShareSessions(config.group_share_max_share_sessions, self._on_closed)
+        self.sessions = ShareSessions(
+            config.group_share_max_share_sessions, self._on_closed, tenant_of=self._tenant_of, has_locks=self._has_locks
+        )
         self.outcomes: dict[str, Counter[str]] = {}  # by group, while it has a share partition here
         self._keeper = PositionKeeper(parts)
         self.inspections = Inspections(parts, self.sessions, find=self.find, load=self.load)
@@ -158,7 +160,14 @@ class ShareGroupService(NodeFeature):
 
     def needs_connection(self, client: Client) -> bool:
         """Return whether a share session of this connection has locked records, or still owes an acknowledgment."""
-        return any(session.unacknowledged_partitions or self.held_by(session) for session in self.sessions.of(client))
+        return any(map(self._has_locks, self.sessions.of(client)))
+
+    def _has_locks(self, session: ShareSession) -> bool:
+        return bool(session.unacknowledged_partitions or self.held_by(session))
+
+    def _tenant_of(self, group_id: str) -> str:
+        tenant = tenants_of(self._cluster.image).owner(group_id)
+        return "" if tenant is None else tenant.name
 
     def held_by(self, session: ShareSession) -> int:
         """Return the number of records that the session's member has locked on this node, without inherited locks."""

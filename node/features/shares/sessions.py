@@ -1,7 +1,9 @@
 """Share sessions: one for each member on each node. A session ends with its connection, and the member's locks end with it."""
 
+import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
 from quorumlog.metadata.configs.share import ShareConfig
@@ -14,6 +16,8 @@ INITIAL_EPOCH = 0
 FINAL_EPOCH = -1
 EPOCH_MAX = 2**31 - 1
 PARTITIONS_MAX = 20_000  # of one session
+
+Key = TypeVar("Key")
 
 
 @dataclass(slots=True)
@@ -32,6 +36,7 @@ class ShareSession:
     group_id: str
     member_id: str
     client: Client
+    tenant: str = ""  # the owner of its group; "" for none
     epoch: int = 1  # the epoch that the next request must have
     is_open: bool = True
     wanted: dict[TopicIdPartition, None] = field(default_factory=dict)  # its partitions, in the order of the next read
@@ -88,11 +93,25 @@ class ShareSession:
 
 
 class ShareSessions:
-    """The share sessions on one node, indexed by member, by connection and by group. `ShareGroupService` owns it."""
+    """The share sessions on one node, indexed by member, by connection and by group. `ShareGroupService` owns it.
 
-    def __init__(self, sessions_max: int, on_closed: Callable[[ShareSession], None]) -> None:
-        self._sessions_max = sessions_max
+    One tenant may use all sessions as long as no other needs one. At the limit, the tenant with the most gives up an idle one.
+    """
+
+    def __init__(
+        self,
+        sessions_max: int,
+        on_closed: Callable[[ShareSession], None],
+        *,
+        tenant_of: Callable[[str], str],
+        has_locks: Callable[[ShareSession], bool],
+    ) -> None:
+        self.sessions_max = sessions_max
+        self.full_at = float("-inf")  # when the limit last refused or ended a session, by the loop's time
         self._on_closed = on_closed
+        self._tenant_of = tenant_of
+        self._has_locks = has_locks
+        self._of_tenants: dict[str, dict[ShareSession, None]] = {}
         self._sessions: dict[tuple[str, str], ShareSession] = {}
         self._of_clients: dict[Client, dict[ShareSession, None]] = {}
         self._of_groups: dict[str, dict[ShareSession, None]] = {}
@@ -113,7 +132,7 @@ class ShareSessions:
             raise ClusterError(ErrorCode.invalid_request, reason)
         session = self._sessions.get((group_id, member_id))
         if epoch == INITIAL_EPOCH:
-            return self._open(ShareSession(group_id, member_id, client), session)
+            return self._open(ShareSession(group_id, member_id, client, self._tenant_of(group_id)), session)
         if session is None:
             raise ClusterError(ErrorCode.share_session_not_found, f"member {member_id} has no share session on this node")
         if epoch not in (session.epoch, FINAL_EPOCH):
@@ -133,11 +152,21 @@ class ShareSessions:
             self._remove(replaced)
             replaced.is_open = False
             session.used_partitions = replaced.used_partitions
-        elif len(self._sessions) >= self._sessions_max:
-            reason = f"this node has {self._sessions_max} share sessions (group.share.max.share.sessions)"
-            raise ClusterError(ErrorCode.share_session_limit_reached, reason)
+        elif len(self._sessions) >= self.sessions_max:
+            self._make_room(session.tenant)
         self._add(session)
         return session
+
+    def _make_room(self, tenant: str) -> None:
+        """Close the newest session without locks of the tenant that has the most. Raises ClusterError if that is not fair."""
+        self.full_at = asyncio.get_running_loop().time()
+        largest = max(self._of_tenants.values(), key=len, default={})
+        is_fair = len(largest) > len(self._of_tenants.get(tenant, ())) + 1
+        idle = next((session for session in reversed(largest) if not self._has_locks(session)), None) if is_fair else None
+        if idle is None:
+            reason = f"this node has {self.sessions_max} share sessions (group.share.max.share.sessions)"
+            raise ClusterError(ErrorCode.share_session_limit_reached, reason)
+        self.close(idle)
 
     def close(self, session: ShareSession) -> None:
         if session.is_open:
@@ -163,11 +192,16 @@ class ShareSessions:
         self._sessions[session.group_id, session.member_id] = session
         self._of_clients.setdefault(session.client, {})[session] = None
         self._of_groups.setdefault(session.group_id, {})[session] = None
+        self._of_tenants.setdefault(session.tenant, {})[session] = None
 
     def _remove(self, session: ShareSession) -> None:
-        del self._sessions[session.group_id, session.member_id], self._of_clients[session.client][session]
-        if not self._of_clients[session.client]:
-            del self._of_clients[session.client]
-        del self._of_groups[session.group_id][session]
-        if not self._of_groups[session.group_id]:
-            del self._of_groups[session.group_id]
+        del self._sessions[session.group_id, session.member_id]
+        _remove_from(self._of_clients, session.client, session)
+        _remove_from(self._of_groups, session.group_id, session)
+        _remove_from(self._of_tenants, session.tenant, session)
+
+
+def _remove_from(index: dict[Key, dict[ShareSession, None]], key: Key, session: ShareSession) -> None:
+    del index[key][session]
+    if not index[key]:
+        del index[key]

@@ -17,6 +17,7 @@ from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.fetch import READ_COMMITTED, FetchedPartition, FetchRequest, FetchResponse
 
 from ...kafka.api import Call
+from ...kafka.memory.responses import SMALL_BYTES
 from ...kafka.services import RecordServices
 from ...kafka.waiting import Waiting
 from ...kafka.watched import WantedPartition, WatchedPartitions
@@ -85,7 +86,8 @@ class StandingFetch(Waiting[FetchResponse]):
         if watched.epoch != self._epoch or not watched.is_open or watched.changed_count > CHANGED_MAX:
             return None
         reads = {}
-        room = min(self._call.message.max_bytes, services.config.fetch_bytes_max, services.answer_room())
+        room = max(SMALL_BYTES, services.responses.room(self._call.client.tenant))
+        room = min(self._call.message.max_bytes, services.config.fetch_bytes_max, room)
         room = services.throttling.fetch_bytes_max(self._call, room)
         for item in watched.changed:
             result = self._read_tail(item, room)

@@ -108,7 +108,7 @@ class Handshake(asyncio.Protocol):
     It implements `ClientConnection`, so that the node counts and limits it.
     """
 
-    is_waiting = False
+    is_waiting = is_held_up = False
 
     def __init__(self, port: TlsPort, accepted: socket.socket, host: str) -> None:
         self.client = Client(host)
@@ -199,8 +199,8 @@ class Handshake(asyncio.Protocol):
 
     # --- as ClientConnections sees it
 
-    def account_answers(self) -> None:
-        """Do nothing: a handshake has no responses to count."""
+    def update_reading(self) -> None:
+        """Do nothing: a handshake needs no memory for requests."""
 
     def refuse(self, reason: object) -> None:
         self._port.clients.log_refusal(self.client.host, reason)

@@ -25,6 +25,7 @@ from quorumlog.node.handlers.offset_for_leader_epoch import handle_offset_for_le
 from quorumlog.node.handlers.shared import produce_answer
 from quorumlog.node.handlers.shared.produce_answer import LEADER, ProducedBatch
 from quorumlog.node.kafka.api import Call
+from quorumlog.node.kafka.memory.responses import ResponseMemory
 from quorumlog.node.measures.traffic import TrafficCounters
 from quorumlog.node.replication.waits import OffsetWaits
 from quorumlog.node.tasks import Tasks
@@ -190,7 +191,7 @@ def services_of_leader(*, is_fresh: bool) -> Any:
         fetch_sessions=SimpleNamespace(close=lambda _session_id: None),
         image=Image("c"),
         config=SimpleNamespace(node_id=1, fetch_bytes_max=1000),
-        answer_room=lambda: 1000,
+        responses=ResponseMemory(1 << 20),
         writes=SimpleNamespace(traffic=TrafficCounters()),
         throttling=SimpleNamespace(fetch_bytes_max=lambda _call, most: most),
     )

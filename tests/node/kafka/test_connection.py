@@ -488,44 +488,23 @@ def test_an_ipv4_client_has_the_same_address_on_an_ipv6_socket() -> None:
     asyncio.run(main())
 
 
-def test_clients_with_partial_frames_are_evicted_oldest_first() -> None:
-    """When partial frames exhaust the request memory, the oldest stalled clients are closed, and active ones stay."""
-
-    async def run() -> None:
-        scene = ListenerHarness(echo, request_bytes_total_max=1 << 20)
-        half = struct.pack(">i", 900_000) + bytes(100_000)
-        stuck = [scene.connect() for _ in range(20)]
-        busy, busy_transport = scene.connect()
-        for connection, _ in stuck:
-            connection.data_received(half)
-            busy.data_received(request(PRODUCE, bytes(50_000)))
-        assert scene.clients.requests.bytes <= 1 << 20
-        gone = [transport.closed for _, transport in stuck]
-        assert gone == sorted(gone, reverse=True)
-        assert 0 < sum(gone) < 20
-        assert not busy_transport.closed
-        assert len(busy_transport.answers) == 20
-
-    asyncio.run(run())
-
-
 def test_clients_with_unread_responses_are_evicted_oldest_first() -> None:
     """As unread responses fill the memory, new responses get less room, and the oldest stalled clients are closed."""
 
     async def run() -> None:
         scene = ListenerHarness(lambda _frame: EncodedResponse((bytes(100_000),)), response_bytes_total_max=1 << 20)
         clients = scene.clients
-        rooms = [clients.answer_room()]
+        rooms = [clients.responses.room("")]
         reader, reading = scene.connect()
         stuck = [scene.connect() for _ in range(20)]
         for connection, transport in stuck:
             transport.stuck = True
             connection.data_received(request())
             reader.data_received(request())
-            rooms.append(clients.answer_room())
-            clients._refreshed_at = float("-inf")  # as if REFRESH_S had passed
-        assert clients.answers.bytes <= 1 << 20
-        assert rooms[0] == 1 << 19
+            rooms.append(clients.responses.room(""))
+            clients.responses._refreshed_at = float("-inf")  # as if REFRESH_S had passed
+        assert clients.responses.bytes <= 1 << 20
+        assert rooms[0] == 3 << 17
         assert rooms[8] < rooms[4] < rooms[1]
         gone = [transport.closed for _, transport in stuck]
         assert gone == sorted(gone, reverse=True)
@@ -597,7 +576,7 @@ class SlowHandlers:
 
     def check_released(self):
         clients = self.harness.clients
-        assert (list(clients.connections), clients.requests.bytes, clients.answers.bytes) == ([], 0, 0)
+        assert (list(clients.connections), clients.requests.bytes, clients.responses.bytes) == ([], 0, 0)
 
 
 @pytest.mark.parametrize("uses_tls", [False, True])

@@ -5,6 +5,7 @@ import random
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 from uuid import UUID
 
 import pytest
@@ -12,11 +13,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.metadata.image import Image
+from quorumlog.node.handlers import fetch
 from quorumlog.node.handlers.fetch import READS_AT_ONCE_MAX, handle_fetch
 from quorumlog.node.kafka.api import Call
-from quorumlog.node.kafka.budget import Budget
 from quorumlog.node.kafka.fetch_sessions import EPOCH_MAX, FetchSession, FetchSessions, requested_partitions
 from quorumlog.node.kafka.large_requests import STRUCTS_AT_ONCE_MAX, LargeRequests
+from quorumlog.node.kafka.memory.responses import ResponseMemory
 from quorumlog.node.kafka.throttling import Throttling
 from quorumlog.node.measures.traffic import TrafficCounters
 from quorumlog.node.replication.waits import ReadWaits
@@ -81,7 +83,7 @@ class FetchSessionHarness:
     def __post_init__(self) -> None:
         self.partitions = {index: FakePartition() for index in range(self.count)}
         self.reads = ReadWaits()
-        self.answers = Budget[None](2 * ROOM)
+        self.responses = ResponseMemory(-(-8 * ROOM // 3))  # a fetch gets half of three quarters
         self.names = {TOPIC_ID: "t"}
         replicas = SimpleNamespace(get=self._get, reads=self.reads, effects=SimpleNamespace(perform=lambda _: None))
         replicas.partitions = SimpleNamespace(get=lambda tp: self.partitions.get(tp.partition) if tp.topic else None)
@@ -96,8 +98,7 @@ class FetchSessionHarness:
             config=SimpleNamespace(fetch_bytes_max=ROOM),
             throttling=Throttling(LoopClock()),
             clock=SimpleNamespace(now=lambda: 0.0),
-            answer_room=lambda: self.answers.room,
-            reserve_answer_room=self.answers.reserve,
+            responses=self.responses,
             large_requests=LargeRequests(InlineWorker(), LoopClock().now),
         )
 
@@ -374,6 +375,15 @@ def lives(sessions: FetchSessions, session: FetchSession, now: float) -> bool:
         return False
 
 
+@pytest.mark.parametrize("bounds", [{"sessions_max": 4}, {"partitions_max": 40}])
+def test_a_tenant_gets_half_of_the_sessions(bounds) -> None:
+    sessions = some_sessions(**bounds)
+    items = requested_partitions(a_request(10).topics)
+    opened = [sessions.open(items, isolation_level=0, uses_topic_ids=False, now=0, tenant=tenant) for tenant in "aaab"]
+    assert [session is not None for session in opened] == [True, True, False, True]
+    assert sessions.open(items, isolation_level=0, uses_topic_ids=False, now=121, tenant="a") is not None
+
+
 def test_the_longest_idle_session_is_evicted() -> None:
     """As in Kafka, a full cache evicts its least recently used session once that was idle for two minutes."""
     sessions = some_sessions(sessions_max=2)
@@ -452,12 +462,12 @@ def test_paused_attempts_share_the_memory_for_responses() -> None:
             stage.change(index, end=1)
         fetches = [asyncio.create_task(stage.send(dict.fromkeys(stage.partitions, 0), epoch=-1)) for _ in range(10)]
         await asyncio.sleep(0)
-        assert stage.answers.room == 0
+        assert stage.responses.room("") == 0
         fetches.pop(0).cancel()
         counts = [sum(len(part.records) for part in answer.topics[0].partitions) for answer in await asyncio.gather(*fetches)]
         assert min(counts) == 1
         assert sum(counts) <= ROOM // len(RECORD) + len(fetches)
-        assert stage.answers.room == ROOM
+        assert stage.responses.room("") == ROOM
 
     run(main())
 
@@ -473,5 +483,26 @@ def test_a_full_response_of_a_session_ends_its_attempt() -> None:
         await asyncio.sleep(0)
         assert fetch.done(), "it has paused"
         assert len(stage.take(fetch.result())) == 1
+
+    run(main())
+
+
+@pytest.mark.parametrize("is_freed", [True, False])
+def test_a_large_response_waits_while_the_memory_is_full(monkeypatch, is_freed: bool) -> None:
+    """It gets its records when there is room, and none after the timeout."""
+
+    async def main() -> None:
+        stage = FetchSessionHarness()
+        stage.change(0, end=1)
+        reader = Mock(client=Client("10.0.0.2"))
+        stage.responses.hold(reader, stage.responses.bytes_max)
+        assert stage.ask({0: 0}, epoch=-1)[0].records == [RECORD], "a small response does not wait"
+        monkeypatch.setattr(fetch, "SMALL_BYTES", 0)
+        waiting = asyncio.create_task(stage.send({0: 0}, epoch=-1))
+        await asyncio.sleep(1)
+        assert not waiting.done()
+        if is_freed:
+            stage.responses.hold(reader, 0)
+        assert list(stage.take(await waiting)[0].records) == [RECORD] * is_freed
 
     run(main())

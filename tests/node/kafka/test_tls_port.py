@@ -57,10 +57,10 @@ def test_a_large_response_that_is_not_read_is_counted(tmp_path: Path, monkeypatc
         await reader.readexactly(1)
         (connection,) = stage.clients.connections
         connection.account_answers()
-        assert stage.clients.answers.bytes > size // 4  # the rest is in buffers of the system
+        assert stage.clients.responses.bytes > size // 4  # the rest is in buffers of the system
         assert await reader.readexactly(3 + 1000 + size) == (1000 + size).to_bytes(4, "big")[1:] + bytes(1000 + size)
         connection.account_answers()
-        assert stage.clients.answers.bytes == 0
+        assert stage.clients.responses.bytes == 0
         writer.transport.abort()
 
     TlsListenerHarness(tmp_path).play(scene)

@@ -1,0 +1,111 @@
+"""The shares of a node's memory and files as operators see them: one table for the metrics and for `cluster health`.
+
+`config/budgets.py` derives the limits. Each share is enforced by its owner, and is named after the setting that changes it.
+"""
+
+import asyncio
+from collections.abc import Callable
+from typing import NamedTuple
+
+from quorumlog.metadata.records import ResourceKind
+from quorumlog.wire.reports import EXHAUSTED_SHARES, ExhaustedShare
+
+from .config import NodeConfig
+from .features.shares.sessions import ShareSessions
+from .kafka import fetch_sessions, last_fetches
+from .kafka.clients import ClientConnections
+from .kafka.fetch_sessions import FetchSessions
+from .kafka.last_fetches import LastFetches
+from .leading.reports import Reporter
+from .replication.waits import ReadWaits
+
+EXHAUSTED_FOR_S = 60.0  # after a client has last noticed the limit
+
+
+class Share(NamedTuple):
+    """One share of the node's memory or files."""
+
+    setting: str
+    used: int
+    limit: int
+    effect: str  # what clients notice now; "" unless the share is exhausted
+
+
+class Budgets:
+    """Reads the shares from their owners. The node owns it."""
+
+    def __init__(
+        self,
+        config: NodeConfig,
+        clients: ClientConnections,
+        sessions: FetchSessions,
+        last: LastFetches,
+        share_sessions: ShareSessions,
+    ) -> None:
+        self._config = config
+        self._clients = clients
+        self._fetch_sessions = sessions
+        self._last_fetches = last
+        self._share_sessions = share_sessions
+        self._now = asyncio.get_running_loop().time
+
+    def shares(self) -> list[Share]:
+        """Return all shares. Safe to call from the thread that collects the metrics."""
+        clients = self._clients
+        requests = clients.requests
+        responses = clients.responses
+        share_sessions = self._share_sessions
+        session_bytes = self._fetch_sessions.partition_count * fetch_sessions.PARTITION_BYTES
+        session_bytes += self._last_fetches.partition_count * last_fetches.PARTITION_BYTES
+        return [
+            Share(
+                "request_bytes_total_max",
+                requests.bytes,
+                requests.bytes_max,
+                self._if_recent(requests.waited_at, "producers wait"),
+            ),
+            Share(
+                "response_bytes_total_max",
+                responses.bytes,
+                responses.bytes_max,
+                self._if_recent(responses.waited_at, "consumers wait"),
+            ),
+            Share("fetch_session_bytes_total_max", session_bytes, self._config.fetch_session_bytes_total_max, ""),
+            Share(
+                "group_share_max_share_sessions",
+                len(share_sessions),
+                share_sessions.sessions_max,
+                self._if_recent(share_sessions.full_at, "some workers and share consumers get no records"),
+            ),
+            Share(
+                "connections_max",
+                len(clients.connections),
+                clients.limits.connections_max,
+                self._if_recent(clients.full_at, "new connections are refused"),
+            ),
+        ]
+
+    def reporter(self) -> Reporter:
+        return Reporter(EXHAUSTED_SHARES, ResourceKind.BROKER, lambda _: self._exhausted())
+
+    def _exhausted(self) -> list[ExhaustedShare]:
+        return [
+            ExhaustedShare(setting=share.setting, limit=share.limit, effect=share.effect)
+            for share in self.shares()
+            if share.effect
+        ]
+
+    def _if_recent(self, noticed_at: float, effect: str) -> str:
+        return effect if self._now() - noticed_at < EXHAUSTED_FOR_S else ""
+
+
+def fetch_caches(
+    config: NodeConfig, reads: ReadWaits, random_int: Callable[[int, int], int]
+) -> tuple[FetchSessions, LastFetches]:
+    """Create the caches for consumers with and without fetch sessions, which divide their share two to one."""
+    third_bytes = config.fetch_session_bytes_total_max // 3
+    session_partitions_max = 2 * third_bytes // fetch_sessions.PARTITION_BYTES
+    return (
+        FetchSessions(reads, random_int, sessions_max=config.fetch_sessions_max, partitions_max=session_partitions_max),
+        LastFetches(reads, partitions_max=third_bytes // last_fetches.PARTITION_BYTES),
+    )

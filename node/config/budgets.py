@@ -1,0 +1,52 @@
+"""Divides a node's memory and its open files into shares, which are the defaults of the settings that limit them."""
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from .node_config import NodeConfig
+
+# Together they are less than half. The rest is for the process, its partitions and groups, RocksDB, and the allocator.
+MEMORY_DIVISORS = {
+    "request_bytes_total_max": 8,
+    "response_bytes_total_max": 8,
+    "event_id_bytes_total_max": 16,
+    "producer_bytes_total_max": 16,
+    "fetch_session_bytes_total_max": 16,
+    "log_cleaner_dedupe_buffer_size": 32,
+}
+MEMORY_BYTES_MIN = 128 << 20  # an empty node needs most of this
+OTHER_FILES_MIN = 256  # RocksDB, the streams to other nodes, the HTTP port, and files that are being copied or synced
+SEGMENT_FILES_DIVISOR = 3  # of the remaining files; connections get the others
+FILES_MIN = 16  # of each share
+
+
+class ProcessLimits(NamedTuple):
+    """What the operating system allows this process. 0: it is unknown, or there is no limit."""
+
+    memory_bytes: int = 0
+    open_files: int = 0
+
+
+def with_shares(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection[str]) -> NodeConfig:
+    """Return the settings with each default lowered to its share of the node's memory or files. `chosen` ones stay."""
+    memory_bytes = config.memory_bytes or limits.memory_bytes
+    shares: dict[str, int] = {}
+    if memory_bytes:
+        shares |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in MEMORY_DIVISORS.items()}
+    if limits.open_files:
+        shares |= _shares_of_files(limits.open_files, config, chosen)
+    lowered: dict[str, Any] = {name: min(getattr(config, name), share) for name, share in shares.items() if name not in chosen}
+    return replace(config, memory_bytes=memory_bytes, **lowered)
+
+
+def _shares_of_files(open_files: int, config: NodeConfig, chosen: Collection[str]) -> dict[str, int]:
+    """Divide the files between connections and segments. Each gets what the other one does not need."""
+    available = open_files - max(OTHER_FILES_MIN, open_files // 10)
+    if "connections_max" in chosen:
+        connections = config.connections_max
+    elif "segment_files_open_max" in chosen:
+        connections = available - config.segment_files_open_max
+    else:
+        connections = min(config.connections_max, available - available // SEGMENT_FILES_DIVISOR)
+    return {"connections_max": max(FILES_MIN, connections), "segment_files_open_max": max(FILES_MIN, available - connections)}

@@ -1,0 +1,66 @@
+"""Tests that consumers wait when the memory for responses is full, and that only stalled ones are closed."""
+
+import asyncio
+
+from quorumlog.node.kafka.dispatch import EncodedResponse
+from tests.fakes import virtual_time
+from tests.node.kafka.listener_harness import ListenerHarness, request
+
+LIMIT = 4 << 20
+RESPONSE_BYTES = 800_000
+
+
+def listener():
+    return ListenerHarness(lambda _frame: EncodedResponse((bytes(RESPONSE_BYTES),)), response_bytes_total_max=LIMIT)
+
+
+def unread_response(scene, tenant=""):
+    connection, transport = scene.connect()
+    connection.client.tenant = tenant
+    transport.stuck = True
+    connection.data_received(request())
+    return transport
+
+
+def test_a_consumer_waits_until_a_slow_reader_has_made_room():
+    async def main():
+        scene = listener()
+        responses = scene.clients.responses
+        readers = [unread_response(scene) for _ in range(5)]
+        assert responses.must_wait("", has_turn=True)
+        waiting = asyncio.create_task(responses.wait_for_turn("", 60))
+        while not waiting.done():
+            await asyncio.sleep(1)
+            for reader in readers:
+                reader.take(10_000)
+        assert waiting.result()
+        assert responses.bytes < LIMIT * 3 // 4
+        assert not any(reader.closed for reader in readers)
+
+    virtual_time.run(main())
+
+
+def test_only_as_many_stalled_readers_are_closed_as_the_waiters_need():
+    async def main():
+        scene = listener()
+        readers = [unread_response(scene) for _ in range(4)]
+        assert not await scene.clients.responses.wait_for_turn("", 1)
+        assert await scene.clients.responses.wait_for_turn("", 5)
+        assert [reader.closed for reader in readers] == [True, False, False, False]
+
+    virtual_time.run(main())
+
+
+def test_a_tenant_at_its_limit_affects_no_other():
+    async def main():
+        scene = listener()
+        responses = scene.clients.responses
+        other = unread_response(scene, "small")
+        readers = [unread_response(scene, "large") for _ in range(2)]
+        waiting = asyncio.create_task(responses.wait_for_turn("large", 10))
+        await asyncio.sleep(1)
+        assert (responses.must_wait("large", has_turn=True), responses.must_wait("small", has_turn=False)) == (True, False)
+        assert await waiting
+        assert (other.closed, readers[0].closed) == (False, True)
+
+    virtual_time.run(main())

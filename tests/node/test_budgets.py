@@ -1,0 +1,39 @@
+"""Tests of the shares into which a node divides its memory and its files."""
+
+import pytest
+
+from quorumlog.node.config import ConfigError, load_config
+from quorumlog.node.config.budgets import MEMORY_DIVISORS, OTHER_FILES_MIN, ProcessLimits
+
+MIB = 1 << 20
+
+
+def config_with(limits, **settings):
+    required = {"node_id": 1, "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
+    return load_config(environment={}, overrides=required | settings, limits=limits)
+
+
+def test_the_shares_of_a_small_container_leave_half_of_its_memory():
+    config = config_with(ProcessLimits(512 * MIB, 1024))
+    assert (config.memory_bytes, config.request_bytes_total_max) == (512 * MIB, 64 * MIB)
+    assert sum(getattr(config, name) for name in MEMORY_DIVISORS) < 256 * MIB
+    assert (config.connections_max, config.segment_files_open_max) == (512, 256)
+
+
+def test_a_large_machine_keeps_the_defaults():
+    config, defaults = config_with(ProcessLimits(4096 * MIB, 1 << 20)), config_with(None)
+    for name in (*MEMORY_DIVISORS, "connections_max", "segment_files_open_max"):
+        assert getattr(config, name) == getattr(defaults, name)
+
+
+def test_a_chosen_value_stays_and_the_other_share_of_files_gives_way():
+    config = config_with(ProcessLimits(512 * MIB, 1024), response_bytes_total_max=200 * MIB, connections_max=700)
+    assert config.response_bytes_total_max == 200 * MIB
+    assert config.connections_max + config.segment_files_open_max + OTHER_FILES_MIN == 1024
+    assert config_with(ProcessLimits(open_files=1024), segment_files_open_max=68).connections_max == 700
+
+
+def test_the_setting_overrides_the_limit_of_the_machine():
+    assert config_with(ProcessLimits(64_000 * MIB), memory_bytes=1024 * MIB).request_bytes_total_max == 128 * MIB
+    with pytest.raises(ConfigError, match="memory_bytes is 512; a node needs at least"):
+        config_with(None, memory_bytes=512)
