@@ -109,12 +109,17 @@ class LeaderReads:
         return next((node_id for node_id in (state.leader, *state.replicas) if node_id in unread), None)
 
     async def _read_round(self, turns: dict[TopicIdPartition, int]) -> None:
-        """Read each partition from the given replica. If a leader finds damage and resigns, it is elected again."""
+        """Read each partition from the given replica. If a leader finds damage and resigns, it is elected again.
+
+        The time counts from the last finished read, because readers take turns if the cache has room for only one object.
+        """
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + ROUND_WITHIN_S
+        waiting_count = 0
         reads = {key: loop.create_task(self._read(key, node_id)) for key, node_id in turns.items()}
         try:
             while waiting := {key: turns[key] for key, read in reads.items() if not read.done()}:
+                if len(waiting) != waiting_count:
+                    waiting_count, deadline = len(waiting), loop.time() + ROUND_WITHIN_S
                 if loop.time() > deadline:
                     raise self._stuck(*next(iter(waiting.items())))
                 await self._elect(waiting)
