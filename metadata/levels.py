@@ -50,6 +50,7 @@ STREAMS_PROTOCOL = 5  # `__consumer_offsets` has the records of streams groups, 
 RECEIPTS = 6  # of version 0.6: the metadata has receipts of requests, and a request names the metadata that it refers to
 OWNED_DEAD_LETTERS = 6  # a group's settings name the user who has chosen its dead-letter topic
 KEPT_TAILS = 6  # each node saves what it truncates after an outage, so two replicas with torn tails need not wait for a third
+SHARD_SNAPSHOTS = 6  # each replica of the coordinators' topics keeps a snapshot in a file
 LINKS = 6  # nodes probe each other, and the metadata has the broken links between them
 SUPPORTED = Levels(FIRST, RECEIPTS)
 OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

@@ -61,6 +61,7 @@ from .controller.voter_streams import QuorumLink
 from .coordination.cuts import TransactionCuts
 from .coordination.groups import GroupCoordinator
 from .coordination.markers import MarkerSender, MarkerWriter
+from .coordination.snapshots import ShardSnapshots
 from .coordination.transactions import TransactionCoordinator
 from .coordination.verifier import TransactionVerifier
 from .features import NodeFeatures
@@ -124,6 +125,8 @@ WORKERS = (
     "event ids",
     "disk counters",
     "digests",
+    "read snapshots",
+    "write snapshots",
     *READERS_FOR_CLIENTS,
     *READERS_FOR_REPLICAS,
 )  # each starts when first used
@@ -198,9 +201,7 @@ class Node:
             agreed_clock=self.agreed_clock,
         )
         self.forwarder = Forwarder(config.node_id, self.leading, self.peers)
-        self._groups = GroupCoordinator(
-            config, self.leading, self.controller_client, new_uuid=host.new_uuid, is_fresh=self._is_fresh
-        )
+        self._make_group_coordinator()
         self._cold_reads = ColdReads([self._workers[name] for name in READERS_FOR_CLIENTS])
         self._authorizer = Authorizer(lambda: self.cluster.image, config.access_policy)
         self.features = self._make_features()
@@ -432,6 +433,25 @@ class Node:
         delay_max_s = self.config.replica_delay_max_ms / 1000
         return SlowNodes(*parts, self.host.clock, self.host.cpu_waited_s, self._tasks, delay_max_s=delay_max_s, avoid=self._avoid)
 
+    def _make_group_coordinator(self) -> None:
+        config, host = self.config, self.host
+        self.shard_snapshots = ShardSnapshots(
+            self.leading,
+            host.disk,
+            reader=self._workers["read snapshots"],
+            writer=self._workers["write snapshots"],
+            has_room=self.space.can_rewrite,
+            interval_bytes=config.coordinator_snapshot_bytes,
+        )
+        self._groups = GroupCoordinator(
+            config,
+            self.leading,
+            self.controller_client,
+            new_uuid=host.new_uuid,
+            is_fresh=self._is_fresh,
+            snapshots=self.shard_snapshots,
+        )
+
     def _make_features(self) -> NodeFeatures:
         parts = NodeParts(
             config=self.config,
@@ -556,6 +576,7 @@ class Node:
             producer_ids=producer_ids,
             markers=MarkerSender(self.config.node_id, markers, self.peers, self._tasks),
             is_fresh=self._is_fresh,
+            snapshots=self.shard_snapshots,
         )
 
     # --- running
@@ -606,6 +627,7 @@ class Node:
         if self._provider_keys is not None:
             self._tasks.spawn(self._provider_keys.keep_fresh(), "provider keys")
         self.compactor.start()
+        self.shard_snapshots.start()
         self.scrubber.start()
         self.features.start()
 
@@ -616,6 +638,7 @@ class Node:
         await self.kafka.close()
         self.log_levels.close()
         await self.features.stop()
+        await self.shard_snapshots.close()
         await self.replica_comparer.close()
         await self.range_repairs.close()
         for worker in self._workers.values():

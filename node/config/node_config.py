@@ -237,6 +237,12 @@ class NodeConfig(StreamsSettings):
         minimum=0,
     )
     offsets_topic_segment_bytes: int = broker_setting("offsets.topic.segment.bytes")
+    coordinator_snapshot_bytes: int = setting(
+        "Least number of new bytes in a partition of __consumer_offsets or __transaction_state between two snapshots. A new "
+        "coordinator replays only the snapshot and the later records. 0: it replays the whole partition.",
+        128 << 10,
+        minimum=0,
+    )
 
     transaction_max_timeout_ms: int = setting(
         "Maximum transaction.timeout.ms that a producer can request. The coordinator aborts a transaction when its timeout ends.",

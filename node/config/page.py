@@ -58,7 +58,7 @@ SUBJECTS = {
     "Metadata quorum": "quorum_ election_ raft_ snapshot_",
     "Share groups": "group_share_ errors_",
     "Streams groups": "group_streams_",
-    "Consumer groups": "group_ offset",
+    "Consumer groups": "group_ offset coordinator_",
     "Transactions": "transaction",
     "Connections and requests": "request_ connection pipelined_ fetch_",
     "Logs and telemetry": "log_ otlp_ trace_",

@@ -25,6 +25,7 @@ from .coordinator import Coordinator, completed_future, internal_topic
 from .led_groups import LedGroups, Operation
 from .led_shard import ShardState
 from .replies import Answer, Outcome
+from .snapshots import ShardSnapshots
 from .tenant_limit import TenantLimit
 
 READ_WAIT_MAX_S = 5.0
@@ -42,10 +43,12 @@ class GroupCoordinator(Coordinator[LedGroups]):
         *,
         new_uuid: Callable[[], UUID],
         is_fresh: Callable[[], bool],
+        snapshots: ShardSnapshots | None = None,
     ) -> None:
         super().__init__(new_offsets_topic(config), config, leading, controller)
         self._new_uuid = new_uuid
         self._is_fresh = is_fresh
+        self._snapshots = snapshots
         self.load_positions: Callable[[LoadPositions], None] = lambda _: None  # `Inspections` sets it
         self._limit = TenantLimit(GROUPS_MAX, lambda name: tenants_of(self._cluster.image).owner(name), self._names, self._clock)
 
@@ -61,6 +64,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
             commit_timeout_s=self._config_of("").offsets_commit_timeout_ms / 1000,
             load_later=lambda _: self.load_later(led),
             perform=lambda _, effect: self.load_positions(effect),
+            snapshots=self._snapshots,
         )
         return led
 

@@ -1,6 +1,6 @@
 """One partition of an internal topic that this node leads, and the shard of groups or transactions that is replayed from it.
 
-    load:    Scans.scan -> shard.replay, a slice at a time -> shard.on_loaded
+    load:    ShardSnapshots.read, Scans.scan -> shard.replay, a slice at a time -> shard.on_loaded
     submit:  shard.<operation> -> Writes.write_decided -> replies and effects wait for the high watermark
     time:    one timer -> shard.tick -> Writes.write_decided
 
@@ -28,7 +28,9 @@ from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
 
 from quorumlog.coordinators.results import LogRecord, ShardResult, TransactionalWriter, Waiter
+from quorumlog.coordinators.snapshot import ReplayTarget, replay_part
 from quorumlog.host.ports import StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.partitions.partition import Partition, ReplicaRole
@@ -40,7 +42,8 @@ from ..leading.leading import Leading
 from ..leading.partition_tasks import PartitionTask
 from ..leading.scan import ScanMode, SlowRead
 from .replies import Answer, Replies
-from .shard_log import ReplayTarget, batches_of, record_bytes_max, replay_batches
+from .shard_log import batches_of, record_bytes_max, replay_batches
+from .snapshots import ShardSnapshots
 
 logger = logging.getLogger(__name__)
 
@@ -91,10 +94,12 @@ class LedShard(PartitionTask, Generic[ShardT]):
         commit_timeout_s: float,
         load_later: Callable[["LedShard[ShardT]"], None],
         perform: Callable[["LedShard[ShardT]", Any], None] | None = None,
+        snapshots: ShardSnapshots | None = None,
     ) -> None:
         self.partition = partition
         self.state = ShardState.LOADING
         self._leading = leading
+        self._snapshots = snapshots
         self._clock = leading.clock
         self._cluster = leading.cluster
         self._make_shard = make_shard
@@ -134,7 +139,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
     # --- loading
 
     async def load(self) -> None:
-        """Replay the log up to its present end. While this node leads, only the shard itself appends to it."""
+        """Replay the snapshot and the log up to its present end. While this node leads, only the shard itself appends to it."""
         if self.partition.replica.may_be_incomplete:  # its offsets and transactions could be those of an older disk
             asyncio.get_running_loop().call_later(COMPARISON_POLL_S, self._load_later, self)
             return
@@ -164,13 +169,24 @@ class LedShard(PartitionTask, Generic[ShardT]):
             self.on_image(self._cluster.image, ())
         took_s = self._clock.now() - started
         level = logging.INFO if took_s >= LONG_LOAD_S else logging.DEBUG
-        logger.log(level, "%s: loaded %d offsets of its log in %.2f s", self.partition.tp, end, took_s)
+        logger.log(level, "%s: loaded its log up to offset %d in %.2f s", self.partition.tp, end, took_s)
+
+    async def _replay_snapshot(self, life: int) -> int:
+        """Replay the partition's snapshot if it has one, and return the offset from which the log must be replayed."""
+        snapshot = None if self._snapshots is None else await self._snapshots.read(self.partition)
+        if snapshot is None:
+            return self.partition.log_start_offset
+        for part in snapshot.parts:
+            if self._life != life:
+                break
+            replay_part(part, self._shard)
+            await sleep(0)
+        return snapshot.origin.end_offset
 
     async def _replay_to(self, end: int, life: int) -> None:
-        """Replay the log into the shard up to offset `end`. Stop early if the shard is dropped meanwhile."""
-        scan = self._leading.scans.scan(
-            self.partition, self.partition.log_start_offset, end, ScanMode.STORED, read_bytes=LOAD_BYTES
-        )
+        """Replay the snapshot and the log into the shard up to offset `end`. Stop early if the shard is dropped meanwhile."""
+        start = await self._replay_snapshot(life)
+        scan = self._leading.scans.scan(self.partition, start, end, ScanMode.STORED, read_bytes=LOAD_BYTES)
         while self._life == life:
             try:
                 async for read in scan:

@@ -1,10 +1,11 @@
-"""The records of a shard as batches of its partition: for logging, and for loading a shard."""
+"""The records of a shard as batches of its partition: for logging, for loading a shard, and for its snapshots."""
 
 from collections.abc import Iterator, Sequence
-from typing import Protocol
 
 from quorumlog.coordinators.results import LogRecord, TransactionalWriter
+from quorumlog.coordinators.snapshot import LiveRecords, ReplayTarget
 from quorumlog.host.ports import Buffer
+from quorumlog.partitions.results import ReadResult
 from quorumlog.wire.batches import BatchError, BatchHeader, check_crc, iterate_headers
 from quorumlog.wire.records.markers import read_marker
 from quorumlog.wire.records.record import Record, build_batch, keys_and_values
@@ -46,14 +47,6 @@ def _batch(records: Sequence[Record], writer: TransactionalWriter | None) -> byt
     return build_batch(records, producer_id=writer.producer_id, producer_epoch=writer.producer_epoch, is_transactional=True)
 
 
-class ReplayTarget(Protocol):
-    """The interface through which a shard receives the records and transaction markers of its log while it is loaded."""
-
-    def replay(self, key: bytes, value: bytes | None) -> None: ...
-    def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None: ...
-    def replay_end(self, producer_id: int, *, is_commit: bool) -> None: ...
-
-
 def replay_batches(buffers: Sequence[Buffer], shard: ReplayTarget) -> None:
     """Replay batches: plain records, records of transactions, and the markers that end these. Raises BatchError."""
     for buffer in buffers:
@@ -71,6 +64,20 @@ def replay_batches(buffers: Sequence[Buffer], shard: ReplayTarget) -> None:
                 replay = shard.replay
                 for key, value in _records(batch, header):
                     replay(key, value)
+
+
+def add_committed(read: ReadResult, live: LiveRecords) -> None:
+    """Add the records of batches below the last stable offset, except those of aborted transactions. Raises BatchError."""
+    for buffer in read.buffers:
+        view = memoryview(buffer)
+        for position, header in iterate_headers(view):
+            if header.is_control or read.is_aborted(header):
+                continue
+            batch = view[position : position + header.size]
+            check_crc(batch, header)
+            is_transactional = header.is_transactional
+            for key, value in _records(batch, header):
+                live.add(key, value, is_transactional=is_transactional)
 
 
 def _records(batch: Buffer, header: BatchHeader) -> Iterator[tuple[bytes, bytes | None]]:

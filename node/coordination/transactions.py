@@ -45,6 +45,7 @@ from .markers import MarkerSender
 from .messages import MarkerOrder, MarkerTarget
 from .notices import Notice, Notices
 from .replies import Outcome
+from .snapshots import ShardSnapshots
 from .tenant_limit import TenantLimit
 
 logger = logging.getLogger(__name__)
@@ -79,6 +80,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         producer_ids: ProducerIdSupply,
         markers: MarkerSender,
         is_fresh: Callable[[], bool],
+        snapshots: ShardSnapshots,
     ) -> None:
         super().__init__(new_transactions_topic(config), config, leading, controller)
         self._limit = TenantLimit(TRANSACTIONAL_IDS_MAX, self._owner_of, self._names, self._clock)
@@ -86,6 +88,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         self._markers = markers
         self.marker_tasks = MarkerTasks(self._clock, self._tasks)
         self._is_fresh = is_fresh
+        self._snapshots = snapshots
         self._notices = Notices()
         self._settings = TransactionConfig(
             timeout_max_ms=config.transaction_max_timeout_ms,
@@ -108,6 +111,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             commit_timeout_s=COMMIT_TIMEOUT_S,
             load_later=self.load_later,
             perform=self._perform,
+            snapshots=self._snapshots,
         )
 
     # --- requests of producers and leaders

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
 
+from quorumlog.coordinators.snapshot import ReplayTarget
 from quorumlog.host.objects import ObjectStore
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorumlog.partitions.producers.aborted import AbortedTransaction
@@ -15,7 +16,7 @@ from quorumlog.partitions.remote.segment_object import pack, unpack
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.ids import Offset
 
-from ..coordination.shard_log import ReplayTarget, replay_batches
+from ..coordination.shard_log import replay_batches
 from ..features.schemas.shard import SchemaShard
 from .batches import Ends, GroupRecords, as_log, closing_markers, skipped_schema_ids
 from .copied import CopiedPartition

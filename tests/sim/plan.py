@@ -221,7 +221,8 @@ def draw_settings(rng: random.Random) -> dict[str, int]:
         "leader_rebalance_interval_s": rng.choice((0, 1, 1, 300)),
         "retention_check_interval_ms": rng.choice((500, 5_000)),
     }
-    return settings | {"journal_bytes": random.Random(str(settings)).choice((0, 1 << 16, 1 << 16, 1 << 18, 1 << 21))}
+    settings["journal_bytes"] = random.Random(str(settings)).choice((0, 1 << 16, 1 << 16, 1 << 18, 1 << 21))
+    return settings | {"coordinator_snapshot_bytes": 0 if segment_bytes == 65536 else 64}
 
 
 def draw_faults(rng: random.Random, options: Options, heal_at_s: float) -> tuple[Fault, ...]:

@@ -49,6 +49,7 @@ from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
 from tests.sim.invariants.shares import ShareBook, check_share_groups
 from tests.sim.invariants.sight import ClusterObservation, Violation
+from tests.sim.invariants.snapshots import watched_snapshots
 from tests.sim.invariants.tenants import TenantWatch
 from tests.sim.invariants.tiers import TierWatch, outvoted_nodes
 from tests.sim.invariants.watch import Watch
@@ -146,7 +147,13 @@ class SimulatedCluster:
 
     def run(self) -> None:
         """Run the simulation to its end. Raises Violation, Hang, Stuck or TimeoutError if it fails."""
-        with _without_collector(), _captured_logs(self), watched_steps(self.reach), watched_decisions(self.fail):
+        with (
+            _without_collector(),
+            _captured_logs(self),
+            watched_steps(self.reach),
+            watched_decisions(self.fail),
+            watched_snapshots(self.watch.model, self.fail),
+        ):
             try:
                 self.loop.run_until_complete(self._run())
             finally:

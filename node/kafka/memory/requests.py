@@ -8,8 +8,8 @@ full of unfinished requests for good. So a connection gets a *grant* for the res
     more                           if it holds nothing, or has a grant; small requests therefore never wait
     half of it without a grant     only with a grant
 
-Grants are given in turn, as long as they fit into the other half. The same rules apply to the clients of each tenant, with half of the
-limit. While clients wait, a connection that holds memory without progress is closed.
+Grants are given in turn, as long as they fit into the other half. The same rules apply to the clients of each tenant, with
+half of the limit. While clients wait, a connection that holds memory without progress is closed.
 """
 
 import asyncio

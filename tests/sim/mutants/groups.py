@@ -11,8 +11,39 @@ COORDINATOR = "quorumlog.node.coordination.groups:GroupCoordinator"
 LED = "quorumlog.node.coordination.led_shard:LedShard"
 REPLIES = "quorumlog.node.coordination.replies:Replies"
 CLASSIC_GROUP = "quorumlog.coordinators.groups.classic.group:ClassicGroup"
+SNAPSHOTS = "quorumlog.node.coordination.snapshots"
 
 GROUPS: tuple[Mutant, ...] = (
+    Mutant(
+        name="snapshot-keeps-aborted-offsets",
+        breaks="A coordinator's snapshot has only committed records.",
+        needs="An aborted transaction with offsets.",
+        edits=(edit("quorumlog.node.coordination.shard_log:add_committed", (" or read.is_aborted(header)", "")),),
+        seeds=40,
+        judge="transactions",
+    ),
+    Mutant(
+        name="snapshot-passes-open-transactions",
+        breaks="A coordinator's snapshot ends before the first open transaction.",
+        needs="A transaction with offsets that is open during a snapshot.",
+        edits=(edit(f"{SNAPSHOTS}:_Builder.__init__", ("partition.last_stable_offset", "partition.high_watermark")),),
+        seeds=40,
+        judge="transactions",
+    ),
+    Mutant(
+        name="snapshot-of-another-history",
+        breaks="A coordinator uses a snapshot only if its log has the last record from which that was made.",
+        needs="A log that has lost committed records, and has got others.",
+        edits=(edit(f"{SNAPSHOTS}:_belongs_to", (" and has_last_record", "")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="snapshot-misses-purged-deletions",
+        breaks="A coordinator uses no snapshot after which compaction has purged deletions.",
+        needs="A deletion shortly after a snapshot, and a quiet day.",
+        edits=(edit(f"{SNAPSHOTS}:_belongs_to", (" and log.compaction.purged_to <= origin.end_offset", "")),),
+        judge="unit",
+    ),
     Mutant(
         name="answers-groups-at-append",
         breaks="What a group is told waits until everything that it rests on is committed.",

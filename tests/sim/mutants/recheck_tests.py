@@ -70,6 +70,9 @@ RECHECK_TESTS = {
     "LedLog.run_upload_round: shared.bucket.is_ours": (
         "node/features/tiering/test_races.py::test_nothing_is_uploaded_to_a_bucket_that_was_lost_during_the_round"
     ),
+    "LedShard._replay_snapshot: self._life != life": (
+        "node/coordination/test_snapshots.py::test_a_shard_that_is_dropped_meanwhile_gets_no_part_of_the_snapshot"
+    ),
     "LedShard._replay_to: self._life != life": (
         "node/coordination/test_races.py::test_a_shard_that_is_closed_during_its_load_stays_closed_and_reads_no_further[read]"
     ),

@@ -1,6 +1,8 @@
 """Maps each planted bug with `judge="unit"` to the unit test that detects it."""
 
 UNIT_TESTS = {
+    "snapshot-of-another-history": "node/coordination/test_snapshots.py::test_an_unfit_snapshot_is_ignored[another-epoch]",
+    "snapshot-misses-purged-deletions": "node/coordination/test_snapshots.py::test_an_unfit_snapshot_is_ignored[purged]",
     "elects-an-incomplete-replica-for-its-links": (
         "metadata/test_links.py::test_a_leader_that_has_already_ejected_its_followers_is_replaced_by_one_of_them"
     ),
