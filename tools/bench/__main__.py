@@ -34,6 +34,7 @@ from tools.bench import (
     validation,
     versions,
 )
+from tools.bench.aged.command import command as aged_command
 from tools.bench.bytecodes import bytecodes_command
 from tools.bench.commands import commands_command
 from tools.bench.contestants import Contestant, Site, kafka, nats, quorumlog
@@ -204,6 +205,7 @@ main.add_command(delays.command)
 main.add_command(validation.command)
 main.add_command(schemas.command)
 main.add_command(opening.command)
+main.add_command(aged_command)
 main.add_command(security.command)
 main.add_command(fairness.command)
 main.add_command(gateway.command)

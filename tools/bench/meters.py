@@ -36,7 +36,12 @@ class Meter:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None, /) -> None:
         self.cpu_s = cpu_s(self._pids) - self._before
-        self.peak_mib = sum(_status_kib(process.pid, "VmHWM") for process in _with_children(self._pids)) / MIB_KIB
+        self.peak_mib = peak_mib(self._pids)
+
+
+def peak_mib(pids: Sequence[int]) -> float:
+    """The sum of the highest resident memory of these processes and their children, since their start or `reset_peak`."""
+    return sum(_status_kib(process.pid, "VmHWM") for process in _with_children(pids)) / MIB_KIB
 
 
 def cpu_s(pids: Sequence[int]) -> float:

@@ -1,0 +1,1 @@
+"""A cluster in its second year, beside a new one: `python -m tools.bench aged`."""
