@@ -456,7 +456,7 @@ class MirrorStepAnswer(_message.Message):
     def __init__(self, ends: _Optional[_Iterable[_Union[NamedEnd, _Mapping]]] = ..., stopped: _Optional[_Iterable[_Union[NamedEnd, _Mapping]]] = ..., stored_groups: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StoredBytes(_message.Message):
-    __slots__ = ("tenants",)
+    __slots__ = ("tenants", "rest")
     class Tenant(_message.Message):
         __slots__ = ("name", "size")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -465,8 +465,10 @@ class StoredBytes(_message.Message):
         size: int
         def __init__(self, name: _Optional[str] = ..., size: _Optional[int] = ...) -> None: ...
     TENANTS_FIELD_NUMBER: _ClassVar[int]
+    REST_FIELD_NUMBER: _ClassVar[int]
     tenants: _containers.RepeatedCompositeFieldContainer[StoredBytes.Tenant]
-    def __init__(self, tenants: _Optional[_Iterable[_Union[StoredBytes.Tenant, _Mapping]]] = ...) -> None: ...
+    rest: StoredBytes
+    def __init__(self, tenants: _Optional[_Iterable[_Union[StoredBytes.Tenant, _Mapping]]] = ..., rest: _Optional[_Union[StoredBytes, _Mapping]] = ...) -> None: ...
 
 class RegistryRequest(_message.Message):
     __slots__ = ("method", "path", "query", "takes_all", "body")

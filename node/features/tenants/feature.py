@@ -1,6 +1,6 @@
 """Limits the bytes that each tenant stores in the whole cluster.
 
-    each second: measure the replicas here -> exchange the figures with all live nodes -> the room that is left
+    each second: measure the replicas here -> exchange the figures through one node -> the room that is left
     each batch:  take its bytes, times its replicas, from that room
 
 A round is skipped if nothing has changed.
@@ -36,6 +36,7 @@ from ...peers.parsing import parsed
 from ...replication.schedule import PartitionSchedule
 from ...tasks import wait_at_most
 from ..feature import NodeFeature, NodeParts
+from .other_nodes import OtherNodes, Sizes
 
 METHOD = "ExchangeStoredBytes"
 ROUND_S = 1.0
@@ -60,12 +61,13 @@ class TenantStorage(NodeFeature, WriteStep):
         self.usage: dict[str, Usage] = {}  # by tenant, from the last round
         self.refused = Counter[str]()  # by tenant: batches refused at the limit
         self._taken = Counter[str]()  # by tenant: accepted here, times the replicas, and not in `usage` yet
-        self._on_disks: dict[NodeId, dict[str, int]] = {}  # by node: its last known bytes of each tenant
+        self._on_disk: Sizes = {}  # of this node, as last measured
+        self._own_usage: dict[str, Usage] = {}  # `usage` without the disks of other nodes
+        self._others = OtherNodes(parts.config.node_id)
         self._tenants = TenantIndex(())
         self._changed = asyncio.Event()
         self._schedule = PartitionSchedule(parts.changes)
         self._is_outdated = True
-        self._node_id = parts.config.node_id
         self._peers = parts.peers
         self._leading = parts.leading
         self._cluster = parts.leading.cluster
@@ -172,17 +174,24 @@ class TenantStorage(NodeFeature, WriteStep):
         return is_outdated
 
     async def _round(self) -> None:
-        """Measure the local replicas, exchange the figures with all live nodes, and recompute each tenant's usage."""
+        """Measure the local replicas, exchange the figures with other nodes, and recompute each tenant's usage."""
         tenants = self._tenants
         measured = self._taken.copy()
-        self._on_disks[self._node_id] = await self._measure(tenants)
+        self._on_disk = await self._measure(tenants)
         image = self._cluster.image
-        others = [node_id for node_id in image.live_nodes() if node_id != self._node_id]
-        await asyncio.gather(*map(self._exchange, others))
-        # A fenced node is left out: its figure would not fall when the tenant deletes records.
-        self.usage = usage_of(image, tenants, [self._on_disks.get(node_id, {}) for node_id in (self._node_id, *others)])
+        self._others.begin_round(image)
+        await asyncio.gather(*map(self._exchange, self._others.partners))
+        self._others.end_round()
+        self._own_usage = usage_of(image, tenants, self._on_disk)
+        self._update_usage()
         self._taken -= measured
         self.refused = Counter({name: self.refused[name] for name in self.usage})
+
+    def _update_usage(self) -> None:
+        self.usage = {
+            name: Usage(own.topics, own.partitions, own.stored_bytes + self._others.total.get(name, 0))
+            for name, own in self._own_usage.items()
+        }
 
     async def _measure(self, tenants: TenantIndex) -> dict[str, int]:
         """Return the bytes that each tenant stores in the replicas on this node.
@@ -211,36 +220,45 @@ class TenantStorage(NodeFeature, WriteStep):
     async def _exchange(self, node_id: NodeId) -> None:
         """Send this node's stored bytes per tenant to another node, and record the figures in its response."""
         try:
-            self._note(node_id, await self._peers.call(node_id, METHOD, self._own(), CALL_TIMEOUT_S))
+            self._note(node_id, await self._peers.call(node_id, METHOD, self._message_for(node_id), CALL_TIMEOUT_S))
         except PeerGone:  # its last figure stays
             self._is_outdated = True
 
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
         self._note(source, request)
-        return self._own()
+        if not self._taken:  # otherwise, the copies of those batches could count twice until the next round
+            self._update_usage()
+        return self._message_for(source)
 
-    def _own(self) -> bytes:
-        """Serialize this node's stored bytes per tenant as a message for other nodes."""
-        sizes = sorted(self._on_disks.get(self._node_id, {}).items())
-        return pb.StoredBytes(tenants=[pb.StoredBytes.Tenant(name=name, size=size) for name, size in sizes]).SerializeToString()
+    def _message_for(self, node_id: NodeId) -> bytes:
+        """Serialize this node's stored bytes per tenant for another node. The collector adds those of the rest."""
+        rest = self._others.rest_for(node_id)
+        message = pb.StoredBytes(
+            tenants=_entries(self._on_disk), rest=None if rest is None else pb.StoredBytes(tenants=_entries(rest))
+        )
+        return message.SerializeToString()
 
-    def _note(self, node_id: NodeId, message: bytes) -> None:
+    def _note(self, node_id: NodeId, data: bytes) -> None:
         """Record the stored bytes per tenant from another node's message."""
-        sizes = {tenant.name: tenant.size for tenant in parsed(pb.StoredBytes, message).tenants}
-        self._is_outdated |= sizes != self._on_disks.get(node_id)  # the next round also corrects a figure that arrived late
-        self._on_disks[node_id] = sizes
+        message = parsed(pb.StoredBytes, data)
+        rest = _sizes_in(message.rest) if message.HasField("rest") else None
+        # The next round also corrects a figure that arrived late.
+        self._is_outdated |= self._others.note(node_id, _sizes_in(message), rest)
 
 
-def usage_of(image: Image, tenants: TenantIndex, on_disks: list[dict[str, int]]) -> dict[str, Usage]:
-    """Return each tenant's topics, partitions and stored bytes in the whole cluster, including the object store.
+def _entries(sizes: Sizes) -> list[pb.StoredBytes.Tenant]:
+    return [pb.StoredBytes.Tenant(name=name, size=size) for name, size in sorted(sizes.items())]
 
-    `on_disks` has one dictionary per node, with the bytes of each tenant.
-    """
+
+def _sizes_in(message: pb.StoredBytes) -> Sizes:
+    return {tenant.name: tenant.size for tenant in message.tenants}
+
+
+def usage_of(image: Image, tenants: TenantIndex, on_disk: Sizes) -> dict[str, Usage]:
+    """Return each tenant's topics and partitions in the whole cluster, and its bytes on one disk and in the object store."""
     topics = Counter[str]()
     partitions = Counter[str]()
-    stored = Counter[str]()
-    for sizes in on_disks:
-        stored.update(sizes)
+    stored = Counter(on_disk)
     for topic in image.topics.values():
         if (tenant := tenants.owner(topic.name)) is not None:
             topics[tenant.name] += 1

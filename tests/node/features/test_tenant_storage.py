@@ -4,7 +4,9 @@ import asyncio
 
 import pytest
 
-from quorumlog.node.features.tenants.feature import TenantStorage
+from quorumlog.metadata.levels import FEATURE
+from quorumlog.node.features.tenants.feature import METHOD, TenantStorage
+from quorumlog.node.features.tenants.other_nodes import collector_of
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import TENANT, on_nodes
@@ -49,6 +51,40 @@ async def test_all_replicas_of_all_topics_count_while_their_nodes_are_in_service
     await check_stored(cluster, 40_000, cluster[1], "acme.a")
 
 
+def stored(machine):
+    return machine.node.features.get(TenantStorage).usage["acme"].stored_bytes
+
+
+@on_nodes(4)
+async def test_a_broken_link_of_the_collector_hides_no_bytes_and_its_successor_frees_none(cluster):
+    await limit(cluster, 1_000_000)
+    await cluster.create("acme.t", [2], [3], [4])
+    for index in range(3):
+        await cluster[2 + index].produce("acme.t", LARGE, index)
+    await check_stored(cluster, 30_000, cluster[2], "acme.t")
+    cluster.network.firewall(1, 2)
+    await cluster[3].produce("acme.t", LARGE, 1)
+    for _ in range(15_000):
+        await asyncio.sleep(0.001)
+        assert min(map(stored, cluster.values())) > 30_000
+    assert collector_of(cluster[2].node.cluster.image) == 3
+    await cluster[4].produce("acme.t", LARGE, 2)
+    await asyncio.sleep(2.1)
+    assert [stored(machine) for machine in cluster.values()] == [pytest.approx(50_000, rel=0.1)] * 4
+
+
+@on_nodes(3)
+async def test_the_count_continues_below_the_level_of_the_collector_and_after_an_upgrade(cluster):
+    await limit(cluster, 1_000_000)
+    await cluster.create("acme.t", [2, 3])
+    for level, upgrade_type, collector, size in ((5, 3, None, 20_000), (6, 1, 1, 40_000)):
+        update = {"feature": FEATURE, "max_version_level": level, "upgrade_type": upgrade_type}
+        await cluster[1].ask(ApiKey.UPDATE_FEATURES, 1, {"timeout_ms": 1_000, "feature_updates": [update]})
+        await cluster[2].produce("acme.t", LARGE)
+        await check_stored(cluster, size, cluster[2], "acme.t")
+        assert collector_of(cluster[2].node.cluster.image) == collector
+
+
 @on_nodes(3)
 async def test_between_two_rounds_a_batch_counts_once_for_each_replica(cluster):
     await cluster.create("acme.t", [1, 2, 3])
@@ -63,7 +99,7 @@ async def test_between_two_rounds_a_batch_counts_once_for_each_replica(cluster):
 @on_nodes(3)
 async def test_writes_wait_for_the_first_usage_count_and_are_counted_during_later_ones(cluster):
     await cluster.create("acme.t", [2])
-    cluster.network.cut_both(2, 3)  # each round waits half a second for node 3
+    cluster[1].node.peers.serve_call(METHOD, lambda *_: asyncio.sleep(1, b""))  # each round waits half a second for it
     await limit(cluster, 10_000)
     assert await cluster[2].produce("acme.t", SMALL) == ErrorCode.not_enough_replicas
     await asyncio.sleep(1.6)

@@ -43,7 +43,7 @@ TENANTS: tuple[Mutant, ...] = (
         needs="A tenant that fills partitions on several nodes.",
         edits=(
             edit(
-                "quorumlog.node.features.tenants.feature:TenantStorage._round", ("(self._node_id, *others)", "(self._node_id,)")
+                "quorumlog.node.features.tenants.feature:TenantStorage._update_usage", (" + self._others.total.get(name, 0)", "")
             ),
         ),
         seeds=20,
@@ -93,6 +93,18 @@ TENANTS: tuple[Mutant, ...] = (
             edit(
                 "quorumlog.node.features.tenants.feature:TenantStorage._measure",
                 ("if partition.role is ReplicaRole.LEADER else ()", ""),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="new-collector-sends-a-partial-sum",
+        breaks="A change of the collector gives no tenant room.",
+        needs="A collector that has not called all nodes yet.",
+        edits=(
+            edit(
+                "quorumlog.node.features.tenants.other_nodes:OtherNodes.begin_round",
+                ("if self._summed is not None:", "if True:"),
             ),
         ),
         judge="unit",
