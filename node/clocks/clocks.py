@@ -2,8 +2,8 @@
 
 `ClockComparer` uses single readings, which are rare. Delayed records need an exact estimate.
 
-While a node has a replica with delayed records, it reads the wall clocks of two others every second. Between two readings it
-extrapolates them with its monotonic clock, so a jump of its own wall clock is noticed at once.
+While a node has a replica with delayed records, it reads the wall clocks of two other machines every second. Between two
+readings it extrapolates them with its monotonic clock, so a jump of its own wall clock is noticed at once.
 
     earliest_ms    the lower of its own clock and the median: a record is delivered when this has reached its time
     latest_ms      the higher of the two: a delay counts from this
@@ -23,6 +23,7 @@ from quorumlog.wire.ids import NodeId
 from ..controller.cluster_view import ClusterView
 from ..peers.parsing import parsed
 from ..tasks import wait_at_most
+from .machines import machine_of
 
 METHOD = "ReadClock"
 OTHERS_MAX = 2
@@ -57,7 +58,7 @@ class PeerClockReading(NamedTuple):
 
 
 class Clocks:
-    """An estimate of the wall time from this node's clock and those of up to two other nodes.
+    """An estimate of the wall time from this node's clock and those of up to two other machines.
 
     The node owns it. The feature `DelayedRecords` calls `read_once` in a loop while it needs the time.
     """
@@ -67,11 +68,11 @@ class Clocks:
         self._clock = clock
         self._peers = peers
         self._cluster = cluster
-        self._readings: dict[NodeId, PeerClockReading] = {}
+        self._readings: dict[str, PeerClockReading] = {}  # by machine
         self._failed_at: dict[NodeId, float] = {}
         self._offsets_ms = 0.0, 0.0  # of the wall clock and of `earliest_ms` from the monotonic clock, at the last jump
         self._is_outdated = asyncio.Event()
-        self.is_known = asyncio.Event()  # set if another clock was read, or no other node is in service
+        self.is_known = asyncio.Event()  # set if another clock was read, or no other machine is in service
         peers.serve_call(METHOD, self._on_call)
         cluster.subscribe(self._on_image)
 
@@ -117,21 +118,26 @@ class Clocks:
             self.forget()
 
     def _others_in(self, image: Image) -> list[NodeId]:
-        """Return the ids of the other brokers that are not fenced."""
-        return [node_id for node_id, broker in sorted(image.brokers.items()) if node_id != self._node_id and not broker.fenced]
+        """Return the ids of the brokers on other machines that are not fenced."""
+        own = machine_of(image, self._node_id)
+        return [node_id for node_id in sorted(image.brokers) if image.is_live(node_id) and machine_of(image, node_id) != own]
 
     async def read_once(self) -> None:
-        """Read the clocks of up to two other nodes, and wait until the next reading is due."""
+        """Read the clocks of up to two other machines, and wait until the next reading is due."""
         self._is_outdated.clear()
         others = self._others_in(self._cluster.image)
         since = self._clock.now() - VALID_S
-        self._readings = {node_id: reading for node_id, reading in self._readings.items() if reading.received_at > since}
+        self._readings = {machine: reading for machine, reading in self._readings.items() if reading.received_at > since}
         if self._readings or (not others and self._cluster.image.is_live(self._node_id)):
             self.is_known.set()
         else:
             self.is_known.clear()
         others.sort(key=lambda node_id: self._failed_at.get(node_id, -math.inf))
-        await asyncio.gather(*map(self._update, others[:OTHERS_MAX]))
+        chosen: dict[str, NodeId] = {}
+        for node_id in others:
+            if len(chosen) < OTHERS_MAX:
+                chosen.setdefault(machine_of(self._cluster.image, node_id), node_id)
+        await asyncio.gather(*(self._update(node_id, machine) for machine, node_id in chosen.items()))
         await wait_at_most(self._is_outdated, INTERVAL_S if self.is_known.is_set() else INTERVAL_S / 10)
 
     async def read(self, node_id: NodeId) -> PeerClockReading | None:
@@ -146,7 +152,7 @@ class Clocks:
             return None
         return PeerClockReading(wall_ms, sent_at, received_at)
 
-    async def _update(self, node_id: NodeId) -> None:
+    async def _update(self, node_id: NodeId, machine: str) -> None:
         """Read one node's clock and store the reading. Keep its previous reading instead if that is recent and more exact."""
         sent_at = self._clock.now()
         new = await self.read(node_id)
@@ -154,9 +160,9 @@ class Clocks:
             self._failed_at[node_id] = sent_at  # its last reading stays until another node has responded instead
             return
         now = self._clock.now()
-        old = self._readings.pop(node_id, None)
+        old = self._readings.pop(machine, None)
         is_old_better = old is not None and new.least_ms(now) <= old.least_ms(now) and old.most_ms(now) <= new.most_ms(now)
-        self._readings[node_id] = old if old is not None and is_old_better and now - old.received_at < PREFERRED_S else new
+        self._readings[machine] = old if old is not None and is_old_better and now - old.received_at < PREFERRED_S else new
         if len(self._readings) > OTHERS_MAX:
             del self._readings[next(iter(self._readings))]
         self.is_known.set()

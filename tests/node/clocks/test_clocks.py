@@ -10,7 +10,7 @@ from tests.sim.peers import SimNetwork
 
 
 def image_with(*live):
-    brokers = {one: SimpleNamespace(fenced=one not in live) for one in (1, 2)}
+    brokers = {one: SimpleNamespace(host=None) for one in (1, 2)}
     return SimpleNamespace(index=len(live), brokers=brokers, is_live=live.__contains__)
 
 

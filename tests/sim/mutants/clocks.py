@@ -36,6 +36,13 @@ CLOCKS: tuple[Mutant, ...] = (
         judge="unit",
     ),
     Mutant(
+        name="counts-a-clock-for-each-node",
+        breaks="The wrong clock of one machine delivers no delayed record early.",
+        needs="Several nodes on that machine.",
+        edits=(edit("quorumlog.node.clocks.clocks:Clocks.read_once", ("machine_of(self._cluster.image, node_id)", "node_id")),),
+        judge="unit",
+    ),
+    Mutant(
         name="ages-a-backup-by-the-wall-clock",
         breaks="A restore brings no deleted key back.",
         needs="A clock that is set back, and a tombstone that expires before the next upload.",

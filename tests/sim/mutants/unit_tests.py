@@ -65,6 +65,9 @@ UNIT_TESTS = {
         "node/clocks/test_wrong_clock.py::test_a_clock_jump_at_once_suspends_retention_and_event_id_expiry"
     ),
     "waits-for-clocks-for-ever": "node/clocks/test_wrong_clock.py::test_retention_resumes_while_the_other_nodes_are_down",
+    "counts-a-clock-for-each-node": (
+        "node/clocks/test_hosts.py::test_the_wrong_clock_of_a_host_with_several_nodes_delivers_no_delayed_record_early[4]"
+    ),
     "ages-a-backup-by-the-wall-clock": (
         "node/recovery/test_wrong_clock.py::test_a_tombstone_that_expires_between_two_uploads_deletes_its_key"
     ),
@@ -370,6 +373,9 @@ UNIT_TESTS = {
     "counts-one-tiered-partition": "node/features/test_tenant_storage.py::test_the_objects_of_all_tiered_partitions_count",
     "followers-count-deliveries": (
         "node/features/test_tenant_storage.py::test_a_delayed_record_counts_with_its_delivery_from_the_start"
+    ),
+    "new-collector-sends-a-partial-sum": (
+        "node/features/test_tenant_storage.py::test_a_broken_link_of_the_collector_hides_no_bytes_and_its_successor_frees_none"
     ),
     "forgets-batches-during-a-round": (
         "node/features/test_tenant_storage.py::test_writes_wait_for_the_first_usage_count_and_are_counted_during_later_ones"
