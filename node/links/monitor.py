@@ -3,8 +3,8 @@
     LinkMonitor._probe -> WatchedPeers.connect -> Reachability -> the next heartbeat -> LinkWatch.report
 
 A probe opens a new connection, because a firewall can spare the existing ones. A node is probed if a connection or a call to it
-has failed, if it has just entered service, while it is fenced, and otherwise only now and then. A node without contact with the
-controller probes the others. They forward its report, and it learns from them whether it has been replaced.
+has failed, by a few others if it has just entered service, while it is fenced, and otherwise only now and then. A node without
+contact with the controller probes the others. They forward its report, and it learns from them whether it has been replaced.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
 from ..peers.parsing import parsed
 from ..tasks import Tasks
-from .probe_schedule import ROUND_S, ProbeSchedule
+from .probe_schedule import ROUND_S, ProbeSchedule, neighbours_of
 from .watched_peers import WatchedPeers
 
 logger = logging.getLogger(__name__)
@@ -86,7 +86,7 @@ class LinkMonitor:
         )
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
-        """Check the link to each node that has entered service, and all links if this node has."""
+        """Check the link to each neighbour that has entered service, and to all neighbours if this node has."""
         if image.brokers is old.brokers:
             return
         self._others = sorted(image.brokers.keys() - {self._node_id})
@@ -95,6 +95,7 @@ class LinkMonitor:
         for node_id in self._others:
             if node_id in old.brokers and old.brokers[node_id].broker_epoch != image.brokers[node_id].broker_epoch:
                 self._reachability.forget(node_id)
+        for node_id in neighbours_of(self._node_id, self._others):
             if node_id in returned or self._node_id in returned:
                 self._reachability.doubt(node_id)
 

@@ -3,6 +3,7 @@
 A probe costs a TLS handshake. If all nodes probed all others while there is no controller, they would delay its election.
 """
 
+from bisect import bisect
 from collections.abc import Collection
 
 from quorumlog.wire.ids import NodeId
@@ -11,8 +12,18 @@ from .reachability import Reachability
 
 ROUND_S = 0.5
 ROUTINE_ROUNDS = 20  # between two probes without a reason
-ABSENT_ROUNDS = 10  # between two probes of a node that is fenced and unreachable, and so probably dead
+ABSENT_ROUNDS = 10  # between two turns of the nodes that are fenced and unreachable, and so probably dead
 TURNS_PER_ROUND = 4
+NEIGHBOURS = 4
+
+
+def neighbours_of(node_id: NodeId, others: list[NodeId]) -> set[NodeId]:
+    """Return the few nodes whose links this node checks when either end enters service. `others` is sorted.
+
+    They are evenly spaced, so that they are on different hosts. Any other broken link is found when it is used.
+    """
+    first = bisect(others, node_id)
+    return {others[(first + step * len(others) // NEIGHBOURS) % len(others)] for step in range(NEIGHBOURS) if others}
 
 
 class ProbeSchedule:
@@ -35,14 +46,16 @@ class ProbeSchedule:
             self._reachability.doubt(others[(self._first_turn + self._round // ROUTINE_ROUNDS) % len(others)])
         suspects = self._reachability.to_probe.intersection(others)
         if not has_controller:
-            return suspects | self._voters_and_some(others, voters)
+            return suspects | self._voters_and_some(others, voters, self._round)
         absent = fenced.intersection(self._reachability.unreachable)
-        due = suspects | self._voters_and_some(sorted(fenced - absent), voters)
-        return due - absent if self._round % ABSENT_ROUNDS else due
+        due = (suspects - absent) | self._voters_and_some(sorted(fenced - absent), voters, self._round)
+        if self._round % ABSENT_ROUNDS == 0:
+            due |= self._voters_and_some(sorted(absent), voters, self._round // ABSENT_ROUNDS)
+        return due
 
-    def _voters_and_some(self, nodes: list[NodeId], voters: Collection[NodeId]) -> set[NodeId]:
+    def _voters_and_some(self, nodes: list[NodeId], voters: Collection[NodeId], turn: int) -> set[NodeId]:
         """Return the voters among the nodes, and those of the rest whose turn it is."""
         rest = [node_id for node_id in nodes if node_id not in voters]
-        first = self._first_turn + self._round * TURNS_PER_ROUND
+        first = self._first_turn + turn * TURNS_PER_ROUND
         in_turn = {rest[(first + step) % len(rest)] for step in range(min(TURNS_PER_ROUND, len(rest)))}
         return in_turn | {node_id for node_id in nodes if node_id in voters}

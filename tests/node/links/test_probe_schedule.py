@@ -1,6 +1,6 @@
 """Tests that probes stay few in a large cluster, and reach every node in turn."""
 
-from quorumlog.node.links.probe_schedule import ProbeSchedule
+from quorumlog.node.links.probe_schedule import ProbeSchedule, neighbours_of
 from quorumlog.node.links.reachability import Reachability
 
 OTHERS = list(range(2, 51))
@@ -29,3 +29,19 @@ def test_a_dead_node_is_probed_less_often_than_a_broken_link_or_a_fenced_node_th
 
 def test_a_healthy_cluster_has_one_probe_in_twenty_rounds():
     assert [len(nodes) for nodes in rounds(20)] == [0] * 19 + [1]
+
+
+def test_the_nodes_of_a_dead_host_are_probed_in_turn():
+    dead = range(10, 26)
+    probed = [nodes.intersection(dead) for nodes in rounds(40, fenced=dead, unreachable=dead)]
+    assert max(map(len, probed)) == 4
+    assert set().union(*probed) == set(dead)
+
+
+def test_a_node_that_enters_service_checks_a_link_to_each_of_three_hosts_and_all_links_of_a_small_cluster():
+    nodes = [100 * host + index for host in (1, 2, 3) for index in range(1, 17)]
+    for node_id in nodes:
+        neighbours = neighbours_of(node_id, [other for other in nodes if other != node_id])
+        assert len(neighbours) == 4
+        assert {other // 100 for other in (node_id, *neighbours)} == {1, 2, 3}
+    assert [neighbours_of(1, others) for others in ([], [2], [2, 3], [2, 3, 4, 5])] == [set(), {2}, {2, 3}, {2, 3, 4, 5}]
