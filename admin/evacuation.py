@@ -1,12 +1,13 @@
-"""The removal of a node from the cluster: its leaderships move, then its replicas, and then it is unregistered."""
+"""The removal of a node or a host from the cluster: its leaderships move, then its replicas, and then it is unregistered."""
 
 import time
 from collections.abc import Callable
 
 from .client import Admin
-from .diagnosis.state import NodeState, State, read_state
+from .diagnosis.state import PartitionState, State, read_state
 from .errors import AdminError, if_permitted
-from .nodes import Service
+from .moves import final_replicas
+from .nodes import Host, Service, argument_of, ids_of, name_of
 from .observer import SILENT, Observer
 from .retry import poll
 from .waiting import BLOCKED_S, Stalled
@@ -21,74 +22,101 @@ OBSTACLE_HINT_AFTER_S = 10.0
 SLOW = "`quorumlog topics reassignments` shows what is copied, and `quorumlog cluster health` what is missing"
 
 
-def drain(admin: Admin, node_id: int) -> NodeState:
-    """Drain a node, and wait briefly until it leads nothing. It keeps the partitions that no other replica can lead."""
-    read_state(admin).node(node_id)
-    admin.nodes.drain(node_id)
-    return _awaited(admin, node_id, lambda node: not node.leads, HANDED_OVER_WITHIN_S)
+def drain(admin: Admin, subject: int | Host) -> int:
+    """Drain a node or a host, and wait briefly until it leads nothing. Return the number of partitions that it still leads.
+
+    It keeps those that no other replica can lead.
+    """
+    read_state(admin).nodes_of(subject)
+    admin.nodes.drain(subject)
+    return poll(
+        lambda: leads_of(read_state(admin), subject), lambda leads: not leads, timeout_s=HANDED_OVER_WITHIN_S, pause_s=CHECK_S
+    )
 
 
-def decommission(admin: Admin, state: State, node_id: int, bytes_per_s: int | None) -> list[str]:
-    """Begin to move the replicas of a node to other nodes. Return the topics that were throttled for this."""
+def leads_of(state: State, subject: int | Host) -> int:
+    """Return the number of partitions that a node or a host leads. Raises NotFound."""
+    return sum(node.leads for node in state.nodes_of(subject))
+
+
+def replicas_of(state: State, subject: int | Host) -> int:
+    """Return the number of replicas on a node or a host. Raises NotFound."""
+    return sum(node.replicas for node in state.nodes_of(subject))
+
+
+def decommission(
+    admin: Admin, state: State, subject: int | Host, bytes_per_s: int | None, *, allow_shared_hosts: bool = False
+) -> list[str]:
+    """Begin to move the replicas of a node or a host to other nodes. Return the topics that were throttled for this."""
+    leaving = set(ids_of(subject))
     hosted_topics = [
-        name for name, topic in state.topics.items() if any(node_id in partition.replicas for partition in topic.partitions)
+        name for name, topic in state.topics.items() if any(leaving.intersection(one.replicas) for one in topic.partitions)
     ]
     if throttled := hosted_topics if bytes_per_s else []:
-        admin.nodes.decommission(node_id, validate_only=True)  # a decommission that is refused must leave no throttle
+        # A decommission that is refused must leave no throttle.
+        admin.nodes.decommission(subject, validate_only=True, allow_shared_hosts=allow_shared_hosts)
         admin.moves.throttle(throttled, bytes_per_s)
-    admin.nodes.decommission(node_id)
+    admin.nodes.decommission(subject, allow_shared_hosts=allow_shared_hosts)
     return throttled
 
 
-def shrinking_topics(admin: Admin, state: State, node_id: int) -> list[str]:
-    """Return the topics that have more replicas than there would be nodes after this node's decommission.
+def shrinking_topics(admin: Admin, state: State, subject: int | Host) -> list[str]:
+    """Return the topics that have more replicas than there would be nodes after the decommission of a node or a host.
 
     The controller accepts that only for the topics of tenants.
     """
     services = if_permitted(admin.nodes.services) or {}
-    gone = {node_id, *(node for node, service in services.items() if service.word == "decommissioned")}
-    left = sum(node.id not in gone for node in state.summary.nodes)
-    return [
-        name
-        for name, topic in sorted(state.topics.items())
-        if any(
-            len(state.moves[topic_partition].to if topic_partition in state.moves else partition.replicas) > left
-            for topic_partition, partition in zip(topic.places(), topic.partitions, strict=True)
-        )
-    ]
+    gone = {*ids_of(subject), *(node for node, service in services.items() if service.word == "decommissioned")}
+    return topics_with_more_replicas(state, sum(node.id not in gone for node in state.summary.nodes))
 
 
-def remove(admin: Admin, node_id: int, *, validate_only: bool = False) -> None:
-    """Unregister a node from the cluster. Raises AdminError unless it has stopped and has no replicas."""
+def topics_with_more_replicas(state: State, count: int) -> list[str]:
+    """Return the topics of which a partition has more than `count` replicas, not counting those that a move removes."""
+    placement = final_replicas(state.topics.values(), state.moves)
+    return sorted({place.topic for place, replicas in placement.items() if len(replicas) > count})
+
+
+def remove(admin: Admin, subject: int | Host, *, validate_only: bool = False) -> None:
+    """Unregister a node, or all nodes of a host. Raises AdminError before the first unless all are stopped and empty."""
     state = read_state(admin)
-    if replicas := state.node(node_id).replicas:
-        step = without_leader(state, node_id) or f"move them first: quorumlog nodes decommission {node_id} --wait"
-        raise AdminError(f"node {node_id} has {counted(replicas, 'replica')}; {step}")
-    condition = _awaited(admin, node_id, lambda node: node.state != "no answer", FENCED_WITHIN_S).state
-    if condition == "no answer":
-        raise AdminError(f"node {node_id} does not answer this command, but the controller counts it as running")
-    if condition != "down":
-        raise AdminError(f"node {node_id} is still running ({condition}); stop it first")
+    if replicas := replicas_of(state, subject):
+        step = without_leader(state, subject) or f"move them first: quorumlog nodes decommission {argument_of(subject)} --wait"
+        raise AdminError(f"{name_of(subject)} has {counted(replicas, 'replica')}; {step}")
+    nodes = poll(
+        lambda: read_state(admin).nodes_of(subject),
+        lambda nodes: all(node.state != "no answer" for node in nodes),
+        timeout_s=FENCED_WITHIN_S,
+        pause_s=CHECK_S,
+    )
+    for node in nodes:
+        if node.state == "no answer":
+            raise AdminError(f"node {node.id} does not answer this command, but the controller counts it as running")
+        if node.state != "down":
+            raise AdminError(f"node {node.id} is still running ({node.state}); stop it first")
     if not validate_only:
-        admin.nodes.unregister(node_id)
+        for node in nodes:
+            admin.nodes.unregister(node.id)
 
 
-def read_evacuation(admin: Admin, node_id: int) -> State:
-    """Read the state of the cluster during a node's decommission.
+def read_evacuation(admin: Admin, subject: int | Host) -> State:
+    """Read the state of the cluster during the decommission of a node or a host.
 
-    Raises AdminError if the node was returned to service before it was empty.
+    Raises AdminError if a node was returned to service before it was empty.
     """
     state = read_state(admin)
-    left = state.node(node_id).replicas
-    if left and admin.nodes.services().get(node_id, Service()).word != "decommissioned":
-        raise AdminError(f"node {node_id} was returned to service; {counted(left, 'replica is', 'replicas are')} left")
+    occupied = [node for node in state.nodes_of(subject) if node.replicas]
+    services = admin.nodes.services() if occupied else {}
+    for node in occupied:
+        if services.get(node.id, Service()).word != "decommissioned":
+            left = counted(node.replicas, "replica is", "replicas are")
+            raise AdminError(f"node {node.id} was returned to service; {left} left")
     return state
 
 
 def wait_until_empty(
-    read: Callable[[], State], node_id: int, held: int, observer: Observer = SILENT, *, is_patient: bool = False
+    read: Callable[[], State], subject: int | Host, held: int, observer: Observer = SILENT, *, is_patient: bool = False
 ) -> None:
-    """Wait until a decommissioned node has no replicas left, and report the progress.
+    """Wait until a decommissioned node or host has no replicas left, and report the progress.
 
     `read` calls `read_evacuation`, and `held` is the number of replicas at the start. Raises Stalled if no replica leaves for too
     long, unless `is_patient` is set.
@@ -97,9 +125,9 @@ def wait_until_empty(
     last_hint = ""
     progress_at = copying_at = time.monotonic()
     with observer.progress(f"moving {counted(held, 'replica')}", held) as advance:
-        while count := (state := read()).node(node_id).replicas:
+        while count := replicas_of(state := read(), subject):
             now = time.monotonic()
-            reason = obstacle(state, node_id)
+            reason = obstacle(state, subject)
             advance(left - count)
             if count != left:
                 left = count
@@ -109,8 +137,8 @@ def wait_until_empty(
                 copying_at = now
             if not is_patient and (now - copying_at > BLOCKED_S or now - progress_at > SLOW_S):
                 raise Stalled(
-                    f"node {node_id} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
-                    f"can, and a throttle stays. `quorumlog nodes undrain {node_id}` ends the decommission"
+                    f"{name_of(subject)} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
+                    f"can, and a throttle stays. `quorumlog nodes undrain {argument_of(subject)}` ends the decommission"
                 )
             is_hint_due = now - progress_at > HINT_AFTER_S or now - copying_at > OBSTACLE_HINT_AFTER_S
             if is_hint_due and last_hint != (reason or SLOW):
@@ -119,23 +147,22 @@ def wait_until_empty(
             time.sleep(CHECK_S)
 
 
-def obstacle(state: State, node_id: int) -> str | None:
-    """Return the reason why no replica of the node is being copied, or None if one is."""
-    # A replica that is being copied is not in sync, so its partition is among these.
-    degraded = [entry for entry in state.summary.not_whole if node_id in entry.replicas]
+def obstacle(state: State, subject: int | Host) -> str | None:
+    """Return the reason why no replica of a node or a host is being copied, or None if one is."""
+    degraded = _degraded_on(state, subject)  # a replica that is being copied is not in sync, so its partition is among these
     targets = [set(move.adding) for entry in degraded if entry.leader is not None and (move := state.moves.get(entry.partition))]
     if any(adding <= state.up for adding in targets):
         return None
-    if leaderless := without_leader(state, node_id):
+    if leaderless := without_leader(state, subject):
         return leaderless
     if targets:
         return f"the moves wait for nodes that are down: {ids_text(sorted(set().union(*targets) - state.up))}"
     return "no other node that is up and in service can take them; start or add one"
 
 
-def without_leader(state: State, node_id: int) -> str | None:
-    """Return a sentence about the node's partitions that have no leader and so cannot be copied, or None."""
-    partitions = [entry.partition for entry in state.summary.not_whole if node_id in entry.replicas and entry.leader is None]
+def without_leader(state: State, subject: int | Host) -> str | None:
+    """Return a sentence about the partitions of a node or a host that have no leader and so cannot be copied, or None."""
+    partitions = [entry.partition for entry in _degraded_on(state, subject) if entry.leader is None]
     if not partitions:
         return None
     return (
@@ -144,6 +171,6 @@ def without_leader(state: State, node_id: int) -> str | None:
     )
 
 
-def _awaited(admin: Admin, node_id: int, is_ready: Callable[[NodeState], bool], timeout_s: float) -> NodeState:
-    """Poll the state of a node until it is ready or the timeout expires, and return the last state."""
-    return poll(lambda: read_state(admin).node(node_id), is_ready, timeout_s=timeout_s, pause_s=CHECK_S)
+def _degraded_on(state: State, subject: int | Host) -> list[PartitionState]:
+    nodes = set(ids_of(subject))
+    return [entry for entry in state.summary.not_whole if nodes.intersection(entry.replicas)]

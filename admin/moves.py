@@ -13,7 +13,7 @@ from quorumlog.wire.ids import TopicPartition
 from .configs import ALL_BROKERS, Change, Changes, Configs, Operation, Resource, Settings
 from .errors import AdminError, NotFound, PartialFailure, Refused, checked, error_in
 from .logs import Logs
-from .metadata import Partition, by_place, by_topic, with_fields
+from .metadata import Partition, Topic, by_place, by_topic, with_fields
 from .observer import SILENT, Observer
 from .retry import poll
 from .topic_pins import TopicPins
@@ -50,6 +50,29 @@ class Copy:
     share: float
 
 
+def read_moves(transport: Transport) -> dict[TopicPartition, Move]:
+    """Request the moves in progress, and return them by partition and in order."""
+    body = {"timeout_ms": TIMEOUT_MS, "topics": None}
+    entries = by_place(transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
+    return {
+        partition: Move(
+            to=[node for node in entry.replicas if node not in entry.removing_replicas],
+            adding=list(entry.adding_replicas),
+            origin=[node for node in entry.replicas if node not in entry.adding_replicas],
+        )
+        for partition, entry in sorted(entries.items())
+    }
+
+
+def final_replicas(topics: Iterable[Topic], moves: Mapping[TopicPartition, Move]) -> dict[TopicPartition, Sequence[int]]:
+    """Return the replicas that each partition of these topics will have when the moves have ended."""
+    return {
+        place: moves[place].to if place in moves else partition.replicas
+        for topic in topics
+        for place, partition in zip(topic.places(), topic.partitions, strict=True)
+    }
+
+
 class Moves:
     """Reassigns partitions, throttles their copying, and elects leaders.
 
@@ -64,16 +87,7 @@ class Moves:
 
     def all(self) -> dict[TopicPartition, Move]:
         """Return the moves in progress, by partition and in order."""
-        body = {"timeout_ms": TIMEOUT_MS, "topics": None}
-        entries = by_place(self._transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
-        return {
-            partition: Move(
-                to=[node for node in entry.replicas if node not in entry.removing_replicas],
-                adding=list(entry.adding_replicas),
-                origin=[node for node in entry.replicas if node not in entry.adding_replicas],
-            )
-            for partition, entry in sorted(entries.items())
-        }
+        return read_moves(self._transport)
 
     def copies(self, places: Collection[TopicPartition] | None = None) -> dict[TopicPartition, Copy]:
         """Return the progress of the moves of these partitions, or of all."""

@@ -3,6 +3,7 @@
 Two lists in the settings of all brokers take nodes out of service. The controller obeys them.
 """
 
+import shlex
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -15,19 +16,22 @@ from quorumlog.wire.reports import BrokenLinkReport
 
 from .configs import ALL_BROKERS, Change, Configs, Kind, Operation, Resource, state_in, values_of
 from .connection import join_address
-from .errors import AdminError, NotFound, Unsupported, checked, if_permitted
+from .errors import AdminError, NotFound, Refused, Unsupported, checked, if_permitted
 from .json_values import typed
 from .metadata import Broker
+from .moves import final_replicas, read_moves
 from .topics import Topics
 from .transport import Node, Transport, in_parallel
+from .wording import counted, join_limited
 
-__all__ = ["BrokenLinkReport", "Facts", "LogLevel", "Nodes", "Service"]
+__all__ = ["BrokenLinkReport", "Facts", "Host", "LogLevel", "Nodes", "Service"]
 
 DRAINED, DECOMMISSIONED = "quorumlog.drained.nodes", "quorumlog.decommissioned.nodes"
 PLACES, FACTS, PROBATIONS = reports.PLACES.name, reports.FACTS.name, reports.PROBATIONS.name
 FACTS_TIMEOUT_S = 3.0
 DAY_S = 86_400
 WARNING_DAYS = 14
+HOSTS_NAMED_MAX = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +44,41 @@ class Service:
     word: str = "in service"
     host: str | None = None
     rack: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Host:
+    """A machine, with the registered nodes that name it in their setting `host`, whether they run or not."""
+
+    name: str
+    nodes: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"host {self.name}"
+
+
+def ids_of(subject: int | Host) -> tuple[int, ...]:
+    """Return the id of a node, or the ids of all nodes of a host."""
+    return subject.nodes if isinstance(subject, Host) else (subject,)
+
+
+def name_of(subject: int | Host) -> str:
+    """Name a node or a host in a message: "node 2", or "host a"."""
+    return str(subject) if isinstance(subject, Host) else f"node {subject}"
+
+
+def argument_of(subject: int | Host) -> str:
+    """Name a node or a host in a command: "2", or "--host a"."""
+    return f"--host {shlex.quote(subject.name)}" if isinstance(subject, Host) else str(subject)
+
+
+def hosts_in(services: Mapping[int, Service]) -> dict[str, Host]:
+    """Return the hosts of these nodes by name, in the order of their first nodes."""
+    nodes: dict[str, list[int]] = {}
+    for node, service in sorted(services.items()):
+        if service.host:
+            nodes.setdefault(service.host, []).append(node)
+    return {name: Host(name, tuple(ids)) for name, ids in nodes.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +170,18 @@ class Nodes:
             for node in sorted({*locations, *states})
         }
 
+    def hosts(self) -> dict[str, Host]:
+        """Return the hosts by name. A node without the setting `host` belongs to none."""
+        return hosts_in(self.services())
+
+    def host(self, name: str) -> Host:
+        """Return one host, which `drain`, `decommission` and `undrain` take in place of a node. Raises NotFound."""
+        hosts = self.hosts()
+        if name not in hosts:
+            known = f"the hosts are {join_limited(list(hosts), HOSTS_NAMED_MAX)}" if hosts else "no node has the setting `host`"
+            raise NotFound(f"there is no host {name!r}; {known}")
+        return hosts[name]
+
     def on_probation(self) -> dict[int, str]:
         """Return the nodes that count as slow, each with the evidence as a sentence. Empty if the user may not see them."""
         settings = if_permitted(lambda: self._configs.describe(ALL_BROKERS, [PROBATIONS])) or {}
@@ -184,17 +235,44 @@ class Nodes:
     def _log_report(self, node: int) -> dict[str, Any]:
         return self._configs.state(ALL_BROKERS, reports.LOG_LEVELS.name, node=node) or {}
 
-    def drain(self, node: int, *, validate_only: bool = False) -> None:
-        """Let the controller move the leaderships of a node to others."""
-        self._configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.APPEND, str(node))], validate_only=validate_only)
+    def drain(self, node: int | Host, *, validate_only: bool = False) -> None:
+        """Let the controller move the leaderships of a node, or of all nodes of a host in one step, to others."""
+        self._configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.APPEND, _listed(node))], validate_only=validate_only)
 
-    def decommission(self, node: int, *, validate_only: bool = False) -> None:
-        """Let the controller move the replicas of a node to others. `evacuation.wait_until_empty` waits for that."""
-        self._configs.alter(ALL_BROKERS, [Change(DECOMMISSIONED, Operation.APPEND, str(node))], validate_only=validate_only)
+    def decommission(self, node: int | Host, *, validate_only: bool = False, allow_shared_hosts: bool = False) -> None:
+        """Let the controller move the replicas of a node, or of all nodes of a host, to others.
 
-    def undrain(self, node: int) -> None:
-        """Return a drained or decommissioned node to service."""
-        self._configs.alter(ALL_BROKERS, [Change(key, Operation.SUBTRACT, str(node)) for key in (DRAINED, DECOMMISSIONED)])
+        A host is refused if the remaining hosts are too few to keep its partitions' replicas apart, unless `allow_shared_hosts`.
+        `evacuation.wait_until_empty` waits for the moves.
+        """
+        change = Change(DECOMMISSIONED, Operation.APPEND, _listed(node))
+        if isinstance(node, Host) and not allow_shared_hosts:
+            self._configs.alter(ALL_BROKERS, [change], validate_only=True)  # too few nodes is the more important refusal
+            self._require_other_hosts(node)
+        self._configs.alter(ALL_BROKERS, [change], validate_only=validate_only)
+
+    def _require_other_hosts(self, host: Host) -> None:
+        """Raise Refused if a partition on this host has more replicas than there would be hosts without it."""
+        services = self.services()
+        leaving = {node for node, service in services.items() if service.word == "decommissioned"}
+        if leaving.issuperset(host.nodes):  # it was accepted before
+            return
+        leaving.update(host.nodes)
+        left = len({service.host or node for node, service in services.items() if node not in leaving})
+        placement = final_replicas(self._topics.all().values(), read_moves(self._transport))
+        crowded = sorted(
+            {place.topic for place, nodes in placement.items() if len(nodes) > left and not set(nodes).isdisjoint(host.nodes)}
+        )
+        if crowded:
+            raise Refused(
+                ErrorCode.policy_violation,
+                f"without {host}, {counted(left, 'host')} would be left, so replicas of a partition would share a host "
+                f"in {join_limited(crowded)}; add a host first, or accept that with --allow-shared-hosts",
+            )
+
+    def undrain(self, node: int | Host) -> None:
+        """Return a drained or decommissioned node, or all nodes of a host, to service."""
+        self._configs.alter(ALL_BROKERS, [Change(key, Operation.SUBTRACT, _listed(node)) for key in (DRAINED, DECOMMISSIONED)])
 
     def unregister(self, node: int) -> None:
         """Remove the registration of a broker. `evacuation.remove` first checks that it has stopped and has no replicas."""
@@ -202,6 +280,10 @@ class Nodes:
             lambda: checked(self._transport.send(ApiKey.UNREGISTER_BROKER, {"broker_id": node}), f"node {node}"),
             ErrorCode.broker_id_not_registered,
         )
+
+
+def _listed(subject: int | Host) -> str:
+    return ",".join(map(str, ids_of(subject)))
 
 
 def _loggers_of(node: int) -> Resource:

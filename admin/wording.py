@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterable, Sequence
+from itertools import groupby
 
 from quorumlog.wire.wording import counted as counted  # noqa: PLC0414 (exported with the others)
 from quorumlog.wire.wording import join_limited as join_limited  # noqa: PLC0414 (exported with the others)
@@ -23,6 +24,15 @@ def with_hyphen(name: str) -> str:
 def ids_text(nodes: Iterable[int]) -> str:
     """Format node ids as "1, 2, 3", or as "none"."""
     return ", ".join(map(str, nodes)) or "none"
+
+
+def ranges_text(nodes: Iterable[int]) -> str:
+    """Format node ids in order, with three or more consecutive ones as a range: "2, 202 to 216"."""
+    parts = []
+    for _, pairs in groupby(enumerate(sorted(nodes)), key=lambda pair: pair[1] - pair[0]):
+        ids = [node for _, node in pairs]
+        parts.append(f"{ids[0]} to {ids[-1]}" if len(ids) > 2 else ids_text(ids))
+    return ", ".join(parts)
 
 
 def about_partitions(places: Sequence[object], what: str) -> list[str]:

@@ -6,25 +6,26 @@ from functools import partial
 import click
 
 from quorumlog.admin import Admin, evacuation
-from quorumlog.admin.diagnosis.state import read_state
+from quorumlog.admin.diagnosis.by_host import grouped_by_host, host_text
+from quorumlog.admin.diagnosis.state import State, read_state
 from quorumlog.admin.json_values import plain
-from quorumlog.admin.nodes import Facts, Service
+from quorumlog.admin.nodes import Facts, Host, Service, argument_of, hosts_in, ids_of, name_of
 from quorumlog.admin.settings.servers import Servers
-from quorumlog.admin.wording import counted, join_limited
+from quorumlog.admin.wording import counted, join_limited, ranges_text
 from quorumlog.cli.aliases import AliasedGroup
+from quorumlog.cli.node_or_host import node_or_host_parameters, subject_fields, subject_of
 from quorumlog.cli.options import (
     admin_of,
     admin_option,
     bootstrap_option,
     confirm,
     confirm_action,
-    confirm_removal,
     node_argument,
     removal_options,
     throttle_option,
     will_ask,
 )
-from quorumlog.cli.output import output_option, print_rows, watch_option
+from quorumlog.cli.output import output_option, print_result, print_rows, watch_option
 from quorumlog.cli.progress import TERMINAL, notify
 from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import has_own_timeout
@@ -40,6 +41,8 @@ def nodes() -> None:
     \b
     Temporarily:   drain, stop, start, undrain
     Permanently:   decommission, stop, delete
+
+    These commands take the ID of a node, or --host NAME for all nodes of a machine.
     """
 
 
@@ -68,8 +71,9 @@ def list_nodes(admin: Admin, output: str) -> None:
         rows.append(
             plain(node) | service_fields | {"version": node_facts.version, "certificate_days_left": node_facts.days_left(now)}
         )
-        for warning in node_facts.warnings(node.id, now):
-            notify(f"warning: {warning}")
+    warnings = [warning for node, node_facts in facts.items() for warning in node_facts.warnings(node, now)]
+    for warning in grouped_by_host(warnings, hosts_in(services).values()):
+        notify(f"warning: {warning}")
     print_rows(rows, output, columns=[name for name in COLUMNS if name not in OPTIONAL or any(row[name] for row in rows)])
 
 
@@ -118,48 +122,68 @@ def log_level(
 
 
 @nodes.command()
-@node_argument
+@node_or_host_parameters
 @removal_options
 @admin_option
-def drain(node_id: int, dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Move the leaderships of a node to others. It leads nothing until `undrain`, even after a restart.
+@output_option
+def drain(named: int | str, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+    """Move the leaderships of a node or a host to others. It leads nothing until `undrain`, even after a restart.
 
-    Its replicas stay in sync. New topics use other nodes if there are enough. Example: quorumlog nodes drain 2
+    Its replicas stay in sync. New topics use other nodes if there are enough.
+
+    \b
+    quorumlog nodes drain 2
+    quorumlog nodes drain --host host2.example
     """
-    action = f"drain node {node_id}, which leads {counted(read_state(admin).node(node_id).leads, 'partition')}"
-    if not confirm_action(action, dry_run=dry_run, yes=yes, check=partial(admin.nodes.drain, node_id, validate_only=True)):
-        return
-    leads = evacuation.drain(admin, node_id).leads
-    rest = f"; it still leads {counted(leads, 'partition')}: their other replicas are drained or not in sync" if leads else ""
-    click.echo(f"node {node_id} is drained{rest}")
+    subject = subject_of(admin, named)
+    leads = evacuation.leads_of(read_state(admin), subject)
+    action = f"drain {_described(subject)}, which leads {counted(leads, 'partition')}"
+    check = partial(admin.nodes.drain, subject, validate_only=True)
+    lines = []
+    if confirm_action(action, dry_run=dry_run, yes=yes, check=check, output=output):
+        leads = evacuation.drain(admin, subject)
+        rest = f"; it still leads {counted(leads, 'partition')}: their other replicas are drained or not in sync" if leads else ""
+        lines.append(f"{name_of(subject)} is drained{rest}")
+    print_result(output, subject_fields(subject) | {"dry_run": dry_run, "leads": leads}, *lines)
 
 
 @nodes.command()
-@node_argument
+@node_or_host_parameters
 @admin_option
-def undrain(node_id: int, admin: Admin) -> None:
-    """Return a drained or decommissioned node to service.
+@output_option
+def undrain(named: int | str, admin: Admin, output: str) -> None:
+    """Return a drained or decommissioned node or host to service.
 
     It leads the partitions of which it is the preferred replica again. Replicas that have moved away do not return, and
     reassignments that have begun are finished. Example: quorumlog nodes undrain 2
     """
-    state = read_state(admin).node(node_id).state
-    admin.nodes.undrain(node_id)
-    click.echo(f"node {node_id} is in service" + ("" if state == "up" else f" when it returns; its state is: {state}"))
+    subject = subject_of(admin, named)
+    absent = [node for node in read_state(admin).nodes_of(subject) if node.state != "up"]
+    admin.nodes.undrain(subject)
+    text = f"{name_of(subject)} is in service"
+    if absent and isinstance(subject, Host):
+        text += f"; these of its nodes are not up, and serve when they return: {ranges_text(node.id for node in absent)}"
+    elif absent:
+        text += f" when it returns; its state is: {absent[0].state}"
+    print_result(output, subject_fields(subject) | {"not_up": [node.id for node in absent]}, text)
 
 
 @nodes.command()
-@node_argument
+@node_or_host_parameters
 @throttle_option
-@click.option("--wait", is_flag=True, help="Wait until the node has no replicas, show the progress, and remove the throttle.")
+@click.option("--wait", is_flag=True, help="Wait until no replicas are left, show the progress, and remove the throttle.")
+@click.option("--allow-shared-hosts", is_flag=True, help="With --host: accept that replicas of a partition will share a host.")
 @removal_options
 @admin_option
-def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes: bool, admin: Admin) -> None:
-    """Drain a node, and move its replicas to others, a few at a time. The node can be down.
+@output_option
+def decommission(
+    named: int | str, dry_run: bool, speed: int | None, wait: bool, allow_shared_hosts: bool, yes: bool, admin: Admin, output: str
+) -> None:
+    """Drain a node or a host, and move its replicas to others, a few at a time. It can be down.
 
     A partition keeps its number of replicas. If too few nodes remain for that, but at least three, a tenant's partition loses a
     replica. The controller does the work, even after this command has exited: `quorumlog nodes list` shows how many replicas are
-    left. `undrain` cancels the decommission.
+    left. `undrain` cancels the decommission. A host is refused if fewer hosts would remain than a partition has replicas.
 
     --wait exits with status 1 if no replica can be copied for 45 seconds, or if none arrives for six hours. With --timeout it
     waits for that time instead.
@@ -172,45 +196,77 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
         # now stop the process of node 4
         quorumlog nodes delete 4
     """
+    if allow_shared_hosts and isinstance(named, int):
+        raise click.UsageError("--allow-shared-hosts needs --host")
+    subject = subject_of(admin, named)
+    name = name_of(subject)
     state = read_state(admin)
-    replica_count = state.node(node_id).replicas
-    shrinking = evacuation.shrinking_topics(admin, state, node_id)
-    if dry_run or shrinking or will_ask(yes=yes):
-        admin.nodes.decommission(node_id, validate_only=True)
-    if shrinking:
-        notify(f"warning: these topics of tenants lose a replica, because too few nodes remain: {join_limited(shrinking)}")
-    if leaderless := evacuation.without_leader(state, node_id):
-        notify(f"warning: {leaderless}")
+    replica_count = evacuation.replicas_of(state, subject)
+    shrinking = evacuation.shrinking_topics(admin, state, subject)
+    if dry_run or shrinking or isinstance(subject, Host) or will_ask(yes=yes):
+        admin.nodes.decommission(subject, validate_only=True, allow_shared_hosts=allow_shared_hosts)
+    warnings = _decommission_warnings(admin, state, subject, shrinking)
+    for warning in warnings:
+        notify(f"warning: {warning}")
+    result = subject_fields(subject) | {"dry_run": dry_run, "replicas": replica_count, "warnings": warnings}
     if dry_run:
-        click.echo(f"{counted(replica_count, 'replica')} would move from node {node_id} to others")
+        print_result(output, result, f"{counted(replica_count, 'replica')} would move from {_described(subject)} to others")
         return
-    confirm(f"Move {counted(replica_count, 'replica')} from node {node_id} to others?", yes=yes)
-    topics = evacuation.decommission(admin, state, node_id, speed)
+    confirm(f"Move {counted(replica_count, 'replica')} from {_described(subject)} to others?", yes=yes)
+    topics = evacuation.decommission(admin, state, subject, speed, allow_shared_hosts=allow_shared_hosts)
     if not wait:
-        click.echo(
-            f"{counted(replica_count, 'replica moves', 'replicas move')} from node {node_id} to others; "
-            "quorumlog nodes list shows how many are left"
-        )
+        moving = f"{counted(replica_count, 'replica moves', 'replicas move')} from {name} to others"
+        print_result(output, result, f"{moving}; quorumlog nodes list shows how many are left")
         return
-    read = partial(evacuation.read_evacuation, admin, node_id)
-    evacuation.wait_until_empty(read, node_id, replica_count, TERMINAL, is_patient=has_own_timeout())
+    read = partial(evacuation.read_evacuation, admin, subject)
+    evacuation.wait_until_empty(read, subject, replica_count, TERMINAL, is_patient=has_own_timeout())
     if topics:
         admin.moves.throttle(topics, None)
-    click.echo(f"node {node_id} has no replicas. Stop it if it still runs, then: quorumlog nodes delete {node_id}")
+    next_steps = f"Stop it if it still runs, then: quorumlog nodes delete {argument_of(subject)}"
+    print_result(output, result | {"replicas": 0}, f"{name} has no replicas. {next_steps}")
+
+
+def _decommission_warnings(admin: Admin, state: State, subject: int | Host, shrinking: list[str]) -> list[str]:
+    """Return what a decommission loses, what it cannot move, and the votes that it leaves on a host."""
+    warnings = []
+    if shrinking:
+        warnings.append(f"these topics of tenants lose a replica, because too few nodes remain: {join_limited(shrinking)}")
+    if leaderless := evacuation.without_leader(state, subject):
+        warnings.append(leaderless)
+    if isinstance(subject, Host):
+        warnings += [
+            f"node {voter} stays a voter. Before you stop the host, add a voter on another host with `quorumlog quorum add`, "
+            f"and run `quorumlog quorum remove {voter}`"
+            for voter in _voters_among(admin, subject)
+        ]
+    return warnings
 
 
 @nodes.command("delete")
-@node_argument
+@node_or_host_parameters
 @removal_options
 @admin_option
-def remove(node_id: int, dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Unregister a node that has stopped permanently and has no replicas. Example: quorumlog nodes delete 4"""
-    is_voter = node_id in admin.quorum.voters()
-    if not confirm_removal(
-        f"node {node_id}", dry_run=dry_run, yes=yes, check=partial(evacuation.remove, admin, node_id, validate_only=True)
-    ):
+@output_option
+def remove(named: int | str, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+    """Unregister a node or a host that has stopped permanently and has no replicas. Example: quorumlog nodes delete 4"""
+    subject = subject_of(admin, named)
+    voters = _voters_among(admin, subject)
+    result = subject_fields(subject) | {"dry_run": dry_run, "voters": voters}
+    check = partial(evacuation.remove, admin, subject, validate_only=True)
+    if not confirm_action(f"delete {_described(subject)}", dry_run=dry_run, yes=yes, check=check, output=output):
+        print_result(output, result)
         return
-    evacuation.remove(admin, node_id)
-    click.echo(f"node {node_id} is removed")
-    if is_voter:
-        notify(f"warning: it is still a voter, and counts as a failed one. Run: quorumlog quorum remove {node_id}")
+    evacuation.remove(admin, subject)
+    print_result(output, result, f"{name_of(subject)} is removed")
+    for voter in voters:
+        who = f"node {voter}" if isinstance(subject, Host) else "it"
+        notify(f"warning: {who} is still a voter, and counts as a failed one. Run: quorumlog quorum remove {voter}")
+
+
+def _voters_among(admin: Admin, subject: int | Host) -> list[int]:
+    return [voter for voter in admin.quorum.voters() if voter in ids_of(subject)]
+
+
+def _described(subject: int | Host) -> str:
+    """Name a node, or a host with its nodes, for a preview or a question."""
+    return host_text(subject) if isinstance(subject, Host) else name_of(subject)

@@ -44,6 +44,7 @@ PUBLIC_MODULES = (
     "quorumlog.admin.backup.objects",
     "quorumlog.admin.backup.restore",
     "quorumlog.admin.backup.verify",
+    "quorumlog.admin.diagnosis.departure",
     "quorumlog.admin.diagnosis.disks",
     "quorumlog.admin.diagnosis.groups",
     "quorumlog.admin.diagnosis.health",

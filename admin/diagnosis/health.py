@@ -1,6 +1,6 @@
 """Checks whether a cluster is healthy, and lists every reason why it is not."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 import msgspec
@@ -12,13 +12,16 @@ from quorumlog.admin.errors import AdminError, if_permitted, partly
 from quorumlog.admin.json_values import typed
 from quorumlog.admin.logs import comparisons_in
 from quorumlog.admin.mirrors.status import ENDED, PAUSED, MirrorStatus, visible_mirrors
+from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.node_states import TIMEOUT_S, node_states
+from quorumlog.admin.nodes import Host
 from quorumlog.admin.tiers import STORE, lost_replica_warnings, problems_in
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import about_partitions, amount, join_limited
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
+from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
 from .state import Condition, PartitionState, State, read_state
@@ -88,7 +91,8 @@ def check_health(admin: Admin, nodes_min: int = 0) -> Health:
 def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     """Check the health of a cluster whose state was already read, requesting what else is needed. Raises AdminError."""
     topics = [] if state.complaint else sorted({partition.partition.topic for partition in state.summary.not_whole})
-    health = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
+    hosts = known_hosts(admin)
+    health = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min, hosts)
     stores = {} if state.complaint else node_states(admin, sorted(state.up), STORE)
     (failures, unused), losses = problems_in(stores), [loss for store in stores.values() for loss in store.get("losses", ())]
     reasons = [*health.reasons, *(f"retained records are missing in the bucket: {loss}" for loss in losses)]
@@ -121,6 +125,8 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
         for node, disk in contended.items()
     ]
     lags = {mirror.name: MirrorLag(mirror.lag_records, mirror.lag_ms / 1000, mirror.can_take_over) for mirror in mirrors}
+    reasons = grouped_by_host(reasons, hosts)
+    warnings = grouped_by_host(warnings, hosts)
     return replace(health, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags, contended_disks=contended)
 
 
@@ -293,12 +299,7 @@ def _shared_domains(admin: Admin, state: State) -> list[str]:
     domains = shared_domains(admin.nodes.services())
     if not domains:
         return []
-    placement = {
-        place: state.moves[place].to if place in state.moves else partition.replicas
-        for topic in state.topics.values()
-        for place, partition in zip(topic.places(), topic.partitions, strict=True)
-    }
-    crowded = crowded_partitions(domains, placement)
+    crowded = crowded_partitions(domains, final_replicas(state.topics.values(), state.moves))
     minimums, _ = min_in_sync(admin, sorted({partition.topic for partition in crowded})[:TOPICS_MAX])
     return [*quorum_warnings(domains, admin.quorum.voters()), *partition_warnings(domains, crowded, minimums)]
 
@@ -355,7 +356,7 @@ def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], li
     return values, list(errors.values())
 
 
-def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health:
+def assess(state: State, least: Mapping[str, int], nodes_min: int = 0, hosts: Collection[Host] = ()) -> Health:
     """Derive the health of the quorum, the nodes and the partitions from a state, without any request.
 
     `least` has `min.insync.replicas` by topic, as far as it is known. New replicas of a move that are not in sync yet do not make
@@ -380,7 +381,7 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health
     reasons = [
         *([state.complaint] if state.complaint else []),
         *(f"node {node.id} ({node.address}) {wordings[node.state]}" for node in summary.nodes if node.state != "up"),
-        *_link_reasons(state.broken_links),
+        *_link_reasons(state.broken_links, hosts),
         *(f"node {node} is slow, and on probation: {evidence}" for node, evidence in state.slow.items()),
         *(
             [f"{amount(len(state.up), 'node is', 'nodes are')} up, and {nodes_min} are expected"]
@@ -409,11 +410,12 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health
     )
 
 
-def _link_reasons(broken: Sequence[reports.BrokenLinkReport]) -> list[str]:
-    """Return a message for each of the first broken links, and one for the rest."""
-    rest = len(broken) - LINKS_SHOWN_MAX
+def _link_reasons(broken: Sequence[reports.BrokenLinkReport], hosts: Collection[Host]) -> list[str]:
+    """Return a message for each of the first pairs of nodes or hosts with broken links, and one for the rest."""
+    shown = links_by_host(broken, hosts)[:LINKS_SHOWN_MAX]
+    rest = len(broken) - sum(count for _, count in shown)
     more = [f"{amount(rest, 'more link is', 'more links are')} broken; see `--output json`"] if rest > 0 else []
-    return [*map(str, broken[:LINKS_SHOWN_MAX]), *more]
+    return [*(message for message, _ in shown), *more]
 
 
 def _expected_replicas(partition_state: PartitionState, state: State) -> list[int]:

@@ -1,5 +1,6 @@
 """Reads the state of a whole cluster, from its metadata and from probing which nodes respond."""
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
@@ -8,6 +9,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import NotFound
 from quorumlog.admin.metadata import Broker, Metadata, Partition, Topic
 from quorumlog.admin.moves import Move
+from quorumlog.admin.nodes import Host, ids_of
 from quorumlog.admin.quorum import members_of
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import ids_text
@@ -86,6 +88,10 @@ class State:
                 return node
         raise NotFound(f"there is no node {node_id}; there are {ids_text(node.id for node in self.summary.nodes)}")
 
+    def nodes_of(self, subject: int | Host) -> list[NodeState]:
+        """Return the state of a node, or of each node of a host. Raises NotFound for a node that is not registered."""
+        return [self.node(node_id) for node_id in ids_of(subject)]
+
 
 def read_state(admin: Admin) -> State:
     """Read the cluster's metadata, probe each node, and return the resulting state.
@@ -125,6 +131,9 @@ def summarize(
     lost = set() if has_quorum else {broker.id for broker, condition in conditions.items() if condition != "up"}
     topics = sorted(metadata.topics.values(), key=lambda topic: (topic.name.startswith(INTERNAL), topic.name))
     partitions = [_partition(topic.name, partition, lost) for topic in topics for partition in topic.partitions]
+    leads = Counter(partition.leader for partition in partitions)
+    replicas = Counter(node for partition in partitions for node in partition.replicas)
+    in_sync = Counter(node for partition in partitions for node in partition.in_sync)
     return Summary(
         cluster_id=metadata.cluster_id,
         controller=controller,
@@ -132,7 +141,10 @@ def summarize(
         partitions=len(partitions),
         under_replicated=sum(len(partition.in_sync) < len(partition.replicas) for partition in partitions),
         leaderless=sum(partition.leader is None for partition in partitions),
-        nodes=[_node(broker, condition, partitions) for broker, condition in conditions.items()],
+        nodes=[
+            NodeState(broker.id, broker.address, condition, leads[broker.id], replicas[broker.id], in_sync[broker.id])
+            for broker, condition in conditions.items()
+        ],
         not_whole=[
             partition for partition in partitions if len(partition.in_sync) < len(partition.replicas) or partition.leader is None
         ],
@@ -150,15 +162,4 @@ def _partition(topic: str, partition: Partition, lost: set[int]) -> PartitionSta
     leader = None if partition.leader in lost else partition.leader
     return PartitionState(
         TopicPartition(topic, partition.number), leader, partition.replicas, sorted(set(partition.in_sync) - lost)
-    )
-
-
-def _node(broker: Broker, condition: Condition, partitions: Sequence[PartitionState]) -> NodeState:
-    return NodeState(
-        broker.id,
-        broker.address,
-        condition,
-        leads=sum(partition.leader == broker.id for partition in partitions),
-        replicas=sum(broker.id in partition.replicas for partition in partitions),
-        in_sync=sum(broker.id in partition.in_sync for partition in partitions),
     )

@@ -4,25 +4,29 @@ A command imports its part of the diagnosis when it runs, so that `cluster statu
 """
 
 import contextlib
+from collections import Counter
+from typing import Any
 
 import click
 
 from quorumlog.admin import Admin, AdminError, Servers
+from quorumlog.admin.diagnosis.by_host import grouped_by_host, known_hosts
 from quorumlog.admin.diagnosis.health import NODE_STATES
 from quorumlog.admin.diagnosis.state import Summary, read_state
 from quorumlog.admin.json_values import plain
+from quorumlog.admin.nodes import Host, name_of
 from quorumlog.admin.retry import poll
-from quorumlog.admin.wording import counted
+from quorumlog.admin.wording import counted, ranges_text
 from quorumlog.cli.aliases import AliasedGroup, AliasedOption
 from quorumlog.cli.cluster.health import health
 from quorumlog.cli.cluster.top import top
 from quorumlog.cli.names import topic_names
+from quorumlog.cli.node_or_host import node_or_host_parameters, subject_fields, subject_of
 from quorumlog.cli.options import (
     Target,
     admin_of,
     admin_option,
     bootstrap_option,
-    node_argument,
     one_partition,
     parse_topic_partitions,
     wait_option,
@@ -33,6 +37,7 @@ from quorumlog.cli.progress import TERMINAL, notify
 SHOWN_MAX = 20  # partitions in the table
 CHECK_S = 1.0
 NODE_COLUMNS = ("id", "address", "state", "leads", "replicas", "in_sync")
+HOST_COLUMNS = ("host", "nodes", "state", "leads", "replicas", "in_sync")
 PARTITION_COLUMNS = ("partition", "leader", "replicas", "in_sync")
 
 
@@ -57,28 +62,46 @@ def status(bootstrap_servers: Servers, output: str) -> None:
     down        out of service, and does not respond
     no answer   in service for the controller, but it does not respond to this command
 
-    If there is no quorum, the exit status is 1, and the last known state is shown.
+    Hosts with several nodes get a second table. If there is no quorum, the exit status is 1, and the last known state is shown.
 
     \b
     quorumlog cluster status
     """
-    state = read_state(admin_of(bootstrap_servers, needs_quorum=False))
+    admin = admin_of(bootstrap_servers, needs_quorum=False)
+    state = read_state(admin)
+    hosts = known_hosts(admin) if output == "table" else []
     if output != "table":
         print_data(output, plain(state.summary) | {"problem": state.complaint})
     else:
-        _print(state.summary)
+        _print(state.summary, hosts)
     if state.complaint:
         raise AdminError(state.complaint)
-    for node in state.summary.nodes:
-        if node.state == "no answer" and output == "table":
-            notify(f"node {node.id} ({node.address}) {NODE_STATES[node.state]}")
+    silent = [node for node in state.summary.nodes if node.state == "no answer" and output == "table"]
+    for note in grouped_by_host((f"node {node.id} ({node.address}) {NODE_STATES[node.state]}" for node in silent), hosts):
+        notify(note)
 
 
-def _print(summary: Summary) -> None:
+def _host_row(summary: Summary, host: Host) -> dict[str, Any]:
+    """Return the state of a host's nodes, such as "up" or "15 up, 1 down", and the sums of their partitions."""
+    nodes = [node for node in summary.nodes if node.id in host.nodes]
+    states = Counter(node.state for node in nodes)
+    return {
+        "host": host.name,
+        "nodes": ranges_text(host.nodes),
+        "state": ", ".join(f"{count} {state}" if len(states) > 1 else state for state, count in states.items()),
+        "leads": sum(node.leads for node in nodes),
+        "replicas": sum(node.replicas for node in nodes),
+        "in_sync": sum(node.in_sync for node in nodes),
+    }
+
+
+def _print(summary: Summary, hosts: list[Host]) -> None:
     """Print the status of a cluster as text: its nodes, and the partitions that are under-replicated or have no leader."""
     controller = "none" if summary.controller is None else summary.controller
     say(f"cluster {summary.cluster_id}, controller {controller}, {counted(summary.topics, 'topic')}")
     print_rows(plain(summary.nodes), "table", columns=NODE_COLUMNS)
+    if any(len(host.nodes) > 1 for host in hosts):
+        print_rows([_host_row(summary, host) for host in hosts], "table", columns=HOST_COLUMNS)
     say(
         f"partitions: {summary.partitions}, of these under-replicated {summary.under_replicated}, "
         f"without a leader {summary.leaderless}"
@@ -182,17 +205,19 @@ def flush(wait_s: float, bootstrap_servers: Servers, output: str) -> None:
 
 
 @cluster.command("safe-to-stop")
-@node_argument
+@node_or_host_parameters
 @wait_option(default=0, help="Wait until it is safe, at most for DURATION.")
 @click.option("--strict", is_flag=True, help="Also fail for the topics and jobs of tenants.")
 @bootstrap_option
 @output_option
-def safe_to_stop(node_id: int, wait_s: float, strict: bool, bootstrap_servers: Servers, output: str) -> None:
-    """Say whether a node can be stopped now, and if not, why. The exit status is 0 or 1.
+def safe_to_stop(named: int | str, wait_s: float, strict: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Say whether a node or a host can be stopped now, and if not, why. The exit status is 0 or 1.
 
     A node can be stopped if each partition keeps a leader and enough in-sync replicas for acks=all, and the metadata quorum keeps
     its majority. A drained node must also wait for the running jobs of queues. A tenant's topic that needs each of its replicas
     is only a warning, and so are the jobs of tenants that outlast --wait, unless you give --strict.
+
+    With --host, the check is for all nodes of that host stopping at the same time.
 
     \b
     Stop node 2 as soon as the others can do without it:
@@ -201,14 +226,16 @@ def safe_to_stop(node_id: int, wait_s: float, strict: bool, bootstrap_servers: S
     from quorumlog.admin.diagnosis.departure import find_verdict
 
     admin = admin_of(bootstrap_servers, needs_quorum=False)
+    subject = subject_of(admin, named)
     reasons, warnings, _ = poll(
-        lambda: find_verdict(admin, node_id, is_strict=strict),
+        lambda: find_verdict(admin, subject, is_strict=strict),
         lambda verdict: verdict.is_final,
         timeout_s=wait_s,
         pause_s=CHECK_S,
     )
-    verdict = f"node {node_id} is needed:" if reasons else f"node {node_id} can be stopped"
-    result = {"safe": not reasons, "reasons": reasons} | ({"warnings": warnings} if warnings else {})
+    verdict = f"{name_of(subject)} is needed:" if reasons else f"{name_of(subject)} can be stopped"
+    result: dict[str, Any] = {"safe": not reasons, "reasons": reasons} | ({"warnings": warnings} if warnings else {})
+    result |= subject_fields(subject) if isinstance(subject, Host) else {}
     print_result(output, result, verdict, *(f"- {line}" for line in reasons + warnings))
     if reasons:
         click.get_current_context().exit(1)

@@ -45,7 +45,7 @@ def test_each_released_parameter_parses_as_before() -> None:
     for old, words in ((one, words) for one in RELEASED for words in one.get("of", ())):
         command, facts = resolved(words), old["facts"]
         [parameter] = [one for one in command.params if one.name == facts["name"]]
-        if isinstance(parameter, click.Option) and not parameter.required:  # a required option may become optional
+        if not parameter.required:  # a required parameter may become optional
             facts = {name: fact for name, fact in facts.items() if name != "required"}
         assert facts_of(parameter) == facts, words
         values = values_of(parameter)
