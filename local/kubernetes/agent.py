@@ -1,4 +1,4 @@
-"""The container beside a node. It passes renewed credentials on, and drains the node before the pod stops."""
+"""The container beside a pod's nodes. It passes renewed credentials on, and drains the nodes before the pod stops."""
 
 import logging
 import threading
@@ -8,11 +8,11 @@ from quorumlog.admin import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Change, Operation
 from quorumlog.admin.diagnosis.departure import find_verdict, verdict_of_jobs
 from quorumlog.admin.diagnosis.state import read_state
-from quorumlog.admin.nodes import DRAINED
+from quorumlog.admin.nodes import DRAINED, Host, ids_of, name_of
 from quorumlog.host.files import try_lock
 
 from .api import Forbidden, Kubernetes
-from .release import ADMIN, FOUNDING, RESET_ADDRESS, ChartError, Release
+from .release import ADMIN, FOUNDING, RESET_ADDRESS, ChartError, Release, nodes_of_pod
 from .shared import SharedPaths
 from .waiting import FAILURES, PAUSE_S, retry_step
 
@@ -23,7 +23,10 @@ logger = logging.getLogger(__name__)
 
 
 class Agent:
-    """The sidecar of a node's pod, which refreshes the node's certificate and drains the node before the pod stops."""
+    """The sidecar of a pod, which refreshes the certificates of its nodes, and drains them together before the pod stops.
+
+    `node` is the number of the pod.
+    """
 
     def __init__(
         self, kubernetes: Kubernetes, release: Release, node: int, shared: SharedPaths, connect: Callable[[], Admin]
@@ -31,6 +34,8 @@ class Agent:
         self._kubernetes = kubernetes
         self._release = release
         self._node = node
+        nodes = tuple(nodes_of_pod(node, release.nodes_per_pod))
+        self._subject = Host(release.pod_name(node), nodes) if len(nodes) > 1 else node
         self._shared = shared
         self._connect = connect
         self._is_in_service = False
@@ -72,9 +77,9 @@ class Agent:
                 return
             self._shared.first_password.unlink()
         with self._connect() as admin:
-            admin.configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.SUBTRACT, str(self._node))])
+            admin.configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.SUBTRACT, ",".join(map(str, ids_of(self._subject))))])
         self._is_in_service = True
-        logger.info("node %d is in service", self._node)
+        logger.info("%s is in service", name_of(self._subject))
 
     def drain(self) -> None:
         """Drain the node, and wait until it can stop safely or waiting is useless. Kubernetes stops the pod in any case."""
@@ -82,15 +87,15 @@ class Agent:
             try:
                 retry_step(lambda: self._require_safety(admin), self._release.drain_seconds)
             except ChartError as error:
-                logger.warning("node %d stops although %s", self._node, error)
+                logger.warning("%s stops although %s", name_of(self._subject), error)
             else:
-                logger.info("node %d stops", self._node)
+                logger.info("%s stops", name_of(self._subject))
 
     def _require_safety(self, admin: Admin) -> None:
         try:
-            reasons = retry_step(lambda: [] if self._is_cluster_stopping() else reasons_to_wait(admin, self._node), OUTAGE_S)
+            reasons = retry_step(lambda: [] if self._is_cluster_stopping() else reasons_to_wait(admin, self._subject), OUTAGE_S)
         except FAILURES as error:
-            logger.warning("node %d cannot be drained: %s", self._node, error)
+            logger.warning("%s cannot be drained: %s", name_of(self._subject), error)
             return
         if reasons:
             raise ChartError("; ".join(reasons))
@@ -104,14 +109,17 @@ class Agent:
         return nodes is None or nodes.replicas == 0 or nodes.maintenance
 
 
-def reasons_to_wait(admin: Admin, node: int) -> list[str]:
-    """Drain the node unless it is down, and return what it should wait for. Raises AdminError."""
+def reasons_to_wait(admin: Admin, subject: int | Host) -> list[str]:
+    """Drain a node or a host unless it is down, and return what it should wait for. Raises AdminError."""
     state = read_state(admin)
-    if not any(member.id == node and member.state in ("up", "no answer") for member in state.summary.nodes):
+    registered = [node for node in state.summary.nodes if node.id in ids_of(subject)]
+    if not any(node.state in ("up", "no answer") for node in registered):
         return []
-    admin.nodes.drain(node)
+    if isinstance(subject, Host):  # a node that has never started cannot be drained
+        subject = Host(subject.name, tuple(node.id for node in registered))
+    admin.nodes.drain(subject)
     summary = state.summary
     is_whole = len(state.up) == len(summary.nodes) and not summary.not_whole and not summary.uncounted_voters
     # If a whole cluster needs the node, a topic has too few replicas, and no wait changes that.
-    verdict = (verdict_of_jobs if is_whole else find_verdict)(admin, node)
+    verdict = (verdict_of_jobs if is_whole else find_verdict)(admin, subject)
     return [] if verdict.is_final else verdict.reasons + verdict.warnings

@@ -39,6 +39,7 @@ class StatefulSet:
     revision: int
     updated: int  # the pods that have the newest template
     maintenance: bool
+    nodes_per_pod: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +142,7 @@ class Kubernetes:
             revision=int(annotations.get("quorumlog/revision", 0)),
             updated=status.get("updatedReplicas", 0),
             maintenance=MAINTENANCE in annotations,
+            nodes_per_pod=int(annotations.get("quorumlog/nodes-per-pod", 1)),
         )
 
     def pod(self, node: int) -> PodStatus | None:

@@ -17,7 +17,7 @@ def check(kubernetes: Kubernetes, release: Release, goal: DesiredState) -> None:
     if nodes := kubernetes.stateful_set():
         _check_fixed_values(nodes, goal)
         if release.maintenance or nodes.maintenance:
-            _check_maintenance(nodes, goal, spent)
+            _check_maintenance(nodes, release, goal, spent)
         elif "template" in applied and applied["template"] != goal.template:
             _check_restart(nodes, goal, spent)
     elif "template" in applied and kubernetes.has_volumes():
@@ -27,6 +27,8 @@ def check(kubernetes: Kubernetes, release: Release, goal: DesiredState) -> None:
             raise ChartError(
                 f"the volumes belong to a cluster with replicas={replicas} and clusterId={cluster_id}: begin with these"
             )
+        if int(applied.get("nodesPerPod", 1)) > release.nodes_per_pod:
+            raise ChartError(f"the volumes belong to a cluster with nodesPerPod={applied['nodesPerPod']}: begin with that")
 
 
 def is_requested(override: str, nodes: StatefulSet | None, goal: DesiredState, spent: list[str]) -> bool:
@@ -76,8 +78,9 @@ def create_record(kubernetes: Kubernetes, release: Release) -> None:
 
 
 def record(kubernetes: Kubernetes, release: Release, goal: DesiredState) -> None:
-    """Save the replica count, the cluster id and the pod digest of the completed release in its Secret."""
+    """Save the numbers of nodes, the cluster id and the pod digest of the completed release in its Secret."""
     values = {"replicas": str(goal.replicas), "clusterId": release.cluster_id, "template": goal.template}
+    values["nodesPerPod"] = str(release.nodes_per_pod)
     _update_record(kubernetes, release, values)
 
 
@@ -92,9 +95,13 @@ def _check_fixed_values(nodes: StatefulSet, goal: DesiredState) -> None:
             raise ChartError(f"an upgrade cannot change {name} from {value!r} to {wanted!r}{advice}")
 
 
-def _check_maintenance(nodes: StatefulSet, goal: DesiredState, spent: list[str]) -> None:
+def _check_maintenance(nodes: StatefulSet, release: Release, goal: DesiredState, spent: list[str]) -> None:
     if goal.replicas < nodes.declared:
         raise ChartError(f"stopped nodes cannot hand over their records: keep replicas={nodes.declared} until `maintenance` ends")
+    if release.nodes_per_pod < nodes.nodes_per_pod:
+        raise ChartError(
+            f"stopped nodes cannot hand over their records: keep nodesPerPod={nodes.nodes_per_pod} until `maintenance` ends"
+        )
     if nodes.ready and not nodes.maintenance and (_is_rollback(nodes, goal) or f"maintenance={goal.revision}" in spent):
         raise ChartError(f"revision {goal.revision} has maintenance=true, which stops all nodes: roll back to another revision")
 

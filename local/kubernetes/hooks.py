@@ -13,7 +13,7 @@ from quorumlog.admin.errors import WrongLogin
 from . import admin_reset, changes, scaling
 from .api import Kubernetes
 from .credentials import create_passwords, issue_certificates, publish_ca, require_admin_secret
-from .release import ADMIN, AGENT, FOUNDING, ChartError, DesiredState, Release
+from .release import ADMIN, AGENT, FOUNDING, ChartError, DesiredState, Release, pod_of, position_of
 from .settings import check_settings
 from .waiting import START_S, retry_step
 
@@ -21,7 +21,7 @@ REMOVAL_S = 60.0
 AGENT_ACLS = [  # enough to drain a node, and to see whether it can stop
     Acl(kind, PatternType.LITERAL, name, f"User:{AGENT}", WILDCARD, operation, Permission.ALLOW)
     for kind, name, operations in (
-        (ResourceType.CLUSTER, CLUSTER_NAME, (Operation.DESCRIBE, Operation.ALTER_CONFIGS)),
+        (ResourceType.CLUSTER, CLUSTER_NAME, (Operation.DESCRIBE, Operation.ALTER_CONFIGS, Operation.ALTER)),
         (ResourceType.TOPIC, WILDCARD, (Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS)),
     )
     for operation in operations
@@ -46,9 +46,10 @@ def prepare(kubernetes: Kubernetes, release: Release, goal: DesiredState, login:
     create_passwords(kubernetes, release, resets_admin=resets_admin)
     issue_certificates(kubernetes, release, goal, datetime.datetime.now(datetime.UTC))
     publish_ca(kubernetes, release, goal)
-    if nodes and nodes.replicas > goal.replicas and not (nodes.maintenance or release.maintenance):
+    shrinks = nodes and (nodes.replicas > goal.replicas or nodes.nodes_per_pod > release.nodes_per_pod)
+    if nodes and shrinks and not (nodes.maintenance or release.maintenance):
         with login(ADMIN) as admin:
-            scaling.vacate(admin, goal.replicas)
+            scaling.vacate(admin, goal.replicas, release.nodes_per_pod)
     # Without a record, the volumes can be older than the Secrets.
     if release.can_recover and (resets_admin or not changes.has_record(kubernetes, release)):
         admin_reset.permit(kubernetes, release)
@@ -73,13 +74,13 @@ def finish(kubernetes: Kubernetes, release: Release, goal: DesiredState, login: 
     require_admin_secret(kubernetes, release)
     with login(ADMIN) as admin:
         if not changes.has_record(kubernetes, release):
-            _require_all_members(admin, goal)
-        for node in scaling.vacate(admin, goal.replicas):
+            _require_all_members(admin, release, goal)
+        for node in scaling.vacate(admin, goal.replicas, release.nodes_per_pod):
             retry_step(partial(evacuation.remove, admin, node), REMOVAL_S)
             logger.info("node %d is removed", node)
         changes.record(kubernetes, release, goal)
         scaling.fill_new_nodes(admin)
-    logger.info("%d nodes are ready", goal.replicas)
+    logger.info("%d nodes are ready", goal.replicas * release.nodes_per_pod)
 
 
 def _switch_maintenance(kubernetes: Kubernetes, release: Release, goal: DesiredState) -> None:
@@ -98,12 +99,13 @@ def _switch_maintenance(kubernetes: Kubernetes, release: Release, goal: DesiredS
         raise ChartError("the former pods are stopping")
 
 
-def _require_all_members(admin: Admin, goal: DesiredState) -> None:
-    """Refuse to remove nodes only because the value of `replicas` was lost with the Secrets."""
+def _require_all_members(admin: Admin, release: Release, goal: DesiredState) -> None:
+    """Refuse to remove nodes only because the value of `replicas` or `nodesPerPod` was lost with the Secrets."""
     leaving = {node for node, service in admin.nodes.services().items() if service.word == "decommissioned"}
-    highest = max((node.id for node in read_state(admin).summary.nodes if node.id not in leaving), default=0)
-    if highest > goal.replicas:
-        raise ChartError(f"the cluster on these volumes has a node {highest}: upgrade with replicas={highest}")
+    members = [node.id for node in read_state(admin).summary.nodes if node.id not in leaving]
+    for name, number_of, limit in (("replicas", pod_of, goal.replicas), ("nodesPerPod", position_of, release.nodes_per_pod)):
+        if members and number_of(highest := max(members, key=number_of)) > limit:
+            raise ChartError(f"the cluster on these volumes has a node {highest}: upgrade with {name}={number_of(highest)}")
 
 
 def _admit_agents(kubernetes: Kubernetes, login: Login) -> None:

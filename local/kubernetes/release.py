@@ -12,6 +12,38 @@ ADMIN, AGENT, METRICS = "admin", "agent", "metrics"  # users, and the endings of
 FOUNDING = "founding"  # only while this Secret exists may empty volumes begin a cluster
 RESET = "reset"  # only while this Secret exists may the password of the admin be reset
 RESET_ADDRESS = "127.0.0.1:9099"
+# A pod is a host. Its first node has the number of the pod as its id. Pod 2 can also have the nodes 202 to 299.
+IDS_PER_POD = 100
+FURTHER_PORTS = {KAFKA_PORT: 19091, PEER_PORT: 19191, HTTP_PORT: 19291, EXTERNAL_PORT: 19391}  # plus the node's position
+
+
+def pod_of(node: int) -> int:
+    """Return the number of a node's pod."""
+    return node // IDS_PER_POD or node
+
+
+def position_of(node: int) -> int:
+    """Return the position of a node in its pod, counted from 1."""
+    return node % IDS_PER_POD if node > IDS_PER_POD else 1
+
+
+def suffix_of(node: int) -> str:
+    """Return the ending of the names of a node's container and files: none for the first node of a pod, then "-2" and so on."""
+    return "" if position_of(node) == 1 else f"-{position_of(node)}"
+
+
+def port_of(node: int, first_port: int) -> int:
+    """Return the port that a node has in place of `first_port`, which is that of the first node of its pod."""
+    return first_port if position_of(node) == 1 else FURTHER_PORTS[first_port] + position_of(node)
+
+
+def nodes_of_pod(pod: int, nodes_per_pod: int) -> list[int]:
+    return [pod, *(pod * IDS_PER_POD + position for position in range(2, nodes_per_pod + 1))]
+
+
+def nodes_of_pods(replicas: int, nodes_per_pod: int) -> list[int]:
+    """Return the ids of all nodes of a release."""
+    return [node for pod in range(1, replicas + 1) for node in nodes_of_pod(pod, nodes_per_pod)]
 
 
 class ChartError(Exception):
@@ -19,14 +51,14 @@ class ChartError(Exception):
 
 
 class External(msgspec.Struct, frozen=True, rename="camel"):
-    """How clients outside Kubernetes reach the nodes. `{id}` in the host stands for the node."""
+    """How clients outside Kubernetes reach the nodes. `{id}` in the host stands for the number of the pod."""
 
     host: str
     first_node_port: int | None = None
 
     def address(self, node: int) -> str:
-        port = EXTERNAL_PORT if self.first_node_port is None else self.first_node_port + node - 1
-        return f"{self.host.replace('{id}', str(node))}:{port}"
+        port = port_of(node, EXTERNAL_PORT) if self.first_node_port is None else self.first_node_port + node - 1
+        return f"{self.host.replace('{id}', str(pod_of(node)))}:{port}"
 
 
 class Release(msgspec.Struct, frozen=True, rename="camel"):
@@ -42,6 +74,7 @@ class Release(msgspec.Struct, frozen=True, rename="camel"):
     external: External | None = None
     maintenance: bool = False  # the pods have their volumes and settings, but run no node
     can_recover: bool = False  # false with the chart of 0.4, whose Roles allow neither pods nor the Secret `reset`
+    nodes_per_pod: int = 1
 
     def secret(self, suffix: str) -> str:
         """Return the name of the release's Secret with this suffix."""
@@ -50,8 +83,11 @@ class Release(msgspec.Struct, frozen=True, rename="camel"):
     def node_secret(self, node: int) -> str:
         return self.secret(f"node-{node}")
 
+    def pod_name(self, node: int) -> str:
+        return f"{self.name}-{pod_of(node)}"
+
     def host(self, node: int) -> str:
-        return f"{self.name}-{node}.{self.name}-nodes.{self.namespace}.svc"
+        return f"{self.pod_name(node)}.{self.name}-nodes.{self.namespace}.svc"
 
     def connect(self, user: str, password: str, ca_file: Path) -> Admin:
         """Return an admin client that logs in to the release's cluster as `user`."""

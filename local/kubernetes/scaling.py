@@ -1,4 +1,4 @@
-"""Adds or removes nodes until the cluster has exactly the nodes 1 to `replicas`. Raises AdminError or ChartError."""
+"""Adds or removes nodes until the cluster has exactly those of the pods 1 to `replicas`. Raises AdminError or ChartError."""
 
 import logging
 from collections.abc import Collection
@@ -11,7 +11,7 @@ from quorumlog.admin.nodes import DECOMMISSIONED
 from quorumlog.admin.observer import Observer
 from quorumlog.admin.wording import counted, join_limited
 
-from .release import ChartError
+from .release import ChartError, nodes_of_pods, position_of
 from .waiting import retry_step
 
 OUTAGE_S = 300.0  # a move can take hours, and outlasts a failover
@@ -20,10 +20,15 @@ logger = logging.getLogger(__name__)
 LOG = Observer(notify=logger.info)
 
 
-def vacate(admin: Admin, replicas: int) -> list[int]:
-    """Move all replicas and votes off the nodes with ids above `replicas`, and return those ids. A refusal changes nothing."""
+def vacate(admin: Admin, replicas: int, nodes_per_pod: int = 1) -> list[int]:
+    """Move all replicas and votes off the nodes that these values leave out, and return their ids. A refusal changes nothing."""
     state = read_state(admin)
-    leaving = [node.id for node in state.summary.nodes if node.id > replicas]
+    staying = set(nodes_of_pods(replicas, nodes_per_pod))
+    leaving = [node.id for node in state.summary.nodes if node.id not in staying]
+    # The controller counts only nodes, and would put two replicas into one pod.
+    loses_pods = any(position_of(node) == 1 for node in leaving)
+    if nodes_per_pod > 1 and loses_pods and (crowded := evacuation.topics_with_more_replicas(state, replicas)):
+        raise ChartError(f"these topics have more replicas than the {replicas} pods that would be left: {join_limited(crowded)}")
     for node in leaving:
         if reason := evacuation.without_leader(state, node):
             raise ChartError(f"node {node} cannot be removed: {reason}")

@@ -4,7 +4,20 @@ from pathlib import Path
 
 from quorumlog.node.config import ConfigError, NodeConfig, load_config
 
-from .release import ADMIN, EXTERNAL_PORT, FIRST_VOTERS, HTTP_PORT, KAFKA_PORT, PEER_PORT, RESET_ADDRESS, ChartError, Release
+from .release import (
+    ADMIN,
+    EXTERNAL_PORT,
+    FIRST_VOTERS,
+    HTTP_PORT,
+    KAFKA_PORT,
+    PEER_PORT,
+    RESET_ADDRESS,
+    ChartError,
+    Release,
+    port_of,
+    position_of,
+    suffix_of,
+)
 from .shared import SharedPaths
 
 DATA_DIR = Path("/data/node")
@@ -21,11 +34,11 @@ MEMORY_DIVISORS = {  # the part of the container's memory that each setting may 
 def node_settings(
     release: Release, node: int, shared: SharedPaths, *, rack: str, memory_bytes: int, has_ipv6: bool
 ) -> dict[str, str]:
-    """Return all settings of a pod's node: its rack, limits that fit its memory, the user's settings and the chart's."""
+    """Return all settings of a pod's node: its place, limits that fit its memory, the user's settings and the chart's."""
     settings = _user_settings(release) | _chart_settings(release, node, shared, "[::]" if has_ipv6 else "0.0.0.0")
     config = _config(settings)
     limits = {name: str(min(getattr(config, name), memory_bytes // divisor)) for name, divisor in MEMORY_DIVISORS.items()}
-    return {"rack": rack} | limits | settings
+    return {"rack": rack, "host": release.pod_name(node)} | limits | settings
 
 
 def with_reset_listener(settings: dict[str, str]) -> dict[str, str]:
@@ -69,21 +82,24 @@ def _as_text(value: str | int | bool) -> str:
 
 def _chart_settings(release: Release, node: int, shared: SharedPaths, any_address: str) -> dict[str, str]:
     """Return the settings that the chart sets for a node, and that the user may not override."""
-    listeners = [("INTERNAL", KAFKA_PORT, f"{release.host(node)}:{KAFKA_PORT}")]
+    kafka_port, peer_port, http_port = (port_of(node, port) for port in (KAFKA_PORT, PEER_PORT, HTTP_PORT))
+    listeners = [("INTERNAL", kafka_port, f"{release.host(node)}:{kafka_port}")]
     if release.external:
-        listeners.append(("EXTERNAL", EXTERNAL_PORT, release.external.address(node)))
-    return {
+        listeners.append(("EXTERNAL", port_of(node, EXTERNAL_PORT), release.external.address(node)))
+    # The host is the pod and not its machine, so that replicas stay apart wherever Kubernetes moves the pod.
+    host = {"host": release.pod_name(node)} if release.nodes_per_pod > 1 else {}
+    return host | {
         "node_id": str(node),
         "cluster_id": release.cluster_id,
-        "data_dir": str(DATA_DIR),
+        "data_dir": f"{DATA_DIR}{suffix_of(node)}",
         "voters": ",".join(f"{voter}@{release.host(voter)}:{PEER_PORT}" for voter in FIRST_VOTERS),
-        "quorum_learner": "true",
-        "peer_listen": f"{any_address}:{PEER_PORT}",
-        "peer_advertised": f"{release.host(node)}:{PEER_PORT}",
+        "quorum_learner": str(position_of(node) == 1).lower(),  # so a pod has at most one voter
+        "peer_listen": f"{any_address}:{peer_port}",
+        "peer_advertised": f"{release.host(node)}:{peer_port}",
         "kafka_listen": ",".join(f"{name}://{any_address}:{port}" for name, port, _ in listeners),
         "kafka_advertised": ",".join(f"{name}://{address}" for name, _, address in listeners),
         "kafka_protocols": ",".join(f"{name}:SASL_SSL" for name, _, _ in listeners),
-        "http_listen": f"{any_address}:{HTTP_PORT}",
+        "http_listen": f"{any_address}:{http_port}",
         "http_tls": "true",
         "http_users_file": str(shared.http_users) if release.has_metrics_user else "",
         "certs_dir": str(shared.certs),

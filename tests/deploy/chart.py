@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -39,6 +40,12 @@ def render(name: str = "quorumlog", chart: object = CHART, version: str = "1.30.
     by_key = {(resource["kind"], resource["metadata"]["name"]): resource for resource in resources}
     assert len(by_key) == len(resources)
     return by_key
+
+
+def sourced(path: Path, **given: str) -> dict[str, str]:
+    """Return the variables of quorumlog that a node's container has after it has read this file, with `given` from its `env`."""
+    text = subprocess.check_output(["sh", "-ec", f". {path}; env -0"], env=given, text=True, timeout=60)
+    return dict(entry.split("=", 1) for entry in text.split("\0") if entry.startswith("QUORUMLOG_"))
 
 
 def pods_in(value):

@@ -1,7 +1,6 @@
 """Tests of when the Helm chart's hooks and agents restart, scale, delete or wait, on virtual time."""
 
 import datetime
-import shlex
 import threading
 from functools import partial
 from types import SimpleNamespace
@@ -25,6 +24,7 @@ from quorumlog.local.kubernetes.shared import SharedPaths
 from quorumlog.node.config import load_config
 from quorumlog.testing import Cluster
 from tests.deploy.api_server import ApiServer
+from tests.deploy.chart import sourced
 from tests.deploy.fake_cluster import fake_admin, refused, state_of
 from tests.fakes.time_module import VirtualTime
 
@@ -248,9 +248,7 @@ def start(server, kubernetes, tmp_path):
     def run(node, machine="m", memory_bytes=4 << 30, connect=unreachable, **values):
         pod = Pod(node, machine, "zone of the pod", memory_bytes, tmp_path / "data")
         initialize(kubernetes, replace(RELEASE, **values), pod, SharedPaths(tmp_path), connect)
-        exports = [shlex.split(line) for line in SharedPaths(tmp_path).environment.read_text().splitlines()]
-        assert {command for command, _ in exports} == {"export"}
-        return dict(assignment.split("=", 1) for _, assignment in exports)
+        return sourced(SharedPaths(tmp_path).environment)
 
     return run
 
@@ -426,7 +424,7 @@ def nodes(monkeypatch):
         nodes.logins.append(user)
         return nodes.admin
 
-    def vacate(admin, replicas):
+    def vacate(admin, replicas, _nodes_per_pod):
         assert admin is nodes.admin
         nodes.steps.append(f"vacate above {replicas}")
         return [4] if replicas < 4 else []

@@ -1,5 +1,6 @@
 """Tests of the Helm chart's programs in `local/kubernetes/`, with an in-memory cluster and a fake API server."""
 
+import dataclasses
 import datetime
 import itertools
 from functools import partial
@@ -168,3 +169,11 @@ def test_a_pod_drains_its_node_and_waits_only_for_what_can_change(server, kubern
         wait_until(lambda: read_state(admin).node(3).state == "down", timeout_s=30, pause_s=0.1)
         assert "lose its majority" in reasons_to_wait(admin, 1)[0]
         assert reasons_to_wait(admin, 3) == []
+
+
+def test_the_permissions_of_the_agent_suffice_to_drain_a_node():
+    settings = {"authorization": "acl", "allow_everyone_if_no_acl_found": True}  # until the cluster has these ACLs
+    with Cluster(settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        admin.acls.create([dataclasses.replace(acl, principal="User:ANONYMOUS") for acl in hooks.AGENT_ACLS])
+        assert reasons_to_wait(admin, 2) == []
+        assert out_of_service(admin) == {2: "drained"}

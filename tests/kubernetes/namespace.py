@@ -181,7 +181,7 @@ class InstalledRelease:
 
     def settle(self) -> None:
         """Wait until exactly the release's nodes are ready, in service and in sync."""
-        count = self.values.get("replicas", 3)
+        count = self.values.get("replicas", 3) * self.values.get("nodesPerPod", 1)
         self.kubectl(f"rollout status statefulset/{self.name} --timeout={TIMEOUT_S}s")
         wait_for("health", lambda: self.command(f"cluster health --wait 60 --nodes {count}"))
         wait_for("service", lambda: [node["service"] for node in self.json("nodes list")] == ["in service"] * count)

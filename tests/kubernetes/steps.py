@@ -82,6 +82,24 @@ def _grow(release: InstalledRelease) -> None:
     wait_for("replicas on the new nodes", lambda: all(node["in_sync"] for node in release.json("nodes list")))
 
 
+def fill_machines(release: InstalledRelease) -> None:
+    """Add a second node to each pod, replace a pod with both its nodes, and remove the second nodes again."""
+    release.apply(nodesPerPod=2)
+    release.settle()
+    wait_for("replicas on the new nodes", lambda: all(node["replicas"] for node in release.json("nodes list")))
+    wait_for("the end of the moves", lambda: not release.json("cluster health")["moving"])
+    assert not [warning for warning in release.json("cluster health")["warnings"] if "the loss of" in warning]
+    hosts = {node["id"]: node["host"] for node in release.json("nodes list")}
+    assert hosts == {node: f"quorumlog-{pod}" for pod in (1, 2, 3) for node in (pod, 100 * pod + 2)}
+    with pytest.raises(CommandFailed, match="only the key of its own node"):
+        release.kubectl("exec quorumlog-2 -c agent -- python -c", OTHER_KEY.replace("node-1", "node-102"))
+    release.kubectl("delete pod quorumlog-2 --wait=false")
+    assert "host quorumlog-2 stops\n" in (log := release.kubectl("logs --follow quorumlog-2 -c agent"))
+    assert "cannot be drained" not in log, log
+    release.settle()
+    release.apply(nodesPerPod=1)
+
+
 def evict_beside_a_stray_pod(release: InstalledRelease) -> None:
     """Add a stray pod with `kubectl scale`, and check that one node can still be evicted, but not two.
 
@@ -211,6 +229,7 @@ UNDER_LOAD = (
     change_volume_size,
     scale,
     scale_again,
+    fill_machines,
     evict_beside_a_stray_pod,
     delete_pod,
     delete_volume,

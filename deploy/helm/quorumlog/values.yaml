@@ -5,8 +5,10 @@ image: quorumlog:local
 imagePullPolicy: IfNotPresent
 imagePullSecrets: [] # [{name: my-registry}]
 
-# The number of nodes, at least 3. A change restarts no other node. Do not use `kubectl scale`.
+# The number of pods, at least 3. Each has a machine and a volume of its own. A change restarts no other pod. Do not use `kubectl scale`.
 replicas: 3
+# The number of nodes in each pod. A node uses one CPU core, so this fills a larger machine. A change restarts the pods one at a time.
+nodesPerPod: 1
 
 # The id of the cluster; by default the name of the StatefulSet. It cannot change later.
 clusterId: ""
@@ -21,12 +23,12 @@ envFrom: []
 volumes: []
 volumeMounts: []
 
-# Of the node's container. With a memory limit below 4Gi, the node's buffers shrink in proportion.
+# Of each node's container. With a memory limit below 4Gi, the node's buffers shrink in proportion.
 resources:
   requests: {cpu: 1, memory: 2Gi}
   limits: {memory: 4Gi}
 
-# The volume of each node. For a later change, see "Larger volumes" in the manual.
+# The volume of each pod, which its nodes share. For a later change, see "Larger volumes" in the manual.
 storage:
   size: 100Gi
   className: "" # empty: the default class
@@ -45,7 +47,7 @@ undoUnfinished: 0
 # Stops all nodes. Their pods keep the volumes, for the repairs in the runbook.
 maintenance: false
 
-# Never two nodes on one machine. Turn it off only for a trial.
+# Never two pods on one machine, and so never two replicas of a partition, or two voters. Turn it off only for a trial.
 antiAffinity: true
 # Nodes 1 to 3, the voters, must be in three zones; otherwise zones are a preference. Choose at the installation: volumes stay in their zone.
 spreadVoters: false
@@ -76,12 +78,12 @@ tls:
   # A ValidatingAdmissionPolicy, by which a pod can request only its own key. It needs Kubernetes 1.30, and rights beyond the namespace.
   keyPolicy: true
 
-# A Service for each node, for clients outside Kubernetes. In `host` and `annotations`, {id} stands for the id of the node.
+# A Service for each pod, for clients outside Kubernetes. In `host` and `annotations`, {id} stands for the number of the pod.
 external:
   enabled: false
-  type: LoadBalancer # on port 9094; or NodePort
+  type: LoadBalancer # on port 9094, and from 19393 on for further nodes of a pod; or NodePort
   host: "" # such as kafka-{id}.example.com; with NodePort, it can be one name or IPv4 address for all nodes
-  firstNodePort: 31001 # of node 1; the others follow
+  firstNodePort: 31001 # of node 1; node N has this port + N - 1
   annotations: {}
   sourceRanges: [] # the networks that a load balancer accepts
 

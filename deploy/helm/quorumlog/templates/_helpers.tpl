@@ -30,9 +30,45 @@ labels:
   app.kubernetes.io/managed-by: {{ $.Release.Service }}
 {{- end }}
 
-{{/* The ids of the nodes, as texts in JSON. */}}
+{{/* The numbers of the pods, as texts in JSON. */}}
 {{- define "quorumlog.ids" -}}
 {{ seq (int .Values.replicas) | splitList " " | toJson }}
+{{- end }}
+
+{{/* With `--reuse-values`, a release of an older chart lacks this value. */}}
+{{- define "quorumlog.nodesPerPod" -}}
+{{ .Values.nodesPerPod | default 1 | int }}
+{{- end }}
+
+{{- define "quorumlog.nodeCount" -}}
+{{ mul .Values.replicas (include "quorumlog.nodesPerPod" .) }}
+{{- end }}
+
+{{/* The nodes of any pod: the ending of their names, and their ports, as in local/kubernetes/release.py. */}}
+{{- define "quorumlog.positions" -}}
+- {suffix: "", kafka: 9092, peer: 9192, https: 9292, external: 9094}
+{{- range untilStep 2 (include "quorumlog.nodesPerPod" . | add1 | int) 1 }}
+- {suffix: "-{{ . }}", kafka: {{ add 19091 . }}, peer: {{ add 19191 . }}, https: {{ add 19291 . }}, external: {{ add 19391 . }}}
+{{- end }}
+{{- end }}
+
+{{/* (list $ POD): the ids of the nodes of one pod, as texts in JSON. */}}
+{{- define "quorumlog.nodesOfPod" -}}
+{{- $pod := last . }}
+{{- $nodes := list $pod }}
+{{- range untilStep 2 (include "quorumlog.nodesPerPod" (first .) | add1 | int) 1 }}
+{{- $nodes = append $nodes (add (mul $pod 100) . | toString) }}
+{{- end }}
+{{- toJson $nodes }}
+{{- end }}
+
+{{/* The ids of all nodes, as texts in JSON. */}}
+{{- define "quorumlog.nodes" -}}
+{{- $nodes := list }}
+{{- range include "quorumlog.ids" . | fromJsonArray }}
+{{- $nodes = concat $nodes (include "quorumlog.nodesOfPod" (list $ .) | fromJsonArray) }}
+{{- end }}
+{{- toJson $nodes }}
 {{- end }}
 
 {{/* `Release` of local/kubernetes/release.py. It must not depend on `replicas`. */}}
@@ -45,6 +81,9 @@ rackLabel: {{ .Values.rackLabel | quote }}
 hasMetricsUser: {{ .Values.monitoring.podMonitor | default false }}
 maintenance: {{ .Values.maintenance | default false }}
 canRecover: true
+{{- if ne (include "quorumlog.nodesPerPod" .) "1" }}
+nodesPerPod: {{ include "quorumlog.nodesPerPod" . }}
+{{- end }}
 {{- $settings := .Values.settings | default dict | deepCopy }}
 {{- with .Values.tieredStorage.url }}{{ $settings = set $settings "remote_storage_url" . }}{{ end }}
 settings: {{ toJson $settings }}
@@ -90,7 +129,9 @@ external:
 {{- $hosts = concat $hosts (include "quorumlog.hosts" (list $ .) | fromJsonArray) }}
 {{- end }}
 {{- if $.Values.external.enabled }}{{ $hosts = append $hosts (replace "{id}" $id $.Values.external.host) }}{{ end }}
-- {secret: {{ $name }}-node-{{ $id }}, node: {{ $id }}, hosts: {{ toJson $hosts }}}
+{{- range include "quorumlog.nodesOfPod" (list $ $id) | fromJsonArray }}
+- {secret: {{ $name }}-node-{{ . }}, node: {{ . }}, hosts: {{ toJson $hosts }}}
+{{- end }}
 {{- end }}
 {{- range $server, $values := pick .Values "console" "gateway" }}
 {{- if $values.enabled }}

@@ -23,6 +23,7 @@ rollback. The check adds nothing to the output. `helm template` and Argo CD skip
 {{- define "quorumlog.values" }}
 {{- $result := dict }}
 {{- include "quorumlog.flatten" (list $result "" (omit .Values "global" "enabled" "forceRestart" "resetAdmin" "undoUnfinished")) }}
+{{- if eq (include "quorumlog.nodesPerPod" .) "1" }}{{ $_ := unset $result "nodesPerPod" }}{{ end }}{{/* as with older charts */}}
 {{- toJson $result }}
 {{- end }}
 
@@ -35,12 +36,14 @@ rollback. The check adds nothing to the output. `helm template` and Argo CD skip
 {{- $completed := dig "data" "values" "{}" (index . 2) | fromJson }}
 {{- $replicas := dig "metadata" "annotations" "quorumlog/replicas" "0" $nodes | int }}
 {{- $shrinks := lt (int $.Values.replicas) $replicas }}
+{{- $nodesPerPod := dig "metadata" "annotations" "quorumlog/nodes-per-pod" "1" $nodes | int }}
+{{- $shrinksPods := lt (include "quorumlog.nodesPerPod" $ | int) $nodesPerPod }}
 {{- $undone := list }}
 {{- if and $running $completed }}
   {{- /* An upgrade that only returns to the former values corrects a restart that is stuck, unless it removes nodes or stops them. */}}
   {{- $isHalfWay := lt (dig "status" "updatedReplicas" 0 $nodes | int) $replicas }}
   {{- $hasOverride := ne (include "quorumlog.overrides" $) (dig "data" "overrides" "{}" (index . 2)) }}
-  {{- if or $shrinks $.Values.maintenance $hasOverride (not $isHalfWay) (not (deepEqual $wanted $completed)) }}
+  {{- if or $shrinks $shrinksPods $.Values.maintenance $hasOverride (not $isHalfWay) (not (deepEqual $wanted $completed)) }}
     {{- range $name := keys $running $completed | uniq | sortAlpha }}
       {{- $now := get $running $name }}
       {{- if and (ne $now (get $completed $name)) (eq (get $wanted $name) (get $completed $name)) }}
@@ -51,6 +54,7 @@ rollback. The check adds nothing to the output. `helm template` and Argo CD skip
 {{- else if and $nodes (or $running (last .)) }}
   {{- /* The former values are unknown, as with the chart of 0.4. Helm deletes the Job when a release succeeds. */}}
   {{- if $shrinks }}{{ $undone = append $undone (print "replicas=" $replicas) }}{{ end }}
+  {{- if $shrinksPods }}{{ $undone = append $undone (print "nodesPerPod=" $nodesPerPod) }}{{ end }}
   {{- $image := (first $nodes.spec.template.spec.containers).image }}
   {{- if and (ne $image $.Values.image) (eq (dig "status" "readyReplicas" 0 $nodes | int) $replicas) }}
     {{- $undone = append $undone (print "image=" (quote $image)) }}

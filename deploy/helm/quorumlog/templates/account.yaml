@@ -16,7 +16,7 @@ rules:
     resources: [serviceaccounts/token]
     verbs: [create]
     resourceNames:
-      {{- range include "quorumlog.ids" . | fromJsonArray }}
+      {{- range include "quorumlog.nodes" . | fromJsonArray }}
       - {{ $name }}-node-{{ . }}
       {{- end }}
 ---

@@ -3,7 +3,7 @@ All pods of a StatefulSet have one service account, so a Role cannot tell them a
 So each node's Secret has an account of the same name that can read it, and the policy gives its tokens only to the pod of that node.
 */}}
 {{- $name := include "quorumlog.name" . }}
-{{- range include "quorumlog.ids" . | fromJsonArray }}
+{{- range include "quorumlog.nodes" . | fromJsonArray }}
 {{- $secret := print $name "-node-" . }}
 {{- $metadata := include "quorumlog.metadata" (list $ "node" $secret) }}
 ---
@@ -40,9 +40,11 @@ spec:
   matchConditions:
     - name: from-a-node
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $name }}"
+  variables:
+    - {name: node, expression: 'int(request.name.replace("{{ $name }}-node-", ""))'}
+    - {name: pod, expression: "variables.node < 100 ? variables.node : variables.node / 100"}
   validations:
-    - expression: >-
-        request.userInfo.extra["authentication.kubernetes.io/pod-name"] == [request.name.replace("{{ $name }}-node-", "{{ $name }}-")]
+    - expression: request.userInfo.extra["authentication.kubernetes.io/pod-name"] == ["{{ $name }}-" + string(variables.pod)]
       message: a pod can request only the key of its own node
       reason: Forbidden
 ---

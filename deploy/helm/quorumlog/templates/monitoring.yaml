@@ -17,7 +17,8 @@ spec:
   selector:
     matchLabels: {{- include "quorumlog.labels" (list . "node") | nindent 6 }}
   podMetricsEndpoints:
-    - port: https
+    {{- range include "quorumlog.positions" . | fromYamlArray }}
+    - port: https{{ .suffix }}
       scheme: https
       tlsConfig:
         serverName: {{ $name }}
@@ -27,7 +28,12 @@ spec:
         password: {name: {{ $name }}-metrics, key: password}
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $job }}}
+        {{- if .suffix }}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name], replacement: "$1/node{{ .suffix }}"}
+        {{- else }}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+        {{- end }}
+    {{- end }}
 {{- else if or .Values.monitoring.alerts .Values.monitoring.dashboard }}
 {{- fail "monitoring.alerts and monitoring.dashboard need monitoring.podMonitor" }}
 {{- end }}
@@ -38,7 +44,7 @@ spec:
 {{- range .rules }}
 {{- if eq .alert "NodeMissing" }}
 {{- /* The chart also knows of the nodes that have never joined. */}}
-{{- $_ := set . "expr" (printf `%d - count by (job) (up{job="quorumlog"}) > 0` (int $.Values.replicas)) }}
+{{- $_ := set . "expr" (printf `%d - count by (job) (up{job="quorumlog"}) > 0` (include "quorumlog.nodeCount" $ | int)) }}
 {{- end }}
 {{- $_ := set . "expr" (include "quorumlog.query" (list $job .expr)) }}
 {{- if $.Values.monitoring.runbookUrl }}

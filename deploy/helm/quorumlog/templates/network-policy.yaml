@@ -1,5 +1,9 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := include "quorumlog.name" . }}
+{{- $ports := dict "kafka" list "peer" list "https" list "external" list }}
+{{- range $position := include "quorumlog.positions" . | fromYamlArray }}
+{{- range $use, $list := $ports }}{{ $_ := set $ports $use (append $list (dict "port" (get $position $use))) }}{{ end }}
+{{- end }}
 {{- $nodes := dict "matchLabels" (include "quorumlog.labels" (list . "node") | fromYaml) | toJson -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -9,18 +13,18 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - from: [{podSelector: {{ $nodes }}}]
-      ports: [{port: 9192}]
+      ports: {{ toJson $ports.peer }}
     - from: [{podSelector: {matchLabels: {quorumlog/cluster: {{ $name }}}}}]
-      ports: [{port: 9092}, {port: 9292}]
+      ports: {{ concat $ports.kafka $ports.https | toJson }}
     {{- with .Values.networkPolicy.clients }}
     - from: {{ toJson . }}
-      ports: [{port: 9092}{{ if $.Values.registry.enabled }}, {port: 9292}{{ end }}]
+      ports: {{ ternary (concat $ports.kafka $ports.https) $ports.kafka ($.Values.registry.enabled | default false) | toJson }}
     {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - from: {{ toJson . }}
-      ports: [{port: 9292}]
+      ports: {{ toJson $ports.https }}
     {{- end }}
     {{- if .Values.external.enabled }}
-    - ports: [{port: 9094}]
+    - ports: {{ toJson $ports.external }}
     {{- end }}
 {{- end }}

@@ -7,6 +7,7 @@ metadata:
   annotations:
     quorumlog/fixed: {{ include "quorumlog.fixed" . | quote }}
     quorumlog/replicas: {{ quote .Values.replicas }} # a pod with a higher number does not join
+    quorumlog/nodes-per-pod: {{ include "quorumlog.nodesPerPod" . | quote }}
     quorumlog/revision: {{ quote .Release.Revision }}
     quorumlog/overrides: {{ include "quorumlog.overrides" . | quote }}
     quorumlog/values: {{ include "quorumlog.values" . | quote }}
@@ -16,7 +17,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  ordinals: {start: 1} # the number of a pod is the id of its node
+  ordinals: {start: 1} # the number of a pod is the id of its first node
   podManagementPolicy: Parallel # no node is ready without a quorum. Updates still restart one pod at a time.
   selector: {matchLabels: {{ toJson $labels }}}
   template:
@@ -62,47 +63,48 @@ spec:
             - {name: shared, mountPath: /run/quorumlog}
             - {name: data, mountPath: /data}
       containers:
-        - name: node
-          {{- include "quorumlog.container" (list . .Values) | nindent 10 }}
-          {{- $env := .Values.env | default list }}
-          {{- if .Values.maintenance }}
+        {{- range include "quorumlog.positions" . | fromYamlArray }}
+        - name: node{{ .suffix }}
+          {{- include "quorumlog.container" (list $ $.Values) | nindent 10 }}
+          {{- $env := $.Values.env | default list }}
+          {{- if $.Values.maintenance }}
           command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
           {{- /* The image's own variables would override node.toml. */}}
-          {{- $env = append $env (dict "name" "QUORUMLOG_DATA_DIR" "value" "/data/node") }}
+          {{- $env = append $env (dict "name" "QUORUMLOG_DATA_DIR" "value" (print "/data/node" .suffix)) }}
           {{- $env = append $env (dict "name" "QUORUMLOG_CERTS_DIR" "value" "/run/quorumlog/certs") }}
           {{- else }}
-          command: [sh, -ec, ". /run/quorumlog/environment; exec sh /opt/quorumlog/container.sh"]
+          command: [sh, -ec, ". /run/quorumlog/environment{{ .suffix }}; exec sh /opt/quorumlog/container.sh"]
           {{- end }}
-          {{- range $field, $value := dict "env" $env "envFrom" .Values.envFrom }}
+          {{- range $field, $value := dict "env" $env "envFrom" $.Values.envFrom }}
           {{- if $value }}
           {{ $field }}: {{ toJson $value }}
           {{- end }}
           {{- end }}
           ports:
-            - {name: kafka, containerPort: 9092}
-            - {name: peer, containerPort: 9192}
-            - {name: https, containerPort: 9292}
-            {{- if .Values.external.enabled }}
-            - {name: external, containerPort: 9094}
+            - {name: kafka{{ .suffix }}, containerPort: {{ .kafka }}}
+            - {name: peer{{ .suffix }}, containerPort: {{ .peer }}}
+            - {name: https{{ .suffix }}, containerPort: {{ .https }}}
+            {{- if $.Values.external.enabled }}
+            - {name: external{{ .suffix }}, containerPort: {{ .external }}}
             {{- end }}
-          {{- if not .Values.maintenance }}
+          {{- if not $.Values.maintenance }}
           lifecycle:
             preStop: # the agent holds this lock until it has drained the node
               exec: {command: [python, -c, "import fcntl; fcntl.flock(open('/run/quorumlog/agent.lock'), fcntl.LOCK_SH)"]}
           startupProbe: # after a crash, the node first reads the ends of its logs
-            httpGet: {path: /healthz, port: https, scheme: HTTPS}
+            httpGet: {path: /healthz, port: https{{ .suffix }}, scheme: HTTPS}
             periodSeconds: 3
             timeoutSeconds: 5
             failureThreshold: 600
             terminationGracePeriodSeconds: 5
           livenessProbe: # a slow node is not restarted, and a hanging one is not drained
-            httpGet: {path: /healthz, port: https, scheme: HTTPS}
+            httpGet: {path: /healthz, port: https{{ .suffix }}, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
             terminationGracePeriodSeconds: 5
           readinessProbe: # an update waits until the replicas of the restarted node are in sync
-            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            httpGet: {path: /readyz, port: https{{ .suffix }}, scheme: HTTPS}
             periodSeconds: 3
             timeoutSeconds: 5
           {{- end }}
@@ -110,9 +112,10 @@ spec:
             - {name: data, mountPath: /data}
             - {name: shared, mountPath: /run/quorumlog, readOnly: true}
             - {name: tmp, mountPath: /tmp}
-            {{- range .Values.volumeMounts }}
+            {{- range $.Values.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- end }}
         {{- if not .Values.maintenance }}
         - name: agent
           {{- include "quorumlog.step" (list . "agent") | nindent 10 }}

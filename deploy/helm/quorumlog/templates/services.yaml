@@ -25,9 +25,14 @@ spec:
 {{- $external := .Values.external }}
 {{- if $external.enabled }}
 {{- if and (eq $external.type "LoadBalancer") (not (contains "{id}" $external.host)) }}
-{{- fail "external.host must contain {id}, because each node has its own load balancer" }}
+{{- fail "external.host must contain {id}, because each pod has its own load balancer" }}
 {{- end }}
-{{- range $index, $id := include "quorumlog.ids" . | fromJsonArray }}
+{{- $lastPort := add $external.firstNodePort (include "quorumlog.nodes" . | fromJsonArray | last) -1 }}
+{{- $positions := include "quorumlog.positions" . | fromYamlArray }}
+{{- if and (eq $external.type "NodePort") (gt (len $positions) 1) (le (int $external.firstNodePort) 32767) (gt $lastPort 32767) }}
+{{- fail (printf "the last node would have the node port %d, above 32767: lower external.firstNodePort, or use load balancers" $lastPort) }}
+{{- end }}
+{{- range $id := include "quorumlog.ids" . | fromJsonArray }}
 ---
 apiVersion: v1
 kind: Service
@@ -40,10 +45,16 @@ spec:
   selector:
     {{- $labels | nindent 4 }}
     apps.kubernetes.io/pod-index: {{ quote $id }}
-  {{- if eq $external.type "NodePort" }}
-  ports: [{name: external, port: 9094, nodePort: {{ add $external.firstNodePort $index }}}]
-  {{- else }}
-  ports: [{name: external, port: 9094}]
+  ports:
+    {{- range $index, $node := include "quorumlog.nodesOfPod" (list $ $id) | fromJsonArray }}
+    {{- $position := index $positions $index }}
+    - name: external{{ $position.suffix }}
+      port: {{ $position.external }}
+      {{- if eq $external.type "NodePort" }}
+      nodePort: {{ add $external.firstNodePort $node -1 }}
+      {{- end }}
+    {{- end }}
+  {{- if ne $external.type "NodePort" }}
   loadBalancerSourceRanges: {{ $external.sourceRanges | default list | toJson }}
   {{- end }}
 {{- end }}

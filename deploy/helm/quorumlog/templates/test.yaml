@@ -5,4 +5,4 @@ kind: Pod
 metadata: {{ include "quorumlog.podMetadata" (list . "test") | fromJson | merge $metadata | toJson }}
 spec:
   restartPolicy: Never
-  {{- include "quorumlog.adminPod" (list . .Values.tools.resources (print "quorumlog cluster health --wait 120 --nodes " .Values.replicas)) | nindent 2 }}
+  {{- include "quorumlog.adminPod" (list . .Values.tools.resources (print "quorumlog cluster health --wait 120 --nodes " (include "quorumlog.nodeCount" .))) | nindent 2 }}
