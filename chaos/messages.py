@@ -29,6 +29,8 @@ class Survey:
     warnings: list[str]
     may_see_voters: bool = True
     versions: dict[int, str] = field(default_factory=dict)  # of the nodes that report one
+    hosts: dict[str, list[int]] = field(default_factory=dict)  # the nodes of each host; only in a survey for faults of hosts
+    needed_hosts: list[str] = field(default_factory=list)  # for each host that partitions need more than a node: the reason
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,8 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from quorumlog.admin.diagnosis.by_host import host_text
+from quorumlog.admin.nodes import Host
 from quorumlog.admin.wording import counted, ids_text
 
 from .errors import ChaosError
@@ -24,8 +26,11 @@ class Fault:
     nodes: tuple[int, ...]
     seconds: float
     calm_s: float
+    host: str | None = None  # if `nodes` are all nodes of that host
 
     def __str__(self) -> str:
+        if self.host is not None:
+            return f"{self.kind} {host_text(Host(self.host, self.nodes))}"
         return f"{self.kind} {'the link between ' if self.kind == CUT else ''}{nodes_text(self.nodes)}"
 
 
@@ -42,6 +47,8 @@ class Plan:
     recovery_s: float
     nodes_down: int = 1
     max_pause_s: float | None = None
+    whole_hosts: bool = False  # each fault strikes all nodes of one host
+    may_lose_majority: bool = False
 
     @property
     def health_command(self) -> str:
@@ -52,17 +59,20 @@ class Plan:
         return f"`quorumlog cluster health -b {shlex.quote(','.join(self.cluster.addresses.values()))}`{login}"
 
     def faults(self) -> Iterator[Fault]:
-        """Yield the faults that the seed determines, without end. Every kind and every node comes once before any repeats."""
+        """Yield the faults that the seed determines, without end. Every kind and every victim comes once before any repeats."""
         rng = random.Random(self.load.seed)
-        nodes = sorted(self.cluster.addresses)
+        host_by_first_node = {nodes[0]: host for host, nodes in self.cluster.hosts.items()} if self.whole_hosts else {}
+        nodes = sorted(host_by_first_node or self.cluster.addresses)
         victims: list[int] = []
         while self.kinds:
             for kind in rng.sample(sorted(self.kinds), len(self.kinds)):
                 victims = victims or rng.sample(nodes, len(nodes))
                 first = victims.pop()
                 others = rng.sample([node for node in nodes if node != first], 1 if kind == CUT else self.nodes_down - 1)
+                host = host_by_first_node.get(first)
+                failing = [first, *others] if host is None else self.cluster.hosts[host]
                 seconds = round(self.fault_s * rng.uniform(0.6, 1.0), 1)
-                yield Fault(kind, tuple(sorted([first, *others])), seconds, round(self.fault_s * rng.uniform(0.3, 0.6), 1))
+                yield Fault(kind, tuple(sorted(failing)), seconds, round(self.fault_s * rng.uniform(0.3, 0.6), 1), host)
 
     def left_out(self, injected: Collection[str], *, has_ended_early: bool = False) -> dict[str, str]:
         """Return the kinds of faults that are not among `injected`, each with the reason. A run that only verifies has none."""
@@ -78,7 +88,7 @@ class Plan:
                 reasons[kind] = "the run ended early" if has_ended_early else "needs a longer --duration"
         return reasons
 
-    def require_safe(self, *, may_lose_majority: bool) -> None:
+    def require_safe(self) -> None:
         """Raise ChaosError if the target is not this cluster, or if the cluster cannot bear the faults."""
         if self.target is None:
             return
@@ -99,17 +109,35 @@ class Plan:
         nodes = len(self.cluster.addresses)
         if self.nodes_down > nodes:
             raise ChaosError(f"--nodes-down is {self.nodes_down}, but the cluster has {counted(nodes, 'node')}")
-        if self.kinds and not self.cluster.may_see_voters and not may_lose_majority:
+        if self.kinds and not self.cluster.may_see_voters and not self.may_lose_majority:
             raise ChaosError(
                 "this user may not see the voters, so a fault might stop their majority. "
                 "Grant it Describe on the cluster, or give --allow-majority-loss"
             )
+        if self.kinds:
+            self.require_spare_hosts(self.cluster)
         voters = len(self.cluster.voters) or min(nodes, REPLICAS)
-        if self.kinds and 2 * self.nodes_down >= voters and not may_lose_majority:
+        if self.kinds and 2 * self.nodes_down >= voters and not self.may_lose_majority:
             raise ChaosError(
                 f"with {counted(self.nodes_down, 'node')} down, {counted(voters, 'voter')} may have no majority, which stops "
                 "all applications. If you want that, give --allow-majority-loss"
             )
+
+    def require_spare_hosts(self, cluster: Survey) -> None:
+        """Raise ChaosError if the faults strike whole hosts, and the cluster in this state cannot do without each of them."""
+        if not self.whole_hosts:
+            return
+        if homeless := sorted(cluster.addresses.keys() - {node for nodes in cluster.hosts.values() for node in nodes}):
+            raise ChaosError(f"--whole-hosts needs the setting `host` on each node, and it is missing on {nodes_text(homeless)}")
+        if cluster.hosts != self.cluster.hosts:
+            raise ChaosError("the nodes of the hosts have changed since the run was planned")
+        dangers = list(cluster.needed_hosts)
+        for host, nodes in cluster.hosts.items():
+            voters = [voter for voter in cluster.voters if voter in nodes]
+            if voters and 2 * len(voters) >= len(cluster.voters):
+                dangers.insert(0, f"the loss of host {host!r} would stop the quorum: it has {len(voters)} of its voters")
+        if dangers and not self.may_lose_majority:
+            raise ChaosError(f"{dangers[0]}. If you want that outage, give --allow-majority-loss")
 
 
 def topic_defaults(replicas: int) -> dict[str, str]:

@@ -24,9 +24,14 @@ class RemoteLoad:
     def is_lost(self) -> bool:
         return self._child.is_lost
 
-    def connect(self, servers: Servers | None) -> Survey:
-        """Connect to a cluster, or to that of the worker's environment, and return its state."""
+    def connect(self, servers: Servers | None, *, of_hosts: bool = False) -> Survey:
+        """Connect to a cluster, or to that of the worker's environment, and return its state.
+
+        With `of_hosts`, this and all later surveys also describe the hosts.
+        """
         try:
+            if of_hosts:
+                self._call("hosts", None, type(None))
             return self._call("connect", servers, Survey)
         except ChaosError as error:
             if servers is None and "No module named" in str(error):

@@ -4,6 +4,8 @@ from collections.abc import Mapping, Sequence
 from html import escape
 
 import quorumlog
+from quorumlog.admin.diagnosis.by_host import host_text
+from quorumlog.admin.nodes import Host
 from quorumlog.admin.wording import counted, ids_text
 from quorumlog.checker.operations import Operation
 from quorumlog.checker.report import STYLE, anomalies_section, html_table
@@ -21,7 +23,8 @@ def plan_rows(plan: Plan) -> list[tuple[str, str]]:
     """Return the subjects of a plan, each with its description."""
     load, cluster = plan.load, plan.cluster
     login = f", as user {cluster.user}" if cluster.user else ""
-    faults = f"{', '.join(plan.kinds)}; {counted(plan.nodes_down, 'node')} at a time; seed {load.seed}"
+    victims = "all nodes of one host" if plan.whole_hosts else counted(plan.nodes_down, "node")
+    faults = f"{', '.join(plan.kinds)}; {victims} at a time; seed {load.seed}"
     rows = [
         ("cluster", f"{cluster.cluster_id} at {', '.join(cluster.addresses.values())}{login}"),
         ("version", _versions_text(plan)),
@@ -90,5 +93,6 @@ def _faults_table(result: Result) -> str:
     for fault in result.faults:
         pauses = ["–" if seconds is None else f"{seconds:.2f}" for seconds in (fault.write_pause_s, fault.read_pause_s)]
         parts = ["–" if seconds is None else str(seconds) for seconds in (fault.fault_s, fault.recovery_s)]
-        rows.append([fault.fault, ids_text(fault.nodes), str(fault.at_s), str(fault.lasted_s), *parts, *pauses])
+        nodes = ids_text(fault.nodes) if fault.host is None else host_text(Host(fault.host, fault.nodes))
+        rows.append([fault.fault, nodes, str(fault.at_s), str(fault.lasted_s), *parts, *pauses])
     return html_table("faults", [("fault", "kind"), ("nodes", ""), *times], rows)

@@ -30,6 +30,7 @@ class Injected:
     end: float
     stops_cluster: bool = False  # so many nodes fail that no other one may answer
     recovery_begin: float | None = None  # when the run began to undo it, if the cluster then recovered
+    host: str | None = None  # if `nodes` are all nodes of that host
 
     def explains(self, outage: Outage) -> bool:
         return outage.node in self.nodes and outage.begin <= self.end and (outage.end is None or outage.end > self.begin)
@@ -67,6 +68,7 @@ class FaultResult:
     read_pause_s: float | None
     fault_s: float | None = None  # the two parts of `lasted_s`, if they are known
     recovery_s: float | None = None
+    host: str | None = None  # if the fault has struck a whole host
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,6 +218,7 @@ def _faults(course: Course, *, writes: Sequence[Silence], reads: Sequence[Silenc
             read_pause_s=longest(reads, fault.begin, fault.end),
             fault_s=None if fault.recovery_begin is None else round(fault.recovery_begin - fault.begin, 1),
             recovery_s=None if fault.recovery_begin is None else round(fault.end - fault.recovery_begin, 1),
+            host=fault.host,
         )
         for fault in sorted(faults, key=lambda fault: fault.begin)
     ]

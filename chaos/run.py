@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Callable
 from typing import TextIO
 
+from quorumlog.admin.diagnosis.by_host import grouped_by_host
+from quorumlog.admin.nodes import Host
 from quorumlog.admin.observer import Advance, Observer
 from quorumlog.host.waiting import attempts
 
@@ -75,6 +77,8 @@ class Run:
                 for fault in self._plan.faults():
                     if not self._wait_calm(fault.calm_s, until=end - fault.seconds):
                         break
+                    if self._plan.whole_hosts:  # replicas and votes can have moved since the plan
+                        self._plan.require_spare_hosts(self._load.survey())
                     self._inject(fault)
                 self._wait(end - self._status.now, self._is_stopped)
         finally:
@@ -102,7 +106,7 @@ class Run:
         assert self._plan.target is not None
         self._say(str(fault))
         stops_cluster = fault.kind != CUT and 2 * len(fault.nodes) >= len(self._plan.cluster.addresses)
-        injected = Injected(fault.kind, fault.nodes, self._status.now, self._status.now, stops_cluster)
+        injected = Injected(fault.kind, fault.nodes, self._status.now, self._status.now, stops_cluster, host=fault.host)
         actions = self._plan.target.actions_for(fault.kind, fault.nodes)
         self._course.injected.append(injected)
         guards: list[Guard] = []
@@ -186,8 +190,12 @@ class Run:
         self._course.outages = status.outages
         self._course.leaders = status.leaders
         down = {outage.node for outage in status.outages if outage.end is None}
-        for node in sorted(down ^ self._down):
-            self._say(f"  node {node} is {'not responding or not in sync' if node in down else 'in sync'}")
+        changes = [
+            f"node {node} is {'not responding or not in sync' if node in down else 'in sync'}"
+            for node in sorted(down ^ self._down)
+        ]
+        for change in grouped_by_host(changes, [Host(name, tuple(nodes)) for name, nodes in self._plan.cluster.hosts.items()]):
+            self._say(f"  {change}")
         self._down = down
         if self._is_stopped() and not self._is_stop_announced:
             self._is_stop_announced = True

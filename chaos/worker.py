@@ -41,15 +41,18 @@ class Worker:
         self._complaints: list[str] | None = None
         self._replicas: ComparedReplicas | None = None
         self._partial_line = b""
+        self._of_hosts = False  # whole hosts are to fail
 
     def handle(self, request: str, argument: Any) -> object:
         """Perform a request, and return the reply. Raises AdminError."""
         match request:
+            case "hosts":
+                self._of_hosts = True
             case "connect":
                 self._admin = Admin(_servers(argument), client_id=CLIENT_ID)
-                return survey(self._admin, with_details=True)
+                return survey(self._admin, with_details=True, of_hosts=self._of_hosts)
             case "survey":
-                return survey(self._admin, with_details=False)
+                return survey(self._admin, with_details=False, of_hosts=self._of_hosts)
             case "check":
                 self._check(msgspec.convert(argument, LoadPlan))
             case "start":

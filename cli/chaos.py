@@ -81,6 +81,7 @@ class Options:
     faults: list[str] | None
     fault_duration: float
     nodes_down: int
+    whole_hosts: bool
     allow_majority_loss: bool
     recovery_timeout: float
     max_pause: float | None
@@ -131,6 +132,7 @@ def parse_faults(text: str) -> list[str]:
 @click.option(
     "--nodes-down", type=click.IntRange(min=1), default=1, show_default=True, help="Number of nodes that fail together."
 )
+@click.option("--whole-hosts", is_flag=True, help="Each fault strikes all nodes of one host at once.")
 @click.option("--allow-majority-loss", is_flag=True, help="Allow faults that stop the whole cluster.")
 @click.option(
     "--recovery-timeout",
@@ -163,14 +165,15 @@ def chaos(context: click.Context, /, **given: Any) -> None:
     quorumlog chaos --compose --duration 10m
     quorumlog chaos --helm quorumlog --namespace events
     quorumlog chaos -b node-1:9092 --stop './stop.sh {node}' --start './start.sh {node}'
+    quorumlog chaos -b host-1:19092 --whole-hosts --stop './stop.sh {host}' --start './start.sh {host}'
     """
     options = Options(**given)
     _check_usage(options)
     try:
         target, servers = _find_target(context, options)
         with contextlib.closing(RemoteLoad(target.inside if target else ())) as load:
-            plan = _plan(options, target, _connect(load, servers, target))
-            plan.require_safe(may_lose_majority=options.allow_majority_loss)
+            plan = _plan(options, target, _connect(load, servers, target, of_hosts=options.whole_hosts))
+            plan.require_safe()
             load.check(plan.load)
             if not _is_confirmed(plan, options):
                 return
@@ -192,8 +195,12 @@ def _check_usage(options: Options) -> None:
         raise click.UsageError("give --stop and --start together")
     if options.namespace and not options.helm:
         raise click.UsageError("--namespace needs --helm")
-    if not targets and (options.faults or options.nodes_down > 1):
+    if not targets and (options.faults or options.nodes_down > 1 or options.whole_hosts):
         raise click.UsageError("faults need a target: --local, --compose, --helm, or --stop and --start")
+    if options.whole_hosts and options.nodes_down > 1:
+        raise click.UsageError("give only one of --whole-hosts and --nodes-down")
+    if options.whole_hosts and CUT in (options.faults or ()):
+        raise click.UsageError(f"the fault {CUT} is between two nodes, so it does not go with --whole-hosts")
     if not options.duration * (options.rate + TRANSACTIONAL_RECORDS_PER_S) <= RECORDS_MAX:
         raise click.UsageError(f"one run can check at most {RECORDS_MAX:,} records: lower --duration or --rate")
     for key, value in options.settings:
@@ -217,7 +224,8 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
     elif options.compose is not None:
         target = compose_target(options.compose, needs_servers=not has_addresses)
     elif options.helm is not None:
-        target = helm_target(options.helm, options.namespace, needs_servers=not (has_addresses or has_login))
+        needs_servers = not (has_addresses or has_login)
+        target = helm_target(options.helm, options.namespace, needs_servers=needs_servers, whole_hosts=options.whole_hosts)
     else:
         return None, servers
     if has_login and not has_addresses and target.servers:
@@ -227,12 +235,12 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
     return target, servers if has_addresses or has_login else target.servers
 
 
-def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None) -> Survey:
+def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None, *, of_hosts: bool) -> Survey:
     """Return the state of the cluster. The nodes of a target get some time, because they may still be starting."""
     for attempt in attempts(START_S, pause_s=1):
         failure = None
         try:
-            cluster = load.connect(servers)
+            cluster = load.connect(servers, of_hosts=of_hosts)
             is_starting = target and target.cluster_id == cluster.cluster_id and target.actions.keys() - cluster.addresses.keys()
             if not is_starting:
                 break
@@ -249,7 +257,7 @@ def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None) -
 
 def _plan(options: Options, target: Target | None, cluster: Survey) -> Plan:
     if options.stop is not None and options.start is not None:
-        target = commands_target(cluster.addresses, stop=options.stop, start=options.start)
+        target = commands_target(cluster.addresses, stop=options.stop, start=options.start, hosts=cluster.hosts)
     replicas = min(REPLICAS, len(cluster.addresses))
     load = LoadPlan(
         name=PREFIX + secrets.token_hex(4),
@@ -271,6 +279,8 @@ def _plan(options: Options, target: Target | None, cluster: Survey) -> Plan:
         recovery_s=options.recovery_timeout,
         nodes_down=options.nodes_down,
         max_pause_s=options.max_pause,
+        whole_hosts=options.whole_hosts,
+        may_lose_majority=options.allow_majority_loss,
     )
 
 
@@ -350,6 +360,8 @@ def _print(plan: Plan, result: Result, output: str, *, report: Path, history: Pa
     if result.faults:
         say("")
         rows = [asdict(fault) | {"fault_s": fault.fault_s or fault.lasted_s} for fault in result.faults]
+        for row in rows:
+            row["nodes"] = row["nodes"] if row["host"] is None else f"host {row['host']}"
         print_rows(rows, output, FAULT_COLUMNS)
     counts = [f"{name}: {count:,}" for name, count in result.counts.items() if count or name not in ("altered", "unverified")]
     say("", f"records {', '.join(counts)}; {counted(result.transactions, 'transaction')}")

@@ -45,8 +45,9 @@ class Target:
         return [*self.kinds, CUT] if self.cuts else self.kinds
 
     def actions_for(self, kind: str, nodes: tuple[int, ...]) -> dict[int, Action]:
-        """Return the actions of one fault, by the node on which each is performed."""
+        """Return the actions of one fault, by the node on which each is performed. One that nodes share comes once."""
         if kind == CUT:
             one, other = nodes
             return {one: self.cuts[one, other]}
-        return {node: self.actions[node][kind] for node in nodes}
+        first_nodes = {self.actions[node][kind]: node for node in reversed(nodes)}
+        return {node: self.actions[node][kind] for node in sorted(first_nodes.values())}

@@ -169,9 +169,9 @@ def test_a_seed_repeats_the_faults():
     ],
 )
 def test_an_unsafe_plan_is_refused(changes, reason):
-    PLAN.require_safe(may_lose_majority=False)
+    PLAN.require_safe()
     with pytest.raises(ChaosError, match=reason):
-        replace(PLAN, **changes).require_safe(may_lose_majority=False)
+        replace(PLAN, **changes).require_safe()
 
 
 @pytest.mark.parametrize(

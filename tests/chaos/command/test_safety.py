@@ -43,9 +43,9 @@ def test_a_helm_release_must_be_the_cluster_under_load_and_at_rest(monkeypatch, 
     plan = replace(PLAN, cluster=cluster, target=helm.helm_target("log", "live", needs_servers=False))
     if reason:
         with pytest.raises(ChaosError, match=reason):
-            plan.require_safe(may_lose_majority=False)
+            plan.require_safe()
     else:
-        plan.require_safe(may_lose_majority=False)
+        plan.require_safe()
 
 
 @pytest.mark.parametrize(
