@@ -65,8 +65,9 @@ async def test_a_broken_link_of_the_collector_hides_no_bytes_and_its_successor_f
     cluster.network.firewall(1, 2)
     await cluster[3].produce("acme.t", LARGE, 1)
     for _ in range(15_000):
+        before = list(map(stored, cluster.values()))
         await asyncio.sleep(0.001)
-        assert min(map(stored, cluster.values())) > 30_000
+        assert all(stored(machine) >= size for machine, size in zip(cluster.values(), before, strict=True))
     assert collector_of(cluster[2].node.cluster.image) == 3
     await cluster[4].produce("acme.t", LARGE, 2)
     await asyncio.sleep(2.1)
