@@ -235,7 +235,7 @@ def _decommission_warnings(admin: Admin, state: State, subject: int | Host, shri
         warnings.append(leaderless)
     if isinstance(subject, Host):
         warnings += [
-            f"node {voter} stays a voter. Before you stop the host, add a voter on another host with `quorumlog quorum add`, "
+            f"node {voter} stays a voter. Before you stop the host, add a voter on another host with `quorumlog quorum add ID`, "
             f"and run `quorumlog quorum remove {voter}`"
             for voter in _voters_among(admin, subject)
         ]

@@ -1,4 +1,4 @@
-"""Tests of the rolling restart loop in `docs/operations/upgrades.md`."""
+"""Tests of the rolling restart loops in `docs/operations/upgrades.md`."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ PROGRAM = """#!/bin/sh
 echo "$*" >> "$CALLS"
 [ "$*" != "$FAILS" ]
 """
-CALLS = [
+OF_NODES = [
     call
     for node in (1, 2, 3)
     for call in (
@@ -20,14 +20,25 @@ CALLS = [
         "cluster health --wait 300 --nodes 3",
     )
 ]
+OF_HOSTS = [
+    call
+    for host in ("host1.example", "host2.example", "host3.example")
+    for call in (
+        f"cluster safe-to-stop --host {host} --wait 300",
+        f"{host} sudo systemctl restart quorumlog",
+        "cluster health --wait 300 --nodes 48",
+    )
+]
 
 
-@pytest.mark.parametrize(("fails", "called"), [("", CALLS), (CALLS[3], CALLS[:4]), (CALLS[2], CALLS[:3])])
-def test_the_loop_stops_when_a_command_fails(tmp_path: Path, fails: str, called: list[str]) -> None:
+@pytest.mark.parametrize(("index", "expected"), [(0, OF_NODES), (1, OF_HOSTS)], ids=["nodes", "hosts"])
+@pytest.mark.parametrize("count", [9, 4, 3])
+def test_the_loop_stops_when_a_command_fails(tmp_path: Path, index: int, expected: list[str], count: int) -> None:
     """The rolling restart stops at the first failed `safe-to-stop` or health check, and restarts no further node."""
     for name in ("quorumlog", "ssh"):
         (tmp_path / name).write_text(PROGRAM)
         (tmp_path / name).chmod(0o755)
     calls = tmp_path / "calls"
-    run_block("upgrades.md", tmp_path, {"CALLS": str(calls), "FAILS": fails}, programs=tmp_path)
-    assert calls.read_text().splitlines() == called
+    fails = expected[count - 1] if count < len(expected) else ""
+    run_block("upgrades.md", tmp_path, {"CALLS": str(calls), "FAILS": fails}, index=index, programs=tmp_path)
+    assert calls.read_text().splitlines() == expected[:count]

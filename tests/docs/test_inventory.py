@@ -21,7 +21,7 @@ def test_no_rule_is_out_of_date() -> None:
 
 def test_a_section_with_a_table_has_a_shell_of_its_own() -> None:
     lines = (DOCS / "operations" / "nodes.md").read_text(encoding="utf-8").splitlines()
-    adding, removing, _ = parts_of("operations/nodes.md")
+    adding, removing, *_ = parts_of("operations/nodes.md")
     assert adding.plan.setup != removing.plan.setup
     assert adding.blocks[-1][-1].line < lines.index("## Remove a node") < removing.blocks[0][0].line
     assert [step for block in removing.blocks for step in block if lines[step.line - 1].strip() != step.code] == []
