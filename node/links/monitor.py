@@ -141,10 +141,10 @@ class LinkMonitor:
         return message
 
     async def _on_message(self, node_id: NodeId, message: pb.LinkProbe) -> None:
-        if message.is_receiver_fenced and message.index > self._cluster.image.index:
-            await self._session.on_fenced_elsewhere(message.index)
         if message.report.HasField("report_links") and self._session.is_fresh and self._cluster.image.level >= LINKS:
             self._forward(ReportLinks(node_id, REQUEST.from_message(message.report).broken))
+        if message.is_receiver_fenced and message.index > self._cluster.image.index:
+            await self._session.on_fenced_elsewhere(message.index)
 
     def _forward(self, report: ReportLinks) -> None:
         """Send another node's report to the controller in the background, unless its last one is still on the way."""
