@@ -21,6 +21,7 @@ from quorumlog.admin.wording import about_partitions, amount, join_limited
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
+from .budgets import exhausted_share_warnings
 from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
@@ -116,6 +117,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
     warnings += [] if state.complaint else _overdue_comparisons(admin, sorted(state.up))
     warnings += [] if state.complaint else if_permitted(lambda: _shared_domains(admin, state)) or []
+    warnings += [] if state.complaint else exhausted_share_warnings(admin, sorted(state.up))
     warnings += [] if state.complaint else _unknown_variables(admin, sorted(state.up))
     warnings += [] if state.complaint else _refused_addresses(admin, sorted(state.up))
     contended = {} if state.complaint else _contended_disks(admin, state)

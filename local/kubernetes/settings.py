@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from quorumlog.node.config import ConfigError, NodeConfig, load_config
+from quorumlog.node.config.budgets import MEMORY_BYTES_MIN
 
 from .release import (
     ADMIN,
@@ -22,13 +23,7 @@ from .shared import SharedPaths
 
 DATA_DIR = Path("/data/node")
 INT64_MAX = 2**63 - 1
-MEMORY_DIVISORS = {  # the part of the container's memory that each setting may have; at 4 GiB, all have their defaults
-    "request_bytes_total_max": 8,
-    "response_bytes_total_max": 8,
-    "request_bytes_max": 8,
-    "fetch_bytes_max": 8,
-    "log_cleaner_dedupe_buffer_size": 32,
-}
+LARGEST_MESSAGE_DIVISOR = 8  # one request or response may have this part of the memory
 
 
 def node_settings(
@@ -37,7 +32,9 @@ def node_settings(
     """Return all settings of a pod's node: its place, limits that fit its memory, the user's settings and the chart's."""
     settings = _user_settings(release) | _chart_settings(release, node, shared, "[::]" if has_ipv6 else "0.0.0.0")
     config = _config(settings)
-    limits = {name: str(min(getattr(config, name), memory_bytes // divisor)) for name, divisor in MEMORY_DIVISORS.items()}
+    limits = {"memory_bytes": str(max(MEMORY_BYTES_MIN, memory_bytes))}
+    for name in ("request_bytes_max", "fetch_bytes_max"):
+        limits[name] = str(min(getattr(config, name), memory_bytes // LARGEST_MESSAGE_DIVISOR))
     return {"rack": rack, "host": release.pod_name(node)} | limits | settings
 
 
