@@ -12,6 +12,7 @@ from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.host.store_integrity import StoreDamaged, Witness, mark_holes
 from quorumlog.host.store_tables import TablePrefetcher
 
+OPEN_FILES_MAX = 56  # a compaction or a search may need a few more
 _MIB = 1024 * 1024
 _FIRST_PAGE_COUNT = 32  # many scans want one pair
 _PAGE_COUNT_MAX = 2048
@@ -253,7 +254,7 @@ def peek(path: str, key: bytes) -> bytes | None:
 
 
 def _options() -> rocksdict.Options:
-    """Return RocksDB's options for a small store: about 30 MiB of memory, two background threads, and short logs."""
+    """Return RocksDB's options for a small store: about 44 MiB of memory, 64 open files, and two background threads."""
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(True)
     # A power failure may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the
@@ -265,13 +266,21 @@ def _options() -> rocksdict.Options:
     options.set_max_write_buffer_number(2)
     options.set_max_total_wal_size(64 * _MIB)
     options.set_max_background_jobs(2)
-    options.set_max_open_files(256)
+    options.set_max_open_files(OPEN_FILES_MAX)
+    options.set_table_cache_num_shard_bits(0)  # with the default of 64 shards, each would keep one table open
+    options.set_memtable_prefix_bloom_ratio(0.02)
+    options.set_memtable_whole_key_filtering(True)  # most searches are for event ids that are not there
     options.set_max_log_file_size(_MIB)
     options.set_keep_log_file_num(2)
     options.set_stats_dump_period_sec(0)
     options.set_stats_persist_period_sec(0)
     tables = rocksdict.BlockBasedOptions()
-    tables.set_block_cache(rocksdict.Cache(8 * _MIB))
+    tables.set_block_cache(rocksdict.Cache(24 * _MIB))
     tables.set_bloom_filter(10, False)
+    # Filters and indexes grow with the keys. They share the cache in small blocks, so the memory has a bound.
+    tables.set_cache_index_and_filter_blocks(True)
+    tables.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
+    tables.set_partition_filters(True)
+    tables.set_pin_top_level_index_and_filter(True)
     options.set_block_based_table_factory(tables)
     return options
