@@ -6,6 +6,10 @@
       name~         a temporary file that a crash left during an atomic write; replaced by the next write, never listed
 
 Blocking calls release the GIL, so the event loop continues during a sync in another thread.
+
+A *suspended* file has no descriptor. The kernel may forget a write error of such a file, so a new descriptor cannot vouch for the
+earlier writes. `syncfs` can, because the file system keeps the error. Where that call is not reliable, a file with unsynced
+writes is synced before it is suspended.
 """
 
 import errno
@@ -90,6 +94,7 @@ class RealDisk:
             on_failed_sync=self._note_failed_sync,
             close=self._reclaimer.close_file,
             has_page_cache=self._has_page_cache,
+            sync_device=self._sync_device,
         )
 
     def open_in_place(self, path: str) -> InPlaceFile:
@@ -145,11 +150,15 @@ class RealDisk:
         return self._file_system.can_sync
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
-        are_many = len(files) + len(directories) > FEW_FILES
-        if self.can_sync_together and (are_many or (len(files) >= SYNCED_TOGETHER_MIN and dirty_bytes() <= DIRTY_BYTES_MAX)):
-            self._syncs.run(self._file_system.sync)
-            files = [file for file in files if not (isinstance(file, RealFile) and file.device == self._file_system.device)]
-            directories = [path for path in directories if self._device_of(path) != self._file_system.device]
+        is_needed = len(files) + len(directories) > FEW_FILES or _has_any_closed_writes(files)
+        if self.can_sync_together and (is_needed or (len(files) >= SYNCED_TOGETHER_MIN and dirty_bytes() <= DIRTY_BYTES_MAX)):
+            device = self._file_system.device
+            covered = {file: file.write_count for file in files if isinstance(file, RealFile) and file.device == device}
+            self._sync_file_system()
+            for real_file, write_count in covered.items():
+                real_file.on_synced(write_count)
+            files = [file for file in files if file not in covered]
+            directories = [path for path in directories if self._device_of(path) != device]
         for file in files:
             file.sync()
         for path in directories:
@@ -160,7 +169,7 @@ class RealDisk:
         for written, start in pieces:
             written.begin_writing(start)
             time.sleep(min(PAUSE_MAX_S, spread_s / len(pieces)))
-        if dirty_bytes() <= DIRTY_BYTES_MAX:
+        if dirty_bytes() <= DIRTY_BYTES_MAX or _has_any_closed_writes(files):
             self.sync_all(files, [])
             return
         for file in files:
@@ -213,6 +222,13 @@ class RealDisk:
         with _storage_errors("write", LOCK_NAME):
             _write_holder(self._lock, sync_failed=False)
 
+    def _sync_device(self, device: int) -> Callable[[], None] | None:
+        """Return a function that syncs all files on a device and reports their write errors, or None if there is none."""
+        return self._sync_file_system if self.can_sync_together and device == self._file_system.device else None
+
+    def _sync_file_system(self) -> None:
+        self._syncs.run(self._file_system.sync)
+
     def _discard_old_error(self, path: str) -> None:
         """Sync a file and ignore the result, so that later descriptors report only new write errors."""
         with suppress(OSError), open(self._resolve(path), "rb", buffering=0) as file:
@@ -240,7 +256,10 @@ class RealDisk:
 
 
 class RealFile:
-    """An open file that implements `DiskFile` in append mode, and `InPlaceFile` without that mode."""
+    """An open file that implements `DiskFile` in append mode, and `InPlaceFile` without that mode.
+
+    One thread writes, suspends and resumes it. Others may sync it, and give the kernel hints about it.
+    """
 
     def __init__(
         self,
@@ -251,17 +270,27 @@ class RealFile:
         flags: int = os.O_RDWR | os.O_CREAT | os.O_APPEND,
         close: Callable[[int], None] = os.close,
         has_page_cache: bool = True,
+        sync_device: Callable[[int], Callable[[], None] | None] = lambda device: None,
     ) -> None:
         self.path = path
         self._close = close
         self._has_page_cache = has_page_cache
         self._syncs = _Syncs(path, on_failed_sync)
-        with _storage_errors("open", path):
-            self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o600)
-            status = os.fstat(self._fd)
-        self._size = self._written_back = status.st_size
-        self.device = status.st_dev
+        self._sync_device = sync_device
         self._full_path = full_path
+        self._flags = flags
+        self._descriptor_lock = threading.Lock()  # held by a thread that uses the descriptor, so that it is not suspended
+        self._is_suspended = False
+        self.write_count = 0
+        self._synced_count = 0  # so many of the writes are durable
+        self._closed_count = 0  # so many of them went through descriptors that are closed
+        self._open()
+        self._written_back = self._size
+
+    @property
+    def has_closed_writes(self) -> bool:
+        """Whether the file was suspended with writes that are not synced yet."""
+        return self._closed_count > self._synced_count
 
     def size(self) -> int:
         return self._size
@@ -269,9 +298,9 @@ class RealFile:
     def size_at_path(self) -> int | None:
         try:
             status = os.stat(self._full_path)
-            return status.st_size if os.path.samestat(status, os.fstat(self._fd)) else None
+            return status.st_size if self._is_suspended or os.path.samestat(status, os.fstat(self._fd)) else None
         except FileNotFoundError:
-            return None
+            return 0 if self._is_suspended else None
         except OSError as error:
             raise _failure("check", self.path, error) from error
 
@@ -280,6 +309,7 @@ class RealFile:
             self._size += _write_all(self._fd, buffers)
         except OSError as error:
             raise _failure("append to", self.path, error) from error
+        self.write_count += 1
 
     def write_at(self, position: int, data: Buffer) -> None:
         try:
@@ -289,6 +319,7 @@ class RealFile:
         except OSError as error:
             raise _failure("write", self.path, error) from error
         self._size = max(self._size, position + written)
+        self.write_count += 1
 
     def read(self, offset: int, size: int) -> bytes:
         try:
@@ -300,7 +331,41 @@ class RealFile:
         return data
 
     def sync(self) -> None:
-        self._syncs.run(sync_data, self._fd)
+        with self._descriptor_lock:
+            write_count = self.write_count
+            if self.has_closed_writes and (sync_device := self._sync_device(self.device)) is not None:
+                sync_device()
+            elif self._is_suspended:
+                self._sync_by_path()
+            else:
+                self._syncs.run(sync_data, self._fd)
+            self.on_synced(write_count)
+
+    def on_synced(self, write_count: int) -> None:
+        """Record that the first `write_count` writes are durable."""
+        self._synced_count = max(self._synced_count, write_count)
+
+    def suspend(self) -> bool:
+        if self._is_suspended or not self._descriptor_lock.acquire(blocking=False):
+            return self._is_suspended
+        try:
+            if self.size_at_path() is None:  # only the descriptor leads to its bytes
+                return False
+            if self.write_count > self._synced_count and self._sync_device(self.device) is None:
+                self._syncs.run(sync_data, self._fd)
+                self.on_synced(self.write_count)
+            self._closed_count = self.write_count
+            self.close()
+            self._is_suspended = True
+        except StorageError:  # the file's own next sync or check reports it
+            return False
+        finally:
+            self._descriptor_lock.release()
+        return True
+
+    def resume(self) -> None:
+        self._open()
+        self._is_suspended = False
 
     def take_new_pieces(self) -> range:
         """Return the start positions of the pieces that were appended since the last call, at most the last PIECES_MAX.
@@ -312,14 +377,16 @@ class RealFile:
 
     def begin_writing(self, start: int) -> None:
         """Let the kernel start writing the PIECE_BYTES at position `start` to the disk, without waiting for the result."""
-        begin_writing(self._fd, start, PIECE_BYTES)
+        with self._descriptor_lock:
+            if not self._is_suspended:
+                begin_writing(self._fd, start, PIECE_BYTES)
 
     def is_cached(self, offset: int, size: int) -> bool:
         return not self._has_page_cache or page_cache.is_cached(self._fd, offset, size)
 
     def forget_cached(self, size: int) -> None:
         if size > 0 and hasattr(os, "posix_fadvise"):
-            with suppress(OSError):
+            with self._descriptor_lock, suppress(OSError):  # a suspended file has no valid descriptor
                 os.posix_fadvise(self._fd, 0, size, os.POSIX_FADV_DONTNEED)
 
     def truncate(self, size: int) -> None:
@@ -328,11 +395,31 @@ class RealFile:
         with _storage_errors("truncate", self.path):
             os.ftruncate(self._fd, size)
             self._size = size
+        self.write_count += 1
 
     def close(self) -> None:
+        self._is_suspended = False
         if self._fd >= 0:
             fd, self._fd = self._fd, -1
             self._close(fd)
+
+    def _open(self) -> None:
+        try:
+            self._fd = os.open(self._full_path, self._flags | os.O_CLOEXEC, 0o600)
+            status = os.fstat(self._fd)
+        except OSError as error:
+            raise _failure("open", self.path, error) from error
+        self._size = status.st_size
+        self.device = status.st_dev
+
+    def _sync_by_path(self) -> None:
+        """Sync a suspended file, which may have unsynced bytes of an earlier process. A deleted one needs no sync."""
+        with (
+            suppress(FileNotFoundError),
+            _storage_errors("open", self.path, but=FileNotFoundError),
+            open(self._full_path, "rb", buffering=0) as file,
+        ):
+            self._syncs.run(sync_data, file.fileno())
 
 
 class _Syncs:
@@ -359,6 +446,10 @@ class _Syncs:
                 self._on_failed()
         if self._error is not None:
             raise _failure("sync", self._path, self._error) from self._error
+
+
+def _has_any_closed_writes(files: Sequence[DiskFile]) -> bool:
+    return any(isinstance(file, RealFile) and file.has_closed_writes for file in files)
 
 
 def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:

@@ -103,6 +103,18 @@ class DiskFile(Protocol):
         """Truncate the file to `size` bytes. This is durable after the next sync."""
         ...
 
+    def suspend(self) -> bool:
+        """Give up the file's descriptor until `resume`. Return False if a thread uses it, or if the file is not at its path.
+
+        Meanwhile it can only be synced, measured, released from the page cache and closed. A later sync still covers all that
+        was appended, and reports if that was lost. Where only the descriptor could report that, the file is synced first.
+        """
+        ...
+
+    def resume(self) -> None:
+        """Open the path of a suspended file again, as `Disk.open` does. `size` is then that of the file which is there now."""
+        ...
+
     def close(self) -> None: ...
 
 

@@ -189,6 +189,12 @@ class MemoryFile:
     def truncate(self, size: int) -> None:
         del self._writable()[size:]
 
+    def suspend(self) -> bool:
+        return True
+
+    def resume(self) -> None:
+        """Do nothing, because there is no file descriptor."""
+
     def close(self) -> None:
         """Do nothing, because there is no file descriptor."""
 

@@ -48,6 +48,12 @@ class _JournaledFile:
     def close(self) -> None:
         self._file.close()
 
+    def suspend(self) -> bool:
+        return self._file.suspend()
+
+    def resume(self) -> None:
+        self._file.resume()
+
     def size_at_path(self) -> int | None:
         return self._size
 

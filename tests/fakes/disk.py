@@ -403,13 +403,16 @@ class SimFile:
         self._content = content
         self._life = disk.life
         self._closed = False
+        self._suspended_size: int | None = None
         self._failure: StorageError | None = None
 
     def size(self) -> int:
-        self._check_usable()
-        return len(self._content.live)
+        self._check_not_closed()
+        return len(self._content.live) if self._suspended_size is None else self._suspended_size
 
     def size_at_path(self) -> int | None:
+        if self._suspended_size is not None:
+            return self._disk.size(self.path) if self._disk.exists(self.path) else 0
         return self.size() if self._disk._files.get(self.path) is self._content else None
 
     def append(self, buffers: Sequence[Buffer]) -> None:
@@ -427,7 +430,7 @@ class SimFile:
         return self._disk.read(self.path, self._content, offset, size)
 
     def sync(self) -> None:
-        self._check_usable()
+        self._check_not_closed()
         try:
             self._disk.sync(self.path, self._content)
         except StorageError as error:
@@ -452,10 +455,29 @@ class SimFile:
         content.lost_to = min(content.lost_to, size)
         del content.live[size:]
 
+    def suspend(self) -> bool:
+        if self._suspended_size is None and self._disk._files.get(self.path) is self._content:
+            self._suspended_size = len(self._content.live)
+        return self._suspended_size is not None
+
+    def resume(self) -> None:
+        self._check_not_closed()
+        SimDisk.open(self._disk, self.path).close()  # which creates a missing file
+        self._content = self._disk._files[self.path]
+        self._suspended_size = None
+
     def close(self) -> None:
         self._closed = True
 
+    @property
+    def has_descriptor(self) -> bool:
+        return not self._closed and self._suspended_size is None and self._life == self._disk.life
+
     def _check_usable(self) -> None:
+        self._check_not_closed()
+        assert self._suspended_size is None, f"{self.path} is used while it is suspended"
+
+    def _check_not_closed(self) -> None:
         if self._closed or self._life != self._disk.life:
             raise StorageError(f"{self.path} is closed, or was opened by a process that has died")
 

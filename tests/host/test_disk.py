@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -361,6 +362,61 @@ def test_many_are_synced_together(disk: RealDisk, monkeypatch: pytest.MonkeyPatc
     assert synced == ["a", "b", "c"]
     for file in files:
         file.close()
+
+
+@pytest.mark.parametrize(
+    ("has_syncfs", "expected"), [(True, ["suspended", "all", "file"]), (False, ["file", "suspended", "file", "file"])]
+)
+def test_writes_through_a_closed_descriptor_are_synced_by_a_call_that_reports_their_errors(
+    disk: RealDisk, monkeypatch: pytest.MonkeyPatch, has_syncfs: bool, expected: list[str]
+) -> None:
+    events: list[str] = []
+    monkeypatch.setattr(disk._file_system, "can_sync", has_syncfs)
+    monkeypatch.setattr(disk._file_system, "sync", lambda: events.append("all"))
+    monkeypatch.setattr("quorumlog.host.disk.sync_data", lambda _fd: events.append("file"))
+    with closing(disk.open("a")) as file:
+        file.append([b"12"])
+        descriptor_count = len(os.listdir("/dev/fd"))
+        assert file.suspend()
+        events.append("suspended")
+        assert (len(os.listdir("/dev/fd")), file.size(), file.size_at_path()) == (descriptor_count - 1, 2, 2)
+        file.resume()
+        file.append([b"3"])
+        disk.sync_all([file], [])
+        file.sync()
+        assert (events, file.read(0, 9)) == (expected, b"123")
+
+
+def test_a_sync_that_fails_before_a_suspension_fails_the_next_one_too(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(disk._file_system, "can_sync", False)
+    monkeypatch.setattr("quorumlog.host.disk.sync_data", Mock(side_effect=[OSError(errno.EIO, "broken"), None]))
+    with closing(disk.open("a")) as file:
+        file.append([b"1"])
+        assert not file.suspend()
+        with pytest.raises(StorageError, match="EIO"):
+            file.sync()
+    assert disk.has_failed_sync()
+
+
+def test_a_file_is_not_suspended_during_its_sync_or_after_its_removal(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(disk.open("a")) as file:
+        suspended: list[bool] = []
+        monkeypatch.setattr("quorumlog.host.disk.sync_data", lambda _fd: suspended.append(file.suspend()))
+        file.append([b"1"])
+        file.sync()
+        disk.delete("a")
+        assert (suspended, file.suspend(), file.read(0, 1)) == ([False], False, b"1")
+
+
+def test_a_suspended_file_that_is_deleted_can_still_be_synced_and_does_not_return(disk: RealDisk) -> None:
+    with closing(disk.open("a")) as file:
+        file.append([b"1"])
+        assert file.suspend()
+        disk.delete("a")
+        disk.write_back([file], 0.0)
+        file.sync()
+        file.forget_cached(1)
+        assert (file.size_at_path(), disk.exists("a")) == (0, False)
 
 
 def test_a_sync_of_all_that_fails_is_remembered(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
