@@ -31,7 +31,7 @@ def next_expiry_ms(partition: Partition) -> float:
             times.append(next_local_expiry_ms(log.segments, config))
             times += [kept_until_ms(active, config)] if config.is_deleting and active.size > 0 else []
     elif partition.has_retention:
-        if retained_from(log.segments, config, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
+        if retained_from(log.segments, config, size=log.size, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
             return AT_ONCE  # the log exceeds `retention.bytes`
         times += [kept_until_ms(segment, config) for segment in (first, active) if segment.size > 0 or segment is not active]
     return min(times)

@@ -17,6 +17,8 @@ again shares no key with the old one. One `delete_range` of a partition's prefix
     e     leader epoch uint32  EPOCH: first offset of the epoch                    until retention or truncation
     p     offset int64         producers as they were before `offset` (see         the newest few, and one per segment
                                states.py)
+    b     producer id int64    a producer that does not fit the memory (see        until its next batch, or until the
+                               idle.py)                                            log is opened again
     k     -                    COMPACTION: version, whether batches may be         from the first compaction on, here or
                                missing between others, end of the clean part,      at a leader that was copied
                                when the last pass ended (ms), the last request
@@ -38,7 +40,9 @@ again shares no key with the old one. One `delete_range` of a partition's prefix
     q     -                    the result of the last comparison of the replicas,  from the leader's first search on
                                as JSON (see differences.py)
     d     offset int64         ids of events that were learned before `offset`,    until they have left the window, or
-                               since the chunk before (see dedup.py)               truncation
+                               since the chunk before (see chunks.py)              truncation
+    h, m  see dedup/index.py   the index of the event ids that do not fit the      until they have left the window
+                               memory, and its summary
     w, f  offset int64         an entry of delayed records (delays/index.py)       until retention or truncation
     y     see delays/table.py  the delayed records that wait                        until they are delivered
     r     y, then as for y     those in the object store (remote/stranded.py)      until they are moved
@@ -108,11 +112,21 @@ class Keys:
     def producers(self, offset: Offset) -> bytes:
         return self.prefix + b"p" + _OFFSET.pack(offset)
 
+    def idle_producer(self, producer_id: int) -> bytes:
+        return self.prefix + b"b" + _OFFSET.pack(producer_id)
+
     def aborted(self, marker_offset: int) -> bytes:
         return self.prefix + b"a" + _OFFSET.pack(marker_offset)
 
     def event_ids(self, offset: Offset) -> bytes:
         return self.prefix + b"d" + _OFFSET.pack(offset)
+
+    def event_id_table(self, first_offset: Offset) -> bytes:
+        """Return the beginning of the keys of one table in the index of event ids."""
+        return self.prefix + b"h" + _OFFSET.pack(first_offset)
+
+    def event_id_summary(self) -> bytes:
+        return self.prefix + b"m"
 
     def entry(self, offset: Offset) -> bytes:
         """Return the key that marks an entry of delayed records at `offset`."""
@@ -148,6 +162,10 @@ class Keys:
         """Return an exclusive upper bound for all keys of one kind."""
         return self.prefix + bytes([kind[0] + 1])
 
+    def of_kind(self, kind: bytes) -> tuple[bytes, bytes]:
+        """Return the start and the end of the range that contains all keys of one kind."""
+        return self.prefix + kind, self.end_of(kind)
+
     def everything(self) -> tuple[bytes, bytes]:
         """Return the start and the end of the range that contains all keys of the partition."""
         return self.prefix, self.prefix + b"\xff"
@@ -157,6 +175,15 @@ class Keys:
         tail = key[len(self.prefix) + 1 :]
         number: int = (_NUMBER if len(tail) == _NUMBER.size else _OFFSET).unpack(tail)[0]
         return number
+
+
+def delete_kind(store: KVStore, keys: Keys, kind: bytes) -> None:
+    """Delete a partition's keys of one kind, if there are any: deleting an empty range would still slow down later reads."""
+    start, end = keys.of_kind(kind)
+    if store.floor(start + b"\xff" * 32, start) is not None:
+        batch = WriteBatch()
+        batch.delete_range(start, end)
+        store.write(batch)
 
 
 def stored_partitions(store: KVStore) -> Iterator[tuple[UUID, int]]:
@@ -315,8 +342,13 @@ def put_segment(batch: WriteBatch, keys: Keys, base_offset: Offset, value: Segme
 
 def read_segments(store: KVStore, keys: Keys) -> dict[int, SegmentRecord]:
     """Return the catalogue: the stored record of each segment, by base offset."""
+    return dict(scan_segments(store, keys))
+
+
+def scan_segments(store: KVStore, keys: Keys) -> Iterator[tuple[Offset, SegmentRecord]]:
+    """Yield the base offset and the stored record of each segment."""
     pairs = store.scan(keys.segment(0), keys.end_of(b"s"))
-    return {keys.number_of(key): SegmentRecord(*SEGMENT.unpack(value)[1:]) for key, value in pairs}
+    return ((keys.number_of(key), SegmentRecord(*SEGMENT.unpack(value)[1:])) for key, value in pairs)
 
 
 class CopySource(NamedTuple):

@@ -23,6 +23,7 @@ notify others (`node/replication/effects.py`).
 """
 
 from collections.abc import Container, Sequence
+from typing import Any
 from uuid import UUID
 
 from quorumlog.host.ports import Disk, KVStore, WriteBatch
@@ -31,16 +32,18 @@ from quorumlog.metadata.image import PartitionState, RemoteLog
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition
 
 from .appending import Appender
+from .budgets import StorageBudgets
 from .compaction.compaction import ReplicaCompaction
 from .dedup.dedup import Dedup
 from .flushing import Flushes
 from .journal.journal import Journal
 from .keys import Keys, is_stored_as_blank
-from .log.directory import Location, directory_name
-from .log.log import Log, open_log
+from .log.directory import Location, delete_directory, directory_name
+from .log.log import Log, opening_log
 from .log.recovery import RecoveryReport
 from .log.retention import NOTHING_EXPIRED_MS, is_expired, retained_from
 from .log.unsaved import PendingSyncs
+from .pausable import Pausable, run_to_end
 from .producers.states import ProducerState
 from .reading import PartitionReader
 from .remote.retention import is_locally_expired, local_start
@@ -54,7 +57,7 @@ from .scrubbing import ScrubSchedule
 from .settings import PartitionSettings
 from .status import ReplicaStatus
 
-__all__ = ["Partition", "PartitionSettings", "ReplicaRole", "delete_together"]
+__all__ = ["Partition", "PartitionSettings", "ReplicaRole", "begin_deletion"]
 
 
 class Partition:
@@ -103,7 +106,12 @@ class Partition:
         self._taken_high_watermark = replica.high_watermark
 
     @classmethod
-    def open(
+    def open(cls, tp: TopicPartition, topic_id: UUID, **arguments: Any) -> "Partition":
+        """Do what `opening` does, without a pause."""
+        return run_to_end(cls.opening(tp, topic_id, **arguments))
+
+    @classmethod
+    def opening(
         cls,
         tp: TopicPartition,
         topic_id: UUID,
@@ -117,20 +125,23 @@ class Partition:
         is_blank: bool = False,
         unsaved: PendingSyncs | None = None,
         journal: Journal | None = None,
+        budgets: StorageBudgets | None = None,
         leader_epoch: LeaderEpoch | None = None,
-    ) -> "Partition":
+    ) -> Pausable["Partition"]:
         """Recover a partition's log from disk, or create a new one. The attributes `recovery` and `damage` have the findings.
 
         With `is_blank`, the caller guarantees that there are no files, and that the store has only what `put_blank` writes. If
-        the caller passes `unsaved`, it must save it before it uses the partition. `journal` is that of the node, and
-        `leader_epoch` the current one in the metadata.
+        the caller passes `unsaved`, it must save it before it uses the partition. `journal` and `budgets` are those of the
+        node, and `leader_epoch` the current one in the metadata.
         """
-        location = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition))
+        budgets = budgets or StorageBudgets(settings)
+        location = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition), budgets.files)
         is_blank = is_blank or (not disk.exists(location.directory) and is_stored_as_blank(store, location.keys))
-        opened = open_log(
+        opened = yield from opening_log(
             location,
             config,
             settings,
+            budgets,
             wall_ms=wall_ms,
             is_blank=is_blank,
             unsaved=unsaved,
@@ -368,7 +379,7 @@ class Partition:
         expiry_ms = wall_ms if may_expire else NOTHING_EXPIRED_MS
         self.log.producers.expire(expiry_ms)
         if self.dedup is not None:
-            self.dedup.ids.expire(expiry_ms)
+            self.dedup.expire(expiry_ms)
         if self.config.remote_storage_enable:
             return self._apply_local_retention(wall_ms=wall_ms, expiry_ms=expiry_ms)
         if self.log.active.size > 0 and self.log.active.base_offset < self.log.start_offset:
@@ -376,7 +387,7 @@ class Partition:
         if not self.has_retention:
             return self.log.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms=wall_ms, expiry_ms=expiry_ms)
-        retained = retained_from(self.log.segments, self.config, high_watermark=self.kept_from, wall_ms=expiry_ms)
+        retained = retained_from(self.log.segments, self.config, size=self.size, high_watermark=self.kept_from, wall_ms=expiry_ms)
         return self.log.raise_start(max(retained, self.log.start_offset))
 
     def roll_if_old(self, wall_ms: int) -> None:
@@ -442,8 +453,10 @@ class Partition:
             self.log.roll(wall_ms)
 
 
-def delete_together(partitions: Sequence[Partition], existing_topics: Container[UUID] = ()) -> None:
-    """Close some partitions of one node and remove all their files and keys, with one sync. No flush of them may be running.
+def begin_deletion(partitions: Sequence[Partition], existing_topics: Container[UUID] = ()) -> Pausable[None]:
+    """Close some partitions of one node and remove their keys. No flush of them may be running.
+
+    Return the work that syncs the store and removes their files, which may run in another thread.
 
     A partition whose topic id is in `existing_topics` may be moved back to this node. It is deleted with further syncs, so that a
     crash leaves no part of it behind.
@@ -454,17 +467,19 @@ def delete_together(partitions: Sequence[Partition], existing_topics: Container[
         log = partition.log
         assert log.durable.flushing_to is None, "a flush is running"
         partition.status.close()
+        log.obsolete.clear()
         log.close()
         if not log.has_files and is_stored_as_blank(log.store, log.keys):
             batch.delete(log.keys.checkpoint)  # each deleted range slows down later reads of the store
         else:
             batch.delete_range(*log.keys.everything())
-    store = partitions[0].log.store
-    store.write(batch)
+    partitions[0].log.store.write(batch)
+    return _delete_files([(partition.log.location, partition.topic_id in existing_topics) for partition in partitions])
+
+
+def _delete_files(logs: Sequence[tuple[Location, bool]]) -> Pausable[None]:
+    """Delete the directories of logs. Each comes with whether it may return to this node."""
     # Sync the store first. Files without keys are only read again, but keys without files would count as damage.
-    store.sync()
-    for partition in partitions:
-        if partition.topic_id in existing_topics:
-            partition.log.location.delete_at_once()
-        else:
-            partition.log.disk.delete(partition.log.directory)
+    logs[0][0].store.sync()
+    for location, may_return in logs:
+        yield from location.delete_at_once() if may_return else delete_directory(location.disk, location.directory)

@@ -18,4 +18,7 @@ class PartitionSettings:
     upload_lag_ms: int = 0  # a working object store has every record of this age
     opened_at_once_max: int = 100  # partitions that are opened before the node does other work
     handled_at_once_max: int = 1_000  # open partitions that are checked before the node does other work
+    segment_files_open_max: int = 100_000  # of all logs; this and the next two are the limits of `budgets.py`
+    event_id_bytes_total_max: int = 128 << 20
+    producer_bytes_total_max: int = 128 << 20
     decompressed_bytes_max: int = 64 << 20  # the limit for one batch whose records are read

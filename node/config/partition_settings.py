@@ -16,4 +16,7 @@ def partition_settings(config: NodeConfig) -> PartitionSettings:
         upload_lag_ms=upload_lag_ms if config.remote_storage_url else 0,
         handled_at_once_max=config.partitions_handled_at_once_max,
         opened_at_once_max=config.partitions_opened_at_once_max,
+        segment_files_open_max=config.segment_files_open_max,
+        event_id_bytes_total_max=config.event_id_bytes_total_max,
+        producer_bytes_total_max=config.producer_bytes_total_max,
     )

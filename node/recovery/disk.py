@@ -148,7 +148,6 @@ class DataDirectory:
             dedup = log.derived.dedup
             if dedup is not None and event_ids:
                 dedup.add_exported(event_ids, log.end_offset, self._plan.wall_ms)
-                dedup.put(batch, log.end_offset)
             log.put_final(batch)
             self._store.write(batch)
 

@@ -113,7 +113,7 @@ class Effects:
             on_journaled=self._on_journaled,
             on_checkpoint=self._file_checks.mark,
         )
-        self.settling = Settling(self.flusher, tasks)
+        self.settling = Settling(self.flusher, clock, tasks)
         self._listeners: dict[str, list[PartitionListener]] = {
             name: [] for name in vars(PartitionListener) if not name.startswith("_")
         }

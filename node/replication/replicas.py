@@ -20,11 +20,13 @@ from quorumlog.metadata.records import (
     RemoteRecord,
     RemoveTopic,
 )
+from quorumlog.partitions.budgets import StorageBudgets
 from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.keys import Keys, stored_partitions
-from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, parse_directory_name
+from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, delete_directory, parse_directory_name
 from quorumlog.partitions.log.unsaved import PendingSyncs
-from quorumlog.partitions.partition import Partition, PartitionSettings, delete_together
+from quorumlog.partitions.partition import Partition, PartitionSettings, begin_deletion
+from quorumlog.partitions.pausable import Pausable, run_to_end
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition, TopicPartition
 
@@ -33,16 +35,19 @@ from ..clocks.agreed_clock import AgreedClock
 from ..summaries import CHANGES, LogSummary, cause_of
 from ..tasks import Tasks, cancel_and_wait
 from .cold_reads import ColdReads
+from .deletions import Deletions
 from .effects import Effects
 from .handovers import Handovers
 from .log_comparisons import LogComparisons
-from .openings import Openings
+from .openings import Group, Openings
+from .slices import Slices
 from .strays import STRAYS_DIRECTORY, note_reasons, reason_of
 
 logger = logging.getLogger(__name__)
 
 DELETED_AT_ONCE_MAX = 50
 CONFIGURED_AT_ONCE_MAX = 200
+STEPS_FOR_A_PARTITION = 10  # converts `handled_at_once_max` into the steps of a slice
 
 
 class Replicas:
@@ -80,6 +85,7 @@ class Replicas:
         self.partitions: dict[TopicPartition, Partition] = {}
         self.by_id: dict[TopicIdPartition, Partition] = {}
         self.journal = Journal(disk)
+        self.budgets = StorageBudgets(settings, clock.now)
         self.effects = Effects(store, self.journal, clock, flush_worker, store_worker or flush_worker, tasks)
         self.committed = self.effects.committed
         self.flushed = self.effects.flushed
@@ -88,9 +94,12 @@ class Replicas:
         self.cold_reads = ColdReads(read_workers)  # for followers and coordinators, which must not wait behind consumers
         self.handovers = Handovers(self.effects)
         self.log_comparisons = LogComparisons(self.effects, self.handovers, clock, tasks, is_live=self._is_live)
+        self.slices = Slices(clock.now, STEPS_FOR_A_PARTITION * settings.handled_at_once_max)
+        self._deletions = Deletions(store, store_worker or flush_worker, self.slices, tasks, on_deleted=self._on_segments_deleted)
         self._openings = Openings(
             store,
             flush_worker,
+            self.slices,
             tasks,
             open_some=self._open_some,
             on_all_open=self.effects.settings_changed,  # their settings may request a check or a compaction
@@ -107,6 +116,7 @@ class Replicas:
         self._reopening: set[Partition] = set()  # repaired, and not closed yet
         self._idle: list[Partition] = []  # those of `_deleting` whose files are no longer in use
         self._deletion: asyncio.Task[None] | None = None
+        self._is_closing = False
 
     # --- finding
 
@@ -149,7 +159,7 @@ class Replicas:
     @property
     def is_opening(self) -> bool:
         """Whether partitions wait to be opened. Nothing is known yet of their damage."""
-        return bool(self._openings.waiting or self._reopening)
+        return bool(self._openings or self._reopening)
 
     # --- the cluster image
 
@@ -252,27 +262,48 @@ class Replicas:
                 partition.log_end_offset, partition.high_watermark,
             )  # fmt: skip
 
-    def _open_some(self, is_blank: Mapping[TopicIdPartition, bool], summary: LogSummary) -> None:
-        image = self.image
+    def _open_some(self, group: Group) -> Pausable[None]:
+        """Recover partitions, sync them together, and put them into use. The image may change at each pause."""
         unsaved = PendingSyncs(self._disk, self._store)
-        opened = []
-        assert image is not None
-        for key in is_blank:
-            state = _state_in(image, key)
-            # It may have been deleted or moved while it waited. `set_strays_aside` finds what is left of it.
-            if state is not None and self.node_id in state.replicas:
-                opened.append((self._open(image, state, unsaved, summary, is_blank=is_blank[key]), state))
+        opened: list[Partition] = []
+        try:
+            for key, is_blank in list(group.is_blank.items()):
+                assert self.image is not None
+                state = _state_in(self.image, key)
+                if state is None or self.node_id not in state.replicas:
+                    del group.is_blank[key]  # it was deleted or moved while it waited; `set_strays_aside` finds what is left
+                    continue
+                opened.append((yield from self._open(self.image, state, unsaved, is_blank=is_blank)))
+                if not is_blank:
+                    yield
+        except GeneratorExit:  # the node stops
+            for partition in opened:
+                partition.log.close()
+            raise
         unsaved.save()
-        for partition, state in opened:
-            self.partitions[partition.tp] = self.by_id[state.topic_id, state.partition] = partition
-            self._apply_state(partition, state, summary)
+        for partition in opened:
+            _log_recovery(partition, group.summary)
+            self._put_into_use(partition, group.summary)
 
-    def _open(
-        self, image: Image, state: PartitionState, unsaved: PendingSyncs, summary: LogSummary, *, is_blank: bool
-    ) -> Partition:
+    def _put_into_use(self, partition: Partition, summary: LogSummary) -> None:
+        """Give a recovered partition its present settings and role, or delete it if it has left this node meanwhile."""
+        assert self.image is not None
+        key = (partition.topic_id, partition.tp.partition)
+        state = _state_in(self.image, key)
+        if state is None or self.node_id not in state.replicas:
+            self._deleting.add(key)
+            self._delete_soon(partition)
+            return
+        if (config := self._config_of(self.image, partition.tp.topic)) is not partition.config:
+            partition.apply_config(config)
+        self._deletions.watch(partition)
+        self.partitions[partition.tp] = self.by_id[key] = partition
+        self._apply_state(partition, state, summary)
+
+    def _open(self, image: Image, state: PartitionState, unsaved: PendingSyncs, *, is_blank: bool) -> Pausable[Partition]:
         name = image.topic_names[state.topic_id]
         tp = TopicPartition(name, state.partition)
-        partition = Partition.open(
+        return Partition.opening(
             tp,
             state.topic_id,
             node_id=self.node_id,
@@ -284,16 +315,9 @@ class Replicas:
             is_blank=is_blank,
             unsaved=unsaved,
             journal=self.journal,
+            budgets=self.budgets,
             leader_epoch=state.leader_epoch,
         )
-        report = partition.recovery
-        if report.truncated_bytes or (
-            partition.damage is not None and partition.damage.is_certain
-        ):  # its repair logs a torn tail
-            logger.warning("%s: recovered after a crash: %s", tp, report)
-        elif not report.clean:
-            summary.add([("recovered", "after a crash")], "%s: recovered after a crash: %s", tp, report)
-        return partition
 
     def _remove(self, partition: Partition, summary: LogSummary, *, is_elsewhere: bool) -> None:
         reason, suffix = ("it was moved", "that were moved to other nodes") if is_elsewhere else ("its topic was", "")
@@ -329,8 +353,11 @@ class Replicas:
 
     async def _delete_when_idle(self, partition: Partition) -> None:
         await self.effects.before_deletion(partition)
+        self._delete_soon(partition)
+
+    def _delete_soon(self, partition: Partition) -> None:
         self._idle.append(partition)
-        if self._deletion is None:
+        if self._deletion is None and not self._is_closing:
             self._deletion = self._tasks.spawn(self._delete_idle(), "delete partitions")
 
     async def _delete_idle(self) -> None:
@@ -338,17 +365,23 @@ class Replicas:
         while self._idle:
             part = self._idle[:DELETED_AT_ONCE_MAX]
             self._idle = self._idle[DELETED_AT_ONCE_MAX:]
-            self._delete(part)
+            await self._deletions.delete_directories(self._begin_deletion(part))
             keys = [(partition.topic_id, partition.tp.partition) for partition in part]
             self._deleting.difference_update(keys)
-            if self.image is not None:
+            if self.image is not None and not self._is_closing:
                 self._reconcile(self.image, keys)  # they may have been moved back here
             await sleep(0)
         self._deletion = None
 
-    def _delete(self, partitions: list[Partition]) -> None:
+    def _begin_deletion(self, partitions: list[Partition]) -> Pausable[None]:
         assert self.image is not None
-        delete_together(partitions, self.image.topic_names)
+        return begin_deletion(partitions, self.image.topic_names)
+
+    def _on_segments_deleted(self, partition: Partition) -> None:
+        """Let the next flush sync the directory, so that a power failure does not bring the files back."""
+        if not partition.status.is_retired:
+            partition.log.durable.on_names_changed()
+            self.effects.perform(partition)
 
     def _apply_configs(self, image: Image, partitions: Iterable[Partition]) -> None:
         """Give partitions their settings, and notify the listeners in parts.
@@ -402,7 +435,8 @@ class Replicas:
         return self._tasks.spawn(self._search_strays(), "set strays aside")
 
     async def _search_strays(self) -> None:
-        self._disk.delete(DELETING_DIRECTORY)  # a crash may have interrupted a deletion
+        if self._disk.exists(DELETING_DIRECTORY):  # a crash has interrupted a deletion
+            await self._deletions.delete_directories(delete_directory(self._disk, DELETING_DIRECTORY))
         part_size = self._settings.handled_at_once_max
         stray_keys = list[TopicIdPartition]()
         stray_directories = dict[str, TopicIdPartition]()
@@ -416,7 +450,7 @@ class Replicas:
 
     def _is_in_use(self, key: TopicIdPartition) -> bool:
         """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
-        return key in self.by_id or key in self._deleting or key in self._openings.waiting
+        return key in self.by_id or key in self._deleting or key in self._openings
 
     def _set_aside(self, keys: Iterable[TopicIdPartition], directories: Mapping[str, TopicIdPartition]) -> None:
         """Delete the store's entries of stray partitions, and move their directories to `stray/`.
@@ -474,15 +508,26 @@ class Replicas:
 
     async def close(self) -> None:
         """Sync and checkpoint all partitions, so that the next start scans nothing."""
+        self._is_closing = True
         await cancel_and_wait(self._announcement)
         await self._openings.close()
         await self.log_comparisons.close()
+        if self._deletion is not None:
+            await asyncio.wait({self._deletion})
+        await self._deletions.close()
         await self.effects.close()
-        await cancel_and_wait(self._deletion)
         if self._idle:
-            self._delete(self._idle)
+            run_to_end(self._begin_deletion(self._idle))
         for partition in self.by_id.values():
             partition.close()
+
+
+def _log_recovery(partition: Partition, summary: LogSummary) -> None:
+    report = partition.recovery
+    if report.truncated_bytes or (partition.damage is not None and partition.damage.is_certain):  # its repair logs a torn tail
+        logger.warning("%s: recovered after a crash: %s", partition.tp, report)
+    elif not report.clean:
+        summary.add([("recovered", "after a crash")], "%s: recovered after a crash: %s", partition.tp, report)
 
 
 def _state_in(image: Image, key: TopicIdPartition) -> PartitionState | None:

@@ -3,6 +3,7 @@
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.pausable import Pausable, run_to_end
 
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
@@ -20,15 +21,19 @@ class Retention:
         while True:
             await sleep(interval_s)
             async for part in self._schedule.in_parts():
-                self._apply(part)
+                await self._replicas.slices.run(self._apply(part))
 
     def apply_now(self) -> None:
-        self._apply(self._schedule.due())
+        run_to_end(self._apply(self._schedule.due()))
 
-    def _apply(self, partitions: list[Partition]) -> None:
-        segments_before = {partition: list(partition.log.segments) for partition in partitions if not partition.status.is_retired}
-        self._replicas.apply_retention(segments_before)
-        for partition, segments in segments_before.items():
+    def _apply(self, partitions: list[Partition]) -> Pausable[None]:
+        for partition in partitions:
+            if partition.status.is_retired:
+                continue
+            log = partition.log
+            ends_before = log.segments[0], log.active
+            self._replicas.apply_retention([partition])
             self._schedule.postpone(partition, next_expiry_ms(partition))
-            if partition.log.segments != segments:
+            if (log.segments[0], log.active) != ends_before:
                 self._changes.note(partition)  # it is smaller, or has a closed segment to compact
+            yield

@@ -1,40 +1,45 @@
 """The event ids that a log remembers, in memory and in the store, if its topic has `quorumlog.dedup.window.ms`.
 
-Leaders and followers derive them from the batches, so a new leader knows what the old one knew. Each snapshot of the producers
-also stores a *chunk* with the ids learned since the previous one, in the same write. After a crash, the chunks have the ids below
-the snapshot, and the batches after it are read again. A truncation removes its ids in the write that notes it. An id without its
-record would make the leader drop every retry of that event.
+Leaders and followers derive them from the batches, so a new leader knows what the old one knew. They are saved in *chunks*
+(`chunks.py`), at the latest before each snapshot of the producers. After a crash, the chunks have the ids below the snapshot,
+later chunks are deleted, and the batches after it are read again. A truncation removes its ids in the write that notes it. An id
+without its record would make the leader drop every retry of that event.
 
-    key    d + offset int64: above all offsets in the chunk
-    value  version uint8, period count uint32, id count uint32, for each `LearnedPeriod` first offset int64, begun ms int64,
-           last ms int64; then the hashes of the ids, 16 bytes each; then the offsets of their records, int64 each
+    offsets    floor               index.end                     _saved_to             end of the log
+               | found by the index | in memory, and in the chunks | only in memory    |
+
+The index (`index.py`) grows only when the node's share of memory is full.
 
 Records of transactions are not remembered, because an aborted record must not prevent its retry.
 """
 
-import struct
-from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import islice
 
 from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.wire.batches import CONTROL, HEADER_SIZE, TRANSACTIONAL, BatchError, BatchHeader, Buffer
-from quorumlog.wire.ids import Offset, TopicPartition
+from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.walks import EVENT_ID, EVENT_SCOPE, RECORDS_MAX, Marked, records_with_event_ids
 from quorumlog.wire.values import Value
 
-from ..keys import Keys
+from ..budgets import MemoryShare
+from ..keys import Keys, delete_kind
+from ..log.directory import Location
 from ..log.part import DiscardPoint, StoredBatch
+from ..pausable import Pausable
 from ..results import EarlierEventIds
+from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
 from .content import hash_content
-from .event_ids import ID_BYTES, EventIds, LearnedPeriod, Pair, hashed, scoped
+from .event_ids import EventIds, Pair, hashed, scoped
+from .index import IdIndex, delete_index
 
-VERSION = 1
 SENT_IDS_MAX = 20_000  # in one message to a follower
-_HEAD = struct.Struct(">BII")
-_MARK = struct.Struct(">qqq")
+ID_MEMORY_BYTES = 150
+DELETED_SINGLY_MAX = 30  # expired chunks; more are deleted as a range, which slows down later reads of the store
+OFFSET_MAX = 1 << 62
 _KIND = b"d"
 
 
@@ -54,30 +59,61 @@ class Dedup:
     It is a part of the log's derived data. Recovery calls `load`.
     """
 
-    def __init__(self, store: KVStore, keys: Keys, *, window_ms: int, ids_max: int, decompressed_bytes_max: int) -> None:
+    def __init__(
+        self, store: KVStore, keys: Keys, share: MemoryShare, *, window_ms: int, ids_max: int, decompressed_bytes_max: int
+    ) -> None:
         self._store = store
         self._keys = keys
+        self._share: MemoryShare | None = share  # None after `close`
         self.ids = EventIds(window_ms=window_ms, ids_max=ids_max)
         self.decompressed_bytes_max = decompressed_bytes_max
         self.by_content = False  # the topic's `quorumlog.dedup.by.content`
         self.dropped = 0  # duplicates that this leader has dropped
-        # The offsets of the stored chunks, in rising order.
-        self._chunks = deque(keys.number_of(key) for key, _ in store.scan(*_range(keys)))
-        self._saved_to = 0  # the ids of the records below this offset are in the chunks
+        self._index = IdIndex(store, keys)
+        if (summary := self._index.load()) is not None:
+            self.ids.restore_summary(summary)
+        self._saved_to = self._index.end  # the ids of the records below this offset are in the chunks
+        self._unsaved_count = 0
+        self._deleted_to = 0  # the chunks with keys up to this offset are deleted
         self._forgotten_reported = 0
 
-    def load(self, offset: Offset, wall_ms: int) -> None:
-        """Load the stored event ids of the records below `offset`, which is the offset of a snapshot of the producers."""
-        for _, value in self._store.scan(self._keys.event_ids(0), self._keys.event_ids(offset + 1)):
-            self.ids.restore(*_decoded(value))
-        self._saved_to = offset
-        self.ids.expire(wall_ms)
+    def load(self, offset: Offset, wall_ms: int) -> Pausable[None]:
+        """Load the stored event ids of the records below `offset`, which is the offset of a snapshot of the producers.
+
+        The indexed ones are not read, so the work is limited by what was in memory before.
+        """
+        for key_offset, value in stored_chunks(self._store, self._keys, above=self._index.end, up_to=offset):
+            pieces = Chunk.decode(value).pieces()
+            if [piece.end_offset for piece in pieces] != [key_offset]:  # an older version has written it
+                batch = WriteBatch()
+                batch.delete(self._keys.event_ids(key_offset))
+                self._write_chunks(pieces, batch)
+            for piece in pieces:
+                self.ids.restore(piece.marks, piece.pairs())
+                self._saved_to = piece.end_offset
+                self._keep_within_share()
+                yield
+        self.expire(wall_ms)
+
+    def lookup(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
+        """Return the offset of each of these hashed ids that was seen within the window, from memory or from the store."""
+        offsets = self.ids.lookup(ids, wall_ms)
+        if self._index.end > self.ids.floor and (unknown := [event_id for event_id in ids if event_id not in offsets]):
+            offsets |= self._index.lookup(unknown, self.ids.floor)
+            if self._share is not None:
+                self._share.note_misses(len(unknown))
+        return offsets
 
     def apply_batch(self, stored: StoredBatch, batch: WriteBatch) -> None:
         """Remember the event ids of the next batch of the log."""
         pairs = self._ids_in(stored) if stored.event_ids is None else stored.event_ids
         if pairs:
-            self.ids.remember(pairs, stored.wall_ms)
+            self._remember(pairs, stored.wall_ms)
+
+    def expire(self, wall_ms: int) -> None:
+        """Forget the ids that are older than the window."""
+        self.ids.expire(wall_ms)
+        self._report_size()
 
     def _ids_in(self, stored: StoredBatch) -> list[Pair]:
         """Read the event ids of a stored batch, with their offsets.
@@ -91,56 +127,55 @@ class Dedup:
         except BatchError:
             return []
 
-    def put(self, batch: WriteBatch, offset: Offset) -> None:
-        """Add to `batch` one store value with the event ids learned since the last call, and the deletion of expired values.
+    def put(self, batch: WriteBatch) -> None:
+        """Save the ids that are only in memory, before the caller writes a snapshot in `batch`, and add expired chunks to it."""
+        self._save()
+        floor = self.ids.floor
+        if floor <= self._deleted_to:
+            return
+        self._index.drop_expired(floor)
+        chunks = stored_chunks(self._store, self._keys, above=self._deleted_to, up_to=floor)
+        expired = [key_offset for key_offset, _ in islice(chunks, DELETED_SINGLY_MAX + 1)]
+        if len(expired) > DELETED_SINGLY_MAX:
+            batch.delete_range(self._keys.event_ids(self._deleted_to + 1), self._keys.event_ids(floor + 1))
+        else:
+            for key_offset in expired:
+                batch.delete(self._keys.event_ids(key_offset))
+        self._deleted_to = floor
 
-        All these ids belong to records below `offset`.
-        """
-        marks, pairs = self.ids.since(self._saved_to)
-        if pairs:
-            batch.put(self._keys.event_ids(offset), _encoded(marks, pairs))
-            self._chunks.append(offset)
-        self._saved_to = offset
-        while self._chunks and self._chunks[0] <= self.ids.floor:
-            batch.delete(self._keys.event_ids(self._chunks.popleft()))
+    def remembered(self, start: Offset = 0, end: Offset = OFFSET_MAX) -> Iterator[Pair]:
+        """Yield the remembered ids of the records from `start` to below `end`, with their offsets, in order."""
+        return (pair for chunk in self._chunks_between(start, end) for pair in chunk.pairs())
 
     def exported(self, start: Offset, end: Offset) -> bytes | None:
         """Encode the remembered event ids of the records from `start` to below `end`, with their offsets, for a backup.
 
         Return None if there are none.
         """
-        pairs = [pair for pair in self.ids.since(start)[1] if pair[1] < end] if max(start, self.ids.floor) < end else []
-        return _encoded((), pairs) if pairs else None
+        return encode_joined(self._chunks_between(start, end))
 
     def add_exported(self, chunks: Sequence[bytes], end: Offset, wall_ms: int) -> None:
         """Add the event ids that `exported` has encoded for a backup to a restored log, except those from offset `end` on.
 
-        If there are any, all ids begin a new window at `wall_ms`, and the stored ones are deleted until the next snapshot saves
-        them.
+        If there are any, all ids begin a new window at `wall_ms`.
         """
-        pairs = {pair for chunk in chunks for pair in _decoded(chunk)[1] if pair[1] < end}
+        pairs = {pair for chunk in chunks for pair in Chunk.decode(chunk).between(0, end).pairs()}
         if pairs:
-            ordered = sorted(pairs.union(self.ids.since(0)[1]), key=lambda pair: pair[1])
-            forget_saved(self._store, self._keys)
-            self._chunks = deque()
-            self._saved_to = 0
-            self.ids.forget_from(0)
-            self.ids.remember(ordered, wall_ms)
+            ordered = sorted(pairs.union(self.remembered()), key=lambda pair: pair[1])
+            batch = WriteBatch()
+            self.forget_from(DiscardPoint(0, 0, 0), batch)
+            self._store.write(batch)
+            self._remember(ordered, wall_ms)
 
     def earlier_ids(self, start: Offset, end: Offset) -> EarlierEventIds | None:
         """Return the next event ids from `start` on, for a follower whose log begins at `end`. Return None if there are none."""
-        pairs = self.ids.between(start, end, SENT_IDS_MAX + 1)
-        return EarlierEventIds(_encoded((), pairs[:SENT_IDS_MAX]), is_last=len(pairs) <= SENT_IDS_MAX) if pairs else None
+        pairs = list(islice(self.remembered(start, end), SENT_IDS_MAX + 1))
+        return EarlierEventIds(Chunk.of((), pairs[:SENT_IDS_MAX]).encode(), is_last=len(pairs) <= SENT_IDS_MAX) if pairs else None
 
     def adopt(self, earlier: EarlierEventIds, wall_ms: int) -> None:
-        """Remember the leader's event ids of records before this empty log. The next snapshot saves them.
-
-        Raises struct.error if they are malformed.
-        """
-        pairs = [pair for pair in _decoded(earlier.encoded)[1] if pair[1] >= self.ids.end_offset]
-        if pairs:
-            self.ids.remember(pairs, wall_ms)
-            self._saved_to = 0
+        """Remember the leader's event ids of records before this empty log. Raises struct.error if they are malformed."""
+        if pairs := Chunk.decode(earlier.encoded).between(self.ids.end_offset, OFFSET_MAX).pairs():
+            self._remember(pairs, wall_ms)
 
     def forgotten_since_report(self) -> int:
         """Return how many ids were evicted before the end of their window since the last call."""
@@ -148,57 +183,136 @@ class Dedup:
         return self._forgotten_reported - reported
 
     def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        """Forget the event ids of truncated records, in memory and in the store.
+        """Forget the event ids from `cut.replayed_from` on, in memory and in the store.
 
-        The ids from `cut.replayed_from` on are dropped from memory, and chunks that reach beyond that offset are deleted. The
-        next snapshot saves again what remains of these.
+        The caller must write `batch` before any log learns an id, because that may move this log's ids to the index.
         """
         offset = cut.replayed_from
         self.ids.forget_from(cut.replayed_from)
-        if self._chunks and self._chunks[-1] > offset:
+        self._deleted_to = min(self._deleted_to, self.ids.floor)
+        last_kept = self._store.floor(self._keys.event_ids(offset), self._keys.event_ids(0))
+        kept_to = 0 if last_kept is None else self._keys.number_of(last_kept[0])
+        self._saved_to = min(self._saved_to, kept_to)
+        if self._index.end > offset:
+            removed = stored_chunks(self._store, self._keys, above=kept_to, up_to=self._index.end)
+            self.ids.forget_stored(kept_to, sum(id_count(value) for _, value in removed) if last_kept else len(self.ids))
+            self._index.truncate(kept_to, last_kept[1] if last_kept else b"", batch)
+            self._index.put_summary(self.ids.summary(kept_to), batch)
+        if (first_removed := next(stored_chunks(self._store, self._keys, above=offset, up_to=OFFSET_MAX), None)) is not None:
             batch.delete_range(self._keys.event_ids(offset + 1), self._keys.end_of(_KIND))
-            while self._chunks and self._chunks[-1] > offset:
-                self._chunks.pop()
-        self._saved_to = min(self._saved_to, self._chunks[-1] if self._chunks else 0)
+            for rest in Chunk.decode(first_removed[1]).between(self.ids.floor, offset).pieces():
+                batch.put(self._keys.event_ids(rest.end_offset), rest.encode())
+                self._saved_to = rest.end_offset
+                if rest.offsets[0] >= self.ids.end_offset:  # they were not in memory
+                    self.ids.restore(rest.marks, rest.pairs())
+        self._report_size()
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
         """Do nothing when the log start rises: an id is remembered for its window, even if its record is deleted."""
 
     def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store may have event ids of records at or above `offset`."""
-        return bool(self._chunks) and self._chunks[-1] > offset
+        return next(stored_chunks(self._store, self._keys, above=offset, up_to=OFFSET_MAX), None) is not None
+
+    # --- the node's share of memory
+
+    def shrink(self) -> bool:
+        """Index about one chunk of the oldest ids in memory, and remove them there. Return False if there are none."""
+        floor = self.ids.floor
+        if max(self._index.end, floor) >= self._saved_to:
+            self._save()
+        chunks: list[tuple[Offset, bytes]] = []
+        count = 0
+        for chunk in stored_chunks(self._store, self._keys, above=max(self._index.end, floor), up_to=self._saved_to):
+            chunks.append(chunk)
+            count += id_count(chunk[1])
+            if count >= CHUNK_IDS_MAX // 2:
+                break
+        if chunks:
+            self._index.add(chunks, floor)
+        self.ids.leave_to_store(max(self._index.end, floor))
+        self._report_size()
+        if chunks:
+            batch = WriteBatch()
+            self._index.put_summary(self.ids.summary(self._index.end), batch)
+            self._store.write(batch)
+        return bool(chunks)
+
+    def close(self) -> None:
+        """Leave the node's share. No id is moved to the index any more."""
+        if self._share is not None:
+            self._share.report(self, 0)
+            self._share = None
+
+    # --- inside
+
+    def _remember(self, pairs: Sequence[Pair], wall_ms: int) -> None:
+        self.ids.remember(pairs, wall_ms)
+        self._unsaved_count += len(pairs)
+        if self._unsaved_count >= CHUNK_IDS_MAX:
+            self._save()
+        self._keep_within_share()
+
+    def _save(self) -> None:
+        """Write the ids that are only in memory to the store."""
+        if pieces := Chunk.of(*self.ids.since(self._saved_to)).pieces():
+            self._write_chunks(pieces, WriteBatch())
+            self._saved_to = pieces[-1].end_offset
+        self._unsaved_count = 0
+
+    def _write_chunks(self, chunks: Sequence[Chunk], batch: WriteBatch) -> None:
+        for chunk in chunks:
+            batch.put(self._keys.event_ids(chunk.end_offset), chunk.encode())
+        self._store.write(batch)
+
+    def _chunks_between(self, start: Offset, end: Offset) -> Iterator[Chunk]:
+        """Yield the remembered ids of the records from `start` to below `end`: the saved ones, and then the others."""
+        start = max(start, self.ids.floor)
+        for key_offset, value in stored_chunks(self._store, self._keys, above=start, up_to=self._saved_to):
+            yield Chunk.decode(value).between(start, end)
+            if key_offset >= end:
+                return
+        yield Chunk.of(*self.ids.since(self._saved_to)).between(start, end)
+
+    def _report_size(self) -> None:
+        if self._share is not None:
+            self._share.report(self, self.ids.in_memory_count * ID_MEMORY_BYTES)
+
+    def _keep_within_share(self) -> None:
+        self._report_size()
+        if self._share is not None:
+            self._share.make_room(self)
 
 
 def reconfigure_dedup(
-    current: Dedup | None, tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *, decompressed_bytes_max: int
+    current: Dedup | None, location: Location, share: MemoryShare, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
     """Return the deduplication state for new topic settings: `current` with new limits, a new one, or None.
 
     It is None for an internal topic, or if deduplication is off; the ids that `current` has stored are then deleted. After it is
     switched on, only later records are remembered.
     """
+    store, keys = location.store, location.keys
     window_ms = config.quorumlog_dedup_window_ms
     ids_max = config.quorumlog_dedup_ids_max
-    if window_ms <= 0 or is_internal(tp.topic):
+    if window_ms <= 0 or is_internal(location.tp.topic):
         if current is not None:
+            current.close()
             forget_saved(store, keys)
         return None
     if current is None:
-        current = Dedup(store, keys, window_ms=window_ms, ids_max=ids_max, decompressed_bytes_max=decompressed_bytes_max)
+        current = Dedup(store, keys, share, window_ms=window_ms, ids_max=ids_max, decompressed_bytes_max=decompressed_bytes_max)
     current.ids.resize(window_ms=window_ms, ids_max=ids_max)
+    current.expire(current.ids.now_ms)
     current.by_content = config.quorumlog_dedup_by_content
     return current
 
 
 def forget_saved(store: KVStore, keys: Keys) -> None:
-    """Delete all of a partition's event ids from the store.
-
-    It checks first that there are any, because deleting an empty range would still slow down later reads of the store.
-    """
-    if next(iter(store.scan(*_range(keys))), None) is not None:
-        batch = WriteBatch()
-        batch.delete_range(*_range(keys))
-        store.write(batch)
+    """Delete all of a partition's event ids from the store."""
+    delete_kind(store, keys, _KIND)
+    if store.get(keys.event_id_summary()) is not None:
+        delete_index(store, keys)
 
 
 def may_have_ids(header: BatchHeader) -> bool:
@@ -238,30 +352,4 @@ def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content: bo
     events = events_of(batch, header, bytes_max, by_content=by_content)
     return [
         (event_id, header.base_offset + record[0]) for record, event_id in zip(events.marked, events.ids, strict=True) if event_id
-    ]
-
-
-def _range(keys: Keys) -> tuple[bytes, bytes]:
-    """Return the range of store keys under which a partition's event ids are saved."""
-    return keys.event_ids(0), keys.end_of(_KIND)
-
-
-def _encoded(marks: Sequence[LearnedPeriod], pairs: Sequence[Pair]) -> bytes:
-    """Serialize hashed event ids with their offsets (`pairs`), and the periods in which they were learned (`marks`)."""
-    parts = [_HEAD.pack(VERSION, len(marks), len(pairs))]
-    parts += (_MARK.pack(mark.first_offset, mark.begun_ms, mark.last_ms) for mark in marks)
-    parts += (event_id for event_id, _ in pairs)
-    parts.append(struct.pack(f">{len(pairs)}q", *(offset for _, offset in pairs)))
-    return b"".join(parts)
-
-
-def _decoded(value: bytes) -> tuple[list[LearnedPeriod], list[Pair]]:
-    """Parse saved event ids. Return the periods in which they were learned, and each hashed id with its offset."""
-    _, mark_count, id_count = _HEAD.unpack_from(value)
-    position = _HEAD.size + mark_count * _MARK.size
-    marks = [LearnedPeriod(*fields) for fields in _MARK.iter_unpack(value[_HEAD.size : position])]
-    end = position + id_count * ID_BYTES
-    offsets = struct.unpack_from(f">{id_count}q", value, end)
-    return marks, [
-        (value[start : start + ID_BYTES], offset) for start, offset in zip(range(position, end, ID_BYTES), offsets, strict=True)
     ]

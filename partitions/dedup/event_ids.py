@@ -7,6 +7,8 @@ Ids are kept in generations, each for an eighth of the window or of the capacity
 needs no work for each id. Within generations, each `LearnedPeriod` says when a range of offsets was learned, to a 64th of the
 window.
 
+The oldest ids may be only in the store (`index.py`). Their generations and periods stay here, so they expire like the others.
+
 Time never goes backward here, whatever the clock does. So an id stays for at least the window, and at most a 64th longer. It is
 forgotten early only if the capacity is exceeded, and that is counted.
 """
@@ -16,7 +18,8 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
-from itertools import dropwhile, islice, takewhile
+from itertools import takewhile
+from typing import NamedTuple
 
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.ids import Offset
@@ -53,7 +56,28 @@ class _Generation:
 
     begun_ms: int
     last_offset: Offset
-    ids: dict[bytes, int]  # in the order of their offsets
+    ids: dict[bytes, int]  # those in memory, in the order of their offsets
+    stored_count: int = 0  # earlier ones, which are only in the store
+    deleted_count: int = 0  # entries that have left `ids`, and whose room it still has
+
+    @property
+    def count(self) -> int:
+        return len(self.ids) + self.stored_count
+
+
+class StoredGeneration(NamedTuple):
+    begun_ms: int
+    last_offset: Offset
+    id_count: int
+
+
+class StoredSummary(NamedTuple):
+    """All that is kept in memory about the ids below `end_offset`, which are only in the store."""
+
+    floor: Offset
+    end_offset: Offset
+    marks: Sequence[LearnedPeriod]
+    generations: Sequence[StoredGeneration]
 
 
 class EventIds:
@@ -73,7 +97,11 @@ class EventIds:
         self.forgotten_early = 0  # ids that were evicted within their window, for lack of capacity
 
     def __len__(self) -> int:
-        return sum(len(generation.ids) for generation in self._generations)
+        return sum([generation.count for generation in self._generations])
+
+    @property
+    def in_memory_count(self) -> int:
+        return sum([len(generation.ids) for generation in self._generations])
 
     @property
     def end_offset(self) -> Offset:
@@ -88,12 +116,12 @@ class EventIds:
         self._make_room()
 
     def lookup(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
-        """Return the offset of each of these hashed ids that was seen within the window. Expired ids are forgotten first."""
+        """Return the offset of each of these hashed ids that is in memory and within the window. Expired ids are forgotten."""
         self.expire(wall_ms)
         offsets: dict[bytes, int] = {}
         for generation in self._generations:
-            remembered = generation.ids
-            offsets.update([(event_id, remembered[event_id]) for event_id in ids if event_id in remembered])
+            if remembered := generation.ids:
+                offsets.update([(event_id, remembered[event_id]) for event_id in ids if event_id in remembered])
         if self._generations and min(offsets.values(), default=self.floor) < self.floor:
             return {event_id: offset for event_id, offset in offsets.items() if offset >= self.floor}
         return offsets
@@ -123,6 +151,9 @@ class EventIds:
                     ids[event_id] = generations[-1].last_offset = record_offset
                     break
             else:
+                if generations[-1].stored_count:  # `forget_stored` continues here
+                    generations[-1].last_offset = offset - 1
+                    break
                 generations.pop()
         while marks and marks[-1].first_offset >= offset:
             marks.pop()
@@ -146,7 +177,7 @@ class EventIds:
     # --- saving and loading
 
     def since(self, offset: Offset) -> tuple[list[LearnedPeriod], list[Pair]]:
-        """Return the remembered ids of the records from `offset` on, for saving: when they were learned, and the ids."""
+        """Return the ids in memory of the records from `offset` on, for saving: when they were learned, and the ids."""
         offset = max(offset, self.floor)
         pairs: list[Pair] = []
         for generation in reversed(self._generations):
@@ -162,13 +193,6 @@ class EventIds:
         marks.reverse()
         return marks, pairs
 
-    def between(self, start: Offset, end: Offset, count_max: int) -> list[Pair]:
-        """Return the first remembered ids of the records from `start` to below `end`."""
-        start = max(start, self.floor)
-        generations = (generation for generation in self._generations if generation.last_offset >= start)
-        pairs = dropwhile(lambda pair: pair[1] < start, (pair for generation in generations for pair in generation.ids.items()))
-        return list(islice(takewhile(lambda pair: pair[1] < end, pairs), count_max))
-
     def restore(self, marks: Sequence[LearnedPeriod], pairs: Sequence[Pair]) -> None:
         """Load ids that `since` has returned. Several such results must be loaded in their order."""
         while self._marks and self._marks[-1].first_offset >= marks[0].first_offset:
@@ -182,6 +206,51 @@ class EventIds:
                 self._add(pairs[start:end], mark.begun_ms)
             start = end
 
+    # --- ids that are only in the store
+
+    def leave_to_store(self, end: Offset) -> None:
+        """Remove the ids below the offset `end` from memory, but count them as remembered."""
+        for generation in self._generations:
+            ids = generation.ids
+            leaving = [event_id for event_id, _ in takewhile(lambda pair: pair[1] < end, ids.items())]
+            for event_id in leaving:
+                del ids[event_id]
+            generation.stored_count += len(leaving)
+            generation.deleted_count += len(leaving)
+            if generation.deleted_count > len(ids) // 2:
+                generation.ids = dict(ids.items())
+                generation.deleted_count = 0
+            if ids:
+                return
+
+    def forget_stored(self, end: Offset, count: int) -> None:
+        """Forget the `count` ids in the store from the offset `end` on, after `forget_from` has removed all those in memory."""
+        generations = self._generations
+        while generations and count >= generations[-1].stored_count:
+            count -= generations.pop().stored_count
+        if generations:
+            generations[-1].stored_count -= count
+        for generation in generations:
+            generation.last_offset = min(generation.last_offset, end - 1)
+        self._end = min(self._end, end)
+
+    def summary(self, end: Offset) -> StoredSummary:
+        """Describe the ids that are only in the store, which are those below the offset `end`."""
+        generations = [
+            StoredGeneration(generation.begun_ms, min(generation.last_offset, end - 1), generation.stored_count)
+            for generation in self._generations
+            if generation.stored_count
+        ]
+        return StoredSummary(min(self.floor, end), end, [mark for mark in self._marks if mark.first_offset < end], generations)
+
+    def restore_summary(self, summary: StoredSummary) -> None:
+        """Begin with the ids in the store that `summary` has described."""
+        self.floor = summary.floor
+        self._end = summary.end_offset
+        self._marks = deque(summary.marks)
+        self._generations = deque(_Generation(begun_ms, last, {}, count) for begun_ms, last, count in summary.generations)
+        self.now_ms = max([self.now_ms, *(mark.last_ms for mark in summary.marks)])
+
     # --- inside
 
     def _add(self, pairs: Sequence[Pair], now_ms: int) -> None:
@@ -194,7 +263,7 @@ class EventIds:
         for start in range(0, len(pairs), generation_ids_max):
             piece = pairs[start : start + generation_ids_max]
             newest = self._generations[-1] if self._generations else None
-            if newest is None or now_ms - newest.begun_ms > generation_ms or len(newest.ids) + len(piece) > generation_ids_max:
+            if newest is None or now_ms - newest.begun_ms > generation_ms or newest.count + len(piece) > generation_ids_max:
                 newest = _Generation(now_ms, piece[-1][1], {})
                 self._generations.append(newest)
             for event_id, _ in piece:  # otherwise it would keep its old position in the dictionary's order
@@ -211,7 +280,7 @@ class EventIds:
         """
         while len(self) > self._ids_max:
             oldest = self._generations[0]
-            self.forgotten_early += len(oldest.ids)
+            self.forgotten_early += oldest.count
             self._raise_floor(oldest.last_offset + 1)
             while len(self._marks) > 1 and self._marks[1].first_offset <= self.floor:
                 self._marks.popleft()

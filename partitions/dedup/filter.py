@@ -89,10 +89,10 @@ def _find_originals(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, i
 
     An earlier id without a scope matches that id in every scope, because an older gateway may have sent it.
     """
-    originals = dedup.ids.lookup([event_id for event_id in events.ids if event_id is not None], wall_ms)
+    originals = dedup.lookup([event_id for event_id in events.ids if event_id is not None], wall_ms)
     if not events.unscoped:
         return originals
-    unscoped_originals = dedup.ids.lookup([*events.unscoped.values()], wall_ms)
+    unscoped_originals = dedup.lookup([*events.unscoped.values()], wall_ms)
     return {
         scoped_id: unscoped_originals[plain_id]
         for scoped_id, plain_id in events.unscoped.items()

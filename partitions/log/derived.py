@@ -14,11 +14,14 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import CONTROL, BatchHeader
 from quorumlog.wire.ids import Offset
 
+from ..budgets import StorageBudgets
 from ..dedup.dedup import Dedup, forget_saved, reconfigure_dedup
 from ..delays.index import EntryIndex
+from ..pausable import Pausable
 from ..producers.aborted import AbortedIndex
 from ..producers.history import ProducerHistory
-from ..producers.states import ProducerStates
+from ..producers.idle import IdleProducers
+from ..producers.states import Overflow, ProducerStates
 from ..settings import PartitionSettings
 from .directory import Location
 from .epochs import LeaderEpochs
@@ -36,18 +39,26 @@ class Derived:
     Recovery fills it, and the log owns it afterwards.
     """
 
-    def __init__(self, location: Location, config: TopicConfig, settings: PartitionSettings, *, is_blank: bool) -> None:
+    def __init__(
+        self, location: Location, config: TopicConfig, settings: PartitionSettings, budgets: StorageBudgets, *, is_blank: bool
+    ) -> None:
         """Create the parts from the store. If `is_blank` is set, the log is known to be empty, and the store is not read."""
         store, keys = location.store, location.keys
         self._location = location
         self._settings = settings
+        self._budgets = budgets
         self.epochs = LeaderEpochs(keys) if is_blank else LeaderEpochs.load(store, keys)
         self._index = OffsetIndex(store, keys)
         self.aborted = AbortedIndex(store, keys, is_blank=is_blank)
+        idle_producers = IdleProducers(store, keys)
+        if not is_blank:
+            idle_producers.clear()
         self._producers = ProducerStates(
-            expiration_ms=int(settings.producer_id_expiration_s * 1000), producers_max=settings.producers_max
+            expiration_ms=int(settings.producer_id_expiration_s * 1000),
+            producers_max=settings.producers_max,
+            overflow=Overflow(budgets.producers, idle_producers),
         )
-        self._history = ProducerHistory(store, keys, self._producers, self.aborted)
+        self._history = ProducerHistory(store, keys, self._producers, self.aborted, is_blank=is_blank)
         self.entries = EntryIndex(store, keys, is_blank=is_blank)  # the offsets of the entries of delayed records
         self.dedup: Dedup | None = None  # None if the topic does not deduplicate
         # The log adds the headers of small ordinary batches here, after `expect_small_batches`.
@@ -87,12 +98,17 @@ class Derived:
         self._index.set_interval(config.index_interval_bytes)
         if self.dedup is None and config.quorumlog_dedup_window_ms <= 0:
             return
-        location = self._location
         bytes_max = self._settings.decompressed_bytes_max
         self.dedup = reconfigure_dedup(
-            self.dedup, location.tp, location.store, location.keys, config, decompressed_bytes_max=bytes_max
+            self.dedup, self._location, self._budgets.event_ids, config, decompressed_bytes_max=bytes_max
         )
         self._list_parts()
+
+    def close(self) -> None:
+        """Return the memory of the producers and event ids to the node's shares. They are not moved to the store any more."""
+        self._producers.close()
+        if self.dedup is not None:
+            self.dedup.close()
 
     def _list_parts(self) -> None:
         self._positional: list[DerivedData] = [self.epochs, self._index]  # recovery updates these with every batch that it reads
@@ -114,20 +130,20 @@ class Derived:
         header = stored.header
         writes = self._writes
         is_ordinary = not header.attributes & CONTROL and header.leader_epoch == self.epochs.latest and self.dedup is None
-        if is_ordinary:
-            self._index.apply_batch(stored, writes)
-            if header.producer_id >= 0:
-                self._producers.update(header, stored.wall_ms)
-            return
-        for part in self._parts:
-            part.apply_batch(stored, writes)
-        if writes.operations:
-            self._writes = WriteBatch()
-            try:
+        try:
+            if is_ordinary:
+                self._index.apply_batch(stored, writes)
+                if header.producer_id >= 0:
+                    self._producers.update(header, stored.wall_ms)
+                return
+            for part in self._parts:
+                part.apply_batch(stored, writes)
+            if writes.operations:
+                self._writes = WriteBatch()
                 self._location.store.write(writes)
-            except StorageError as error:
-                self.on_append_failed(error)
-                raise
+        except StorageError as error:
+            self.on_append_failed(error)
+            raise
 
     def expect_small_batches(self, segment: Segment) -> bool:
         """Prepare for ordinary batches that continue this segment, and return whether the log may add them to `unapplied`."""
@@ -171,14 +187,14 @@ class Derived:
         for part in self._positional if is_in_snapshot else self._parts:
             part.apply_batch(stored, batch)
 
-    def restore(self, offset: Offset, wall_ms: int, *, first_base: Offset) -> Offset:
+    def restore(self, offset: Offset, wall_ms: int, *, first_base: Offset) -> Pausable[Offset]:
         """Load the producers and event ids from the newest snapshot from `first_base`, the log's first segment, up to `offset`.
 
         Return the offset from which batches must be replayed.
         """
         restored_to = self.history.restore(offset, first_base=first_base)
         if self.dedup is not None:
-            self.dedup.load(restored_to, wall_ms)
+            yield from self.dedup.load(restored_to, wall_ms)
         return restored_to
 
     # --- removing batches
@@ -231,20 +247,17 @@ class Derived:
         if self._producers.transactions.decided:
             self.producers.transactions.forget_below(high_watermark)
 
-    def put_all(self, synced_offset: Offset, end_offset: Offset, bases: Sequence[Offset], batch: WriteBatch) -> None:
+    def put_all(self, synced_offset: Offset, end_offset: Offset, segments: Sequence[Segment], batch: WriteBatch) -> None:
         """Add the synced index entries and a snapshot to `batch`, so that the next start need not read the end of the log."""
         self.index.drain(batch, below=synced_offset, all_entries=True)
-        self.put_snapshot(end_offset, bases, batch)
+        self.put_snapshot(end_offset, segments, batch)
 
-    def put_snapshot(self, offset: Offset, bases: Sequence[Offset], batch: WriteBatch) -> None:
-        """Add a snapshot of the producers and event ids, as they are before `offset`, to `batch`.
-
-        `bases` are the base offsets of the log's segments.
-        """
+    def put_snapshot(self, offset: Offset, segments: Sequence[Segment], batch: WriteBatch) -> None:
+        """Add a snapshot of the producers and event ids, as they are before `offset`, to `batch`."""
         if self._failure:
             raise StorageError(self._failure)
-        self.history.put_snapshot(offset, bases, batch)
+        self.history.put_snapshot(offset, segments, batch)
         if self.dedup is not None:
-            self.dedup.put(batch, offset)
+            self.dedup.put(batch)
         self._bytes_since_snapshot = 0
         self.is_snapshot_due = False

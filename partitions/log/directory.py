@@ -8,7 +8,9 @@ from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.values import Value
 
+from ..budgets import FileShare
 from ..keys import Keys, SegmentRecord, put_segment
+from ..pausable import Pausable
 from .segment import Segment, base_offset_of, file_name
 
 LOGS_DIRECTORY = "logs"
@@ -25,14 +27,19 @@ class Location(Value, frozen=True):
     directory: str
     store: KVStore
     keys: Keys
+    files: FileShare | None = None  # the node's; a tool has none
 
     def directories(self, *, is_new: bool) -> list[str]:
         """Return the directories to sync so that the log's file names are durable. A new log also needs `logs/`."""
         return [self.directory, LOGS_DIRECTORY] if is_new else [self.directory]
 
+    def segment(self, base_offset: Offset, *, created_ms: int, has_gaps: bool) -> Segment:
+        """Describe a segment of this log, without any I/O."""
+        return Segment(self.disk, self.directory, base_offset, created_ms=created_ms, has_gaps=has_gaps, share=self.files)
+
     def create_segment(self, base_offset: Offset, wall_ms: int, *, has_gaps: bool) -> Segment:
         """Create an empty segment file, and add it to the store's list of segments. Neither is durable yet."""
-        segment = Segment(self.disk, self.directory, base_offset, created_ms=wall_ms, has_gaps=has_gaps)
+        segment = self.segment(base_offset, created_ms=wall_ms, has_gaps=has_gaps)
         size = segment.file.size()
         assert size == 0, f"{segment.path} should be new and has {size} bytes"
         batch = WriteBatch()
@@ -51,15 +58,15 @@ class Location(Value, frozen=True):
                 self.disk.delete(f"{self.directory}/{name}")
         self.disk.sync_directory(self.directory)
 
-    def delete_at_once(self) -> None:
+    def delete_at_once(self) -> Pausable[None]:
         """Delete the log's directory atomically: after a crash, either all of its files remain or none.
 
         A subset of the files could be mistaken for a log whose other records were deleted.
         """
         if self.disk.exists(self.directory):
-            self.disk.delete(DELETING_DIRECTORY)
+            yield from delete_directory(self.disk, DELETING_DIRECTORY)
             self.disk.rename(self.directory, DELETING_DIRECTORY)
-            self.disk.delete(DELETING_DIRECTORY)
+            yield from delete_directory(self.disk, DELETING_DIRECTORY)
 
     def replace_file(self, base_offset: Offset, end_offset: Offset, new_path: str, *, created_ms: int) -> None:
         """Durably move a synced file over the segment that has these offsets.
@@ -101,6 +108,14 @@ class Location(Value, frozen=True):
             file.sync()
         segment.size = position
         segment.next_offset = offset
+
+
+def delete_directory(disk: Disk, directory: str) -> Pausable[None]:
+    """Delete a directory, if it exists, file by file."""
+    for name in disk.list(directory):
+        disk.delete(f"{directory}/{name}")
+        yield
+    disk.delete(directory)
 
 
 def directory_name(tp: TopicPartition, topic_id: UUID) -> str:

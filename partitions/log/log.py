@@ -8,7 +8,7 @@ The segment files and the node's RocksDB store can fail separately, so changes h
   - A truncation is durable in the store before the files are truncated, and in the files before anything is appended. Removed
     bytes therefore cannot reappear among new ones.
   - The journal's writes to a file are revoked before it is truncated or replaced (`journal/journal.py`).
-  - A new log start offset is durable in the store before the files below it are deleted.
+  - A new log start offset is durable in the store before the files below it are deleted (`obsolete.py`).
 """
 
 import struct
@@ -22,6 +22,7 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import CONTROL, LENGTH_OVERHEAD, NO_TIMESTAMP, BatchHeader
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
+from ..budgets import StorageBudgets
 from ..compaction.job import CleanedGroup
 from ..dedup.event_ids import Pair
 from ..dedup.fetched import FetchedIds
@@ -39,6 +40,7 @@ from ..keys import (
     put_truncation,
     put_uncompared_epoch,
 )
+from ..pausable import Pausable, run_to_end
 from ..producers.states import ProducerStates
 from ..results import Batches, CacheMiss, CorruptRange, Damage, DivergingEpoch
 from ..settings import PartitionSettings
@@ -46,6 +48,7 @@ from .derived import Derived
 from .directory import Location
 from .durability import Durability
 from .index import IndexEntry, OffsetIndex
+from .obsolete import ObsoleteSegments
 from .open_files import OpenFiles
 from .part import DiscardPoint, StoredBatch
 from .patching import PatchedSegment
@@ -61,29 +64,37 @@ from .unsaved import PendingSyncs
 SMALL_BYTES_MAX = 16 << 10  # of a batch that waits in memory for later ones, if the node has a journal
 UNWRITTEN_BYTES_MAX = 64 << 10  # of those batches together
 
+OpenedLog = tuple["Log", RecoveryReport, Damage | None]
 
-def open_log(
+
+def open_log(location: Location, config: TopicConfig, settings: PartitionSettings, *, wall_ms: int) -> OpenedLog:
+    """Recover a log by itself and without a pause, as a tool does."""
+    return run_to_end(opening_log(location, config, settings, StorageBudgets(settings), wall_ms=wall_ms))
+
+
+def opening_log(
     location: Location,
     config: TopicConfig,
     settings: PartitionSettings,
+    budgets: StorageBudgets,
     *,
     wall_ms: int,
     is_blank: bool = False,
     unsaved: PendingSyncs | None = None,
     journal: Journal | None = None,
     leader_epoch: LeaderEpoch | None = None,
-) -> tuple["Log", RecoveryReport, Damage | None]:
+) -> Pausable[OpenedLog]:
     """Recover a log from disk or create an empty one. Return it with the recovery report and any damage found.
 
     With `is_blank`, the log is known to be new, and nothing is read. If the caller passes `unsaved`, it must save it before it
-    uses the log. `journal` is that of the node, and `leader_epoch` the partition's current one.
+    uses the log. `journal` and `budgets` are those of the node, and `leader_epoch` the partition's current one.
     """
-    derived = Derived(location, config, settings, is_blank=is_blank)
+    derived = Derived(location, config, settings, budgets, is_blank=is_blank)
     if is_blank:
         recovered = empty_log_state(location, derived, wall_ms)
     else:
         pending = unsaved or PendingSyncs(location.disk, location.store)
-        recovered = recover(
+        recovered = yield from recover(
             location, derived, pending, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms, leader_epoch=leader_epoch
         )
         if unsaved is None or recovered.must_reset:
@@ -127,6 +138,7 @@ class Log:
         self.wall_ms = wall_ms  # the newest wall time that a caller has given
         self.journal = journal
         self._files = OpenFiles(self.durable, journal, location.directory)
+        self.obsolete = ObsoleteSegments(location)
         self._swap: PendingSwap | None = None
         self._small_room = 0  # the bytes that `append_if_small` may still take
         self._set_segments(recovered.segments)
@@ -151,7 +163,7 @@ class Log:
 
     @property
     def size(self) -> int:
-        return sum(segment.size for segment in self.segments)
+        return self._rolled_size + self.active.size
 
     @property
     def version(self) -> tuple[int, int]:
@@ -256,10 +268,14 @@ class Log:
         self.active.write_out()  # other threads read rolled segments by their paths
         batch = WriteBatch()
         put_segment(batch, self.keys, self.active.base_offset, self.active.record())
-        self.derived.put_snapshot(self.end_offset, self._bases, batch)
+        self.derived.put_snapshot(self.end_offset, self.segments, batch)
         self.store.write(batch)
         self._files.on_rolled(self.active)
-        self._set_segments([*self.segments, self._new_segment(self.end_offset, wall_ms)])
+        segment = self._new_segment(self.end_offset, wall_ms)
+        self._rolled_size += self.active.size
+        self.segments.append(segment)
+        self._bases.append(segment.base_offset)
+        self._activate_last()
 
     # --- reading
 
@@ -358,6 +374,7 @@ class Log:
         self.store.sync()
         for segment in self.segments:
             self._files.drop(segment)
+        self.obsolete.clear()
         self.location.delete_above(-1)
         self.producers.clear()
         self.start_offset = self.end_offset = offset
@@ -396,11 +413,11 @@ class Log:
     def raise_start(self, offset: Offset) -> int:
         """Raise the log start offset to `offset`, delete the segments that lie wholly below it, and return their number.
 
-        An offset below the current start changes nothing. The active segment is never deleted. If no segment is deleted, the new
-        start is durable only after the next flush.
+        An offset below the current start changes nothing. The active segment is never deleted. The new start is durable after
+        the next flush. On a node, the files are deleted a little later.
         """
         assert offset <= self.end_offset, (offset, self.end_offset)
-        obsolete = list(takewhile(lambda segment: segment.next_offset <= offset, self.segments[:-1]))
+        obsolete = list(takewhile(lambda segment: segment.next_offset <= offset and segment is not self.active, self.segments))
         # A segment below the log start could not be deleted while it was active. It may have been rolled since.
         if offset < self.start_offset or (offset == self.start_offset and not obsolete):
             return 0
@@ -413,9 +430,10 @@ class Log:
             return 0
         self.derived.drop_below(offset, self.segments[len(obsolete)].base_offset, batch)
         self.store.write(batch)
-        self.store.sync()
-        self._delete(obsolete)
+        for segment in obsolete:
+            self._files.drop(segment)
         self._set_segments(self.segments[len(obsolete) :])
+        self.obsolete.add(obsolete)
         self.durable.on_names_changed()
         return len(obsolete)
 
@@ -428,10 +446,11 @@ class Log:
 
     def set_compaction(self, value: CompactionRecord, batch: WriteBatch) -> None:
         """Set the log's compaction state, and add it to `batch`."""
+        if value.has_gaps != self.has_gaps:
+            for segment in self.segments:
+                segment.has_gaps = value.has_gaps
         self.compaction = value
         put_compaction(batch, self.keys, value)
-        for segment in self.segments:
-            segment.has_gaps = value.has_gaps
 
     def save_compaction(self, value: CompactionRecord) -> None:
         """Set the log's compaction state, and make it durable."""
@@ -469,7 +488,7 @@ class Log:
         if self.journal.has_writes_to(self.directory, [replaced.path for replaced in old]):
             self._files.before_rewrite(self.active)
         first_index = self.segments.index(old[0])
-        segment = Segment(self.disk, self.directory, cleaned.base_offset, created_ms=cleaned.created_ms, has_gaps=True)
+        segment = self.location.segment(cleaned.base_offset, created_ms=cleaned.created_ms, has_gaps=True)
         segment.next_offset = cleaned.next_offset
         segment.size = cleaned.size
         segment.max_timestamp = cleaned.max_timestamp
@@ -483,6 +502,7 @@ class Log:
         batch.delete_range(self.keys.segment(cleaned.base_offset), self.keys.segment(cleaned.next_offset))
         put_segment(batch, self.keys, cleaned.base_offset, segment.record())
         self.index.replace(cleaned.base_offset, cleaned.next_offset, cleaned.index_blocks, batch)
+        self.derived.history.on_merged([merged.base_offset for merged in old[1:]], batch)
         for marker_offset in cleaned.markers_gone:  # a consumer would wait forever for a removed abort marker
             batch.delete(self.keys.aborted(marker_offset))
         purged_to = max(self.compaction.purged_to, cleaned.purged_to)
@@ -539,7 +559,7 @@ class Log:
             self.allow_gaps(old.next_offset)
         self.location.replace_file(old.base_offset, old.next_offset, patched.path, created_ms=old.created_ms)
         self._files.drop(old)
-        segment = Segment(self.disk, self.directory, old.base_offset, created_ms=old.created_ms, has_gaps=self.has_gaps)
+        segment = self.location.segment(old.base_offset, created_ms=old.created_ms, has_gaps=self.has_gaps)
         segment.next_offset = old.next_offset
         segment.size = patched.size
         segment.max_timestamp = old.max_timestamp if patched.corrupt_ranges else patched.max_timestamp
@@ -610,7 +630,7 @@ class Log:
     def save_derived(self) -> None:
         """Write the index, producers and event ids to the store, unsynced, so that the next start need not read the log's end."""
         batch = WriteBatch()
-        self.derived.put_all(self.durable.end_offset, self.end_offset, self._bases, batch)
+        self.derived.put_all(self.durable.end_offset, self.end_offset, self.segments, batch)
         self.store.write(batch)
 
     def sync(self) -> None:
@@ -628,21 +648,27 @@ class Log:
         The whole log must be synced.
         """
         put_segment(batch, self.keys, self.active.base_offset, self.active.record())
-        self.derived.put_all(self.end_offset, self.end_offset, self._bases, batch)
+        self.derived.put_all(self.end_offset, self.end_offset, self.segments, batch)
 
     def close(self) -> None:
         self.finish_pending_swap()
+        self.obsolete.delete_now()
         for segment in self.segments:
             self._files.retire(segment)
+        self.derived.close()
 
     # --- inside
 
     def _set_segments(self, segments: list[Segment]) -> None:
         self.segments = segments
-        self.active = segments[-1]
+        self._bases = [segment.base_offset for segment in segments]
+        self._rolled_size = sum([segment.size for segment in segments[:-1]])
+        self._activate_last()
+
+    def _activate_last(self) -> None:
+        self.active = self.segments[-1]
         self._small_room = 0
         self._update_roll_time()
-        self._bases = [segment.base_offset for segment in segments]
 
     def _update_roll_time(self) -> None:
         self.rolls_at_ms = self.active.created_ms + roll_after_ms(self.active, self.config, self.directory)
@@ -671,13 +697,16 @@ class Log:
         assert self.active.size == 0, self.active.path
         assert base_offset < self.start_offset == self.end_offset, (base_offset, self.start_offset, self.end_offset)
         self._files.before_rewrite(self.active)
+        self.obsolete.delete_now()
         self._delete(self.segments)
         self.end_offset = base_offset
         self._set_segments([self._new_segment(base_offset, self.wall_ms)])
         if self.derived.dedup is not None:  # it learns the event ids of that batch again
             batch = WriteBatch()
             self.derived.dedup.forget_from(DiscardPoint(base_offset, base_offset, base_offset), batch)
-            self.derived.put_snapshot(base_offset, self._bases, batch)
+            self.store.write(batch)
+            batch = WriteBatch()
+            self.derived.put_snapshot(base_offset, self.segments, batch)
             self.store.write(batch)
         self.save_derived()  # only a snapshot at the base of a segment is kept for long
 

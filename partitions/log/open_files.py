@@ -16,6 +16,7 @@ class OpenFiles:
     """The open segment files of one log, and which of them need a sync.
 
     The log owns it. A flush may be syncing a file in another thread, so no file is closed while a flush is running.
+    The node's share of files (`budgets.py`) decides which of the open files have a descriptor.
     """
 
     def __init__(self, durable: Durability, journal: Journal, directory: str) -> None:
@@ -60,7 +61,7 @@ class OpenFiles:
             self.bypass_journal(active)
         segments = self._unsynced
         self._unsynced = {}
-        return [segment.file for segment in segments]
+        return [segment.written_file() for segment in segments]
 
     def before_rewrite(self, active: Segment) -> None:
         """Exclude the log's earlier writes from a replay of the journal, before a file is truncated or replaced.
@@ -108,6 +109,8 @@ class OpenFiles:
         file = segment.release()
         if file is not None:
             self.retired.append(file)
+            if self._durable.flushing_to is not None or self._journal.needs(self._directory, file):
+                file.suspend()  # the share no longer counts it
         if self._durable.flushing_to is None:
             self.close_retired()
 

@@ -10,6 +10,8 @@ valid batches end before the files do, there are three cases:
   last checkpoint and damaged since. The log is left unchanged, and the controller decides (`metadata/torn_tails.py`).
   A valid end is in doubt, too, if the journal was damaged. All bytes that may have depended on it are then checked (`holes.py`).
 
+Recovery can be paused after each segment, and after a few batches or event ids (`pausable.py`).
+
 If the store has no checkpoint, because it was lost, the whole log is read. An invalid batch before valid ones is then damage.
 
 Example: a crash has left two segments, a snapshot of the producers at offset 140, and a checkpoint at 150.
@@ -25,6 +27,7 @@ at 130. The batches from 140 on also update the producers. The batch at 170 is a
 synced, and the new checkpoint is 170. A wrong CRC at offset 145 would be damage, and one at 160 a torn tail.
 """
 
+from bisect import bisect_right
 from contextlib import closing
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -50,11 +53,12 @@ from ..keys import (
     read_checkpoint,
     read_compaction,
     read_log_start,
-    read_segments,
     read_torn_tail,
     read_truncation,
     read_uncompared_epoch,
+    scan_segments,
 )
+from ..pausable import Pausable
 from ..results import CommittedRecord, Damage
 from .derived import Derived
 from .directory import Location
@@ -68,6 +72,8 @@ from .segment import Segment, base_offset_of
 from .survey import StoredSegment
 from .swap import recover_swap
 from .unsaved import PendingSyncs
+
+STEP_BATCHES_MAX, STEP_BYTES_MAX = 64, 64 << 10  # scanned between two possible pauses
 
 
 class RecoveryReport(Value, frozen=True):
@@ -110,13 +116,20 @@ def recover(
     segment_bytes: int,
     wall_ms: int,
     leader_epoch: LeaderEpoch | None = None,
-) -> RecoveredLog:
+) -> Pausable[RecoveredLog]:
     """Recover a log from its segment files and the store, and collect the pending syncs and writes in `unsaved`.
 
     When the caller has saved `unsaved`, the log is durable, and the store has nothing beyond its end. `leader_epoch` is the
     partition's current one, if that is known.
     """
-    return _Recovery(location, derived, unsaved, segment_bytes, wall_ms, leader_epoch).run()
+    recovery = _Recovery(location, derived, unsaved, segment_bytes, wall_ms, leader_epoch)
+    try:
+        return (yield from recovery.run())
+    except GeneratorExit:  # the node stops; to the next start, it is as after a crash
+        for segment in recovery.segments:
+            segment.close()
+        derived.close()
+        raise
 
 
 def empty_log_state(location: Location, derived: Derived, wall_ms: int) -> RecoveredLog:
@@ -124,7 +137,7 @@ def empty_log_state(location: Location, derived: Derived, wall_ms: int) -> Recov
 
     The log must have no files, and only its first checkpoint in the store.
     """
-    return RecoveredLog(derived, [Segment(location.disk, location.directory, 0, created_ms=wall_ms)], _NOTHING_READ)
+    return RecoveredLog(derived, [location.segment(0, created_ms=wall_ms, has_gaps=False)], _NOTHING_READ)
 
 
 class _Recovery:
@@ -165,16 +178,16 @@ class _Recovery:
         self.last_committed: CommittedRecord | None = None  # set if a damaged journal has left a hole
         self.batch = WriteBatch()
 
-    def run(self) -> RecoveredLog:
+    def run(self) -> Pausable[RecoveredLog]:
         if self.checkpoint is None:
             self._forget_everything()
             self.compaction = CompactionRecord(has_gaps=True)  # the log may have been compacted; the scan finds out
         if self.checkpoint is not None or self.at.disk.exists(self.at.directory):
-            self._list_segments()
+            yield from self._list_segments()
         if self.segments:
-            self._open_segments()
+            yield from self._open_segments()
         else:
-            self._begin_empty()
+            yield from self._begin_empty()
         if self.torn_tail is not None and self.damage is None:
             self._note_damage(self.end_offset, self.torn_tail, DamageKind.TORN_TAIL)
         return RecoveredLog(
@@ -207,12 +220,16 @@ class _Recovery:
         store.write(batch)
         self.derived.epochs.truncate(0, WriteBatch())
         self.derived.aborted.truncate(0, WriteBatch())
+        if self.derived.dedup is not None:
+            self.derived.dedup.forget_from(DiscardPoint(0, 0, 0), WriteBatch())
 
-    def _list_segments(self) -> None:
+    def _list_segments(self) -> Pausable[None]:
         """Load the segments' names and sizes and the log start offset, after finishing an interrupted compaction or deletion."""
         location = self.at
         recover_swap(location.disk, location.store, location.keys, location.directory)
-        self.catalogue = read_segments(location.store, location.keys)
+        for base_offset, stored in scan_segments(location.store, location.keys):
+            self.catalogue[base_offset] = stored
+            yield
         bases = [base for name in location.disk.list(location.directory) if (base := base_offset_of(name)) is not None]
         if self.checkpoint is not None:
             self.start_offset = self.stored_start
@@ -221,23 +238,27 @@ class _Recovery:
         if self.recovery_point > self.start_offset:
             self.promised_end = self.recovery_point
         # Retention stores the new log start, and then deletes files. Finish an interrupted deletion.
-        if len(bases) > 1 and bases[1] <= self.start_offset:
+        obsolete_count = max(0, bisect_right(bases, self.start_offset) - 1)
+        if obsolete_count:
             location.store.sync()
-        while len(bases) > 1 and bases[1] <= self.start_offset:
-            location.disk.delete(self._segment(bases.pop(0)).path)
-        self.segments = [self._segment(base) for base in bases]
-        for segment in self.segments:
+        for base_offset in bases[:obsolete_count]:
+            location.disk.delete(self._segment(base_offset).path)
+            yield
+        for base_offset in bases[obsolete_count:]:
+            segment = self._segment(base_offset)
+            self.segments.append(segment)
             segment.size = segment.file.size()
             segment.close()
             if record := self.catalogue.get(segment.base_offset):
                 segment.created_ms = record.created_ms
+            yield
         for segment, following in pairwise(self.segments):
             segment.written_ms = following.created_ms
 
     def _segment(self, base_offset: Offset) -> Segment:
-        return Segment(self.at.disk, self.at.directory, base_offset, created_ms=self.wall_ms, has_gaps=self.compaction.has_gaps)
+        return self.at.segment(base_offset, created_ms=self.wall_ms, has_gaps=self.compaction.has_gaps)
 
-    def _begin_empty(self) -> None:
+    def _begin_empty(self) -> Pausable[None]:
         """Set up a log without segment files. If records were synced before, report their loss as damage."""
         location = self.at
         start = self.start_offset
@@ -245,6 +266,7 @@ class _Recovery:
             self.compaction = CompactionRecord()
         self.has_files = self.checkpoint is not None and bool(start or self.recovery_point or self.derived.has_data_from(0))
         if self.has_files:
+            yield from self._load_earlier_event_ids()
             location.disk.make_directory(location.directory, durable=False)
             self.segments = [location.create_segment(start, self.wall_ms, has_gaps=self.compaction.has_gaps)]
         else:
@@ -260,29 +282,35 @@ class _Recovery:
         put_log_start(self.batch, location.keys, start)
         self._forget_beyond_end()
 
+    def _load_earlier_event_ids(self) -> Pausable[None]:
+        """Load the event ids of the records below the log start, if the log continues without any of its records."""
+        if self.derived.dedup is not None:
+            yield from self.derived.dedup.load(self.start_offset, self.wall_ms)
+
     # --- deciding what must be read
 
-    def _open_segments(self) -> None:
+    def _open_segments(self) -> Pausable[None]:
         """Restore the log from the store if its list of segments and a snapshot cover all files, or else scan the rest."""
         self.is_new = self.promised_end < 0  # the process that made it may have died before its first flush
         first_base = self.segments[0].base_offset
         if first_base > self.start_offset:
+            yield from self._load_earlier_event_ids()
             self._on_gap_at_start()
             return
         trusted_count = self._count_trusted(self.segments)
         snapshot = self.derived.history.newest_snapshot(self.recovery_point) if trusted_count == len(self.segments) else None
-        hole = self._find_hole() if self.torn_tail is not None else None
+        hole = (yield from self._find_hole()) if self.torn_tail is not None else None
         if hole is not None:
             self.last_committed = self._last_committed()
-            self._scan(trusted_count, hole)
+            yield from self._scan(trusted_count, hole)
         elif snapshot is not None and snapshot.offset == self.end_offset:
             # A process that died after it rolled may have left the name of an empty segment that was never synced.
             self.unsaved.directories.append(self.at.directory)
+            yield from self.derived.restore(self.end_offset, self.wall_ms, first_base=first_base)
             if self.derived.has_data_from(self.end_offset):
                 self._forget_beyond_end()
-            self.derived.restore(self.end_offset, self.wall_ms, first_base=first_base)
         else:
-            self._scan(trusted_count)
+            yield from self._scan(trusted_count)
         if self.end_offset < self.promised_end and self.damage is None:
             self._note_damage(self.end_offset, f"the log ends there, and was synced up to offset {self.recovery_point}")
 
@@ -297,7 +325,7 @@ class _Recovery:
             self.must_reset = True
             return
         self._note_damage(start, f"the first segment begins at offset {self.segments[0].base_offset}, the log at {start}")
-        self.segments = [Segment(self.at.disk, self.at.directory, start, created_ms=self.wall_ms)]
+        self.segments = [self.at.segment(start, created_ms=self.wall_ms, has_gaps=False)]
         self.is_new = True  # its file is created by the repair
 
     def _forget_beyond_end(self) -> None:
@@ -325,7 +353,7 @@ class _Recovery:
             segment.max_timestamp = record.max_timestamp
         return len(segments)
 
-    def _find_hole(self) -> Offset | None:
+    def _find_hole(self) -> Pausable[Offset | None]:
         """Check and sync the segments that may have depended on the journal, and return the first invalid offset, or None.
 
         The derived data stays unchanged.
@@ -345,6 +373,7 @@ class _Recovery:
                 segment.file.sync()  # the replay has synced only the files that valid entries name
             if hole is not None:
                 return hole
+            yield
         return None
 
     def _last_committed(self) -> CommittedRecord:
@@ -355,7 +384,7 @@ class _Recovery:
 
     # --- reading the rest
 
-    def _scan(self, trusted_count: int, hole: Offset | None = None) -> None:
+    def _scan(self, trusted_count: int, hole: Offset | None = None) -> Pausable[None]:
         """Restore the newest usable snapshot, check and replay the batches from there on, and save the result.
 
         A snapshot beyond `hole` is not usable.
@@ -363,7 +392,7 @@ class _Recovery:
         segments = self.segments
         # The checkpoint may be older than the log start, and only a snapshot knows the producers of deleted records.
         newest = max(self.recovery_point, self.start_offset) if hole is None else hole
-        snapshot_offset = self.derived.restore(newest, self.wall_ms, first_base=segments[0].base_offset)
+        snapshot_offset = yield from self.derived.restore(newest, self.wall_ms, first_base=segments[0].base_offset)
         start = max(segments[0].base_offset, min(self.recovery_point, snapshot_offset))
         first_index = min(trusted_count, max(index for index, segment in enumerate(segments) if segment.base_offset <= start))
         last_offset = segments[first_index + 1].base_offset - 1 if first_index + 1 < len(segments) else start
@@ -371,11 +400,13 @@ class _Recovery:
         # The stored leader epochs below the recovery point are correct. They are kept, and the batches are checked against them.
         cut = DiscardPoint(entry.offset, max(entry.offset, snapshot_offset), max(entry.offset, self.promised_end))
         self.derived.forget_from(cut, segments[first_index].base_offset, self.batch)
+        if self.derived.dedup is not None:  # it saves new ids by itself, and this batch would delete them later
+            self._write_batch()
         try:
-            self._scan_from(first_index, entry, snapshot_offset)
+            yield from self._scan_from(first_index, entry, snapshot_offset)
         except DamagedBatch as damaged:
             self._end_at(damaged)
-        self._save_scanned(first_index)
+        yield from self._save_scanned(first_index)
 
     def _scan_start(self, segment: Segment, offset: Offset) -> IndexEntry:
         """Return where the scan begins: the index entry for `offset` if a batch really begins there, or else the
@@ -390,13 +421,14 @@ class _Recovery:
                 pass
         return IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
 
-    def _scan_from(self, first_index: int, entry: IndexEntry, snapshot_offset: int) -> None:
+    def _scan_from(self, first_index: int, entry: IndexEntry, snapshot_offset: int) -> Pausable[None]:
         """Check and replay the batches from `entry` to the end of the last file. Raises DamagedBatch."""
         position = entry.position
         expected = entry.offset
         max_timestamp = entry.max_timestamp
         current = self.segments[first_index]
         leader_epoch = UNDEFINED_EPOCH
+        paused_at_bytes = 0
         for segment in self.segments[first_index:]:
             if segment is not current:
                 if segment.base_offset != expected:
@@ -415,7 +447,11 @@ class _Recovery:
                 self.has_gaps |= batch.header.base_offset > expected
                 self._note(batch, current, snapshot_offset)
                 expected = batch.header.next_offset
+                if self.batches % STEP_BATCHES_MAX == 0 or self.scanned_bytes - paused_at_bytes >= STEP_BYTES_MAX:
+                    paused_at_bytes = self.scanned_bytes
+                    yield
             current.next_offset = expected
+            yield
 
     def _check_epoch(self, batch: LocatedBatch, segment: Segment, expected: int) -> None:
         """Raise DamagedBatch if a batch has a leader epoch that has not begun, or another one than the store has recorded."""
@@ -445,6 +481,9 @@ class _Recovery:
         if offset >= snapshot_offset:
             self._put_snapshot(offset)
         self.derived.index.drain(self.batch, below=offset, all_entries=True)
+        self._write_batch()
+
+    def _write_batch(self) -> None:
         self.at.store.write(self.batch)
         self.batch = WriteBatch()
 
@@ -516,7 +555,7 @@ class _Recovery:
 
     # --- saving the result
 
-    def _save_scanned(self, first_index: int) -> None:
+    def _save_scanned(self, first_index: int) -> Pausable[None]:
         """Sync the scanned segments, which the previous process may not have done, and queue the store's updates.
 
         The sync of the last segment and the write to the store happen when the caller saves `unsaved`.
@@ -526,6 +565,7 @@ class _Recovery:
             segment.file.sync()
             segment.close()
             put_segment(self.batch, keys, segment.base_offset, segment.record())
+            yield
         self.unsaved.files.append(self.segments[-1].file)
         self.unsaved.directories += self.at.directories(is_new=self.is_new)
         put_log_start(self.batch, keys, self.start_offset)
@@ -543,7 +583,7 @@ class _Recovery:
         self._save_later()
 
     def _put_snapshot(self, offset: Offset) -> None:
-        self.derived.put_snapshot(offset, [segment.base_offset for segment in self.segments], self.batch)
+        self.derived.put_snapshot(offset, self.segments, self.batch)
 
     def _save_later(self) -> None:
         self.unsaved.batch.operations += self.batch.operations

@@ -1,6 +1,7 @@
 """Finds the segments that exceed the limits of age or size. Only whole, committed segments are deleted, the oldest first."""
 
 from collections.abc import Sequence
+from itertools import islice
 
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.ids import Offset
@@ -22,15 +23,14 @@ def kept_until_ms(segment: Segment, config: TopicConfig) -> float:
     return segment.newest_ms + config.retention_ms if config.retention_ms >= 0 else float("inf")
 
 
-def retained_from(segments: Sequence[Segment], config: TopicConfig, *, high_watermark: Offset, wall_ms: int) -> int:
-    """Return the base offset of the first segment that `retention.ms` and `retention.bytes` keep.
+def retained_from(segments: Sequence[Segment], config: TopicConfig, *, size: int, high_watermark: Offset, wall_ms: int) -> int:
+    """Return the base offset of the first segment that `retention.ms` and `retention.bytes` keep. `size` is that of all.
 
     The active segment, and any segment that reaches beyond `high_watermark`, is always kept.
     """
-    size = sum(segment.size for segment in segments)
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else 0
     offset = segments[0].base_offset
-    for segment in segments[:-1]:
+    for segment in islice(segments, len(segments) - 1):
         exceeds_size = excess >= segment.size > 0
         if segment.next_offset > high_watermark or not (exceeds_size or is_expired(segment, config, wall_ms)):
             break

@@ -135,8 +135,8 @@ def read_bytes(segment: Segment, position: int, size: int, offset: Offset) -> by
 
     Raises DamagedBatch, or StorageError if the file cannot be opened or written, which does not show that its bytes are damaged.
     """
-    segment.open()
     segment.write_out()
+    segment.prepare_read()
     try:
         return segment.read(position, size)
     except StorageError as error:

@@ -16,6 +16,7 @@ from quorumlog.host.ports import Buffer, DiskFile, StorageError
 from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset
 
+from ..budgets import FileShare
 from ..keys import SegmentRecord
 from ..results import CorruptRange
 
@@ -51,13 +52,16 @@ class Opener(Protocol):
 class Segment:
     """One file of a log, with its offset range, size and timestamps.
 
-    The log owns it. The file is opened when it is first used.
+    The log owns it. The file is opened when it is first used. The node's share of files may suspend it, until `file` is used.
     """
 
     __slots__ = (
         "_disk",
         "_failure",
         "_file",
+        "_is_replaced",
+        "_is_suspended",
+        "_share",
         "_unwritten",
         "_unwritten_ends",
         "base_offset",
@@ -74,9 +78,22 @@ class Segment:
         "written_size",
     )  # fmt: skip
 
-    def __init__(self, disk: Opener, directory: str, base_offset: Offset, *, created_ms: int, has_gaps: bool = False) -> None:
+    def __init__(
+        self,
+        disk: Opener,
+        directory: str,
+        base_offset: Offset,
+        *,
+        created_ms: int,
+        has_gaps: bool = False,
+        share: FileShare | None = None,
+    ) -> None:
+        """Describe a segment, without any I/O. With a `share`, it may be used only on the event loop."""
         self._disk = disk
+        self._share = share
         self._file: DiskFile | None = None
+        self._is_suspended = False
+        self._is_replaced = False  # somebody has removed or changed the file while it was suspended
         self.path = f"{directory}/{file_name(base_offset)}"
         self.base_offset = base_offset
         self.next_offset = base_offset  # the offset after its last record
@@ -98,16 +115,30 @@ class Segment:
         """The open file, with all batches in it. Raises StorageError."""
         if self._unwritten:
             self.write_out()
-        return self._file if self._file is not None else self.open()
+        return self._usable_file()
 
     def open(self) -> DiskFile:
-        """Return the segment's file, which may lack the unwritten batches, and open it if necessary.
+        """Return the segment's file for a later sync, and open it if necessary. It may be suspended, or lack unwritten batches.
 
         Raises StorageError, as with too many open files or a lost disk.
         """
         if self._file is None:
+            if self._share is not None:
+                self._share.make_room()
             self._file = self._disk.open(self.path)
+            if self._share is not None:
+                self._share.add(self)
         return self._file
+
+    def written_file(self) -> DiskFile:
+        """Return the segment's file for a later sync, with all batches in it. It may be suspended. Raises StorageError."""
+        self.write_out()
+        return self.open()
+
+    def suspend(self) -> bool:
+        """Give up the file's descriptor until its next use. Return False if that is not possible now. Only the share calls it."""
+        self._is_suspended = self._file is not None and not self.is_pinned and self._file.suspend()
+        return self._is_suspended
 
     @property
     def is_open(self) -> bool:
@@ -124,7 +155,9 @@ class Segment:
 
     def append(self, buffers: Sequence[Buffer], *, size: int, next_offset: Offset, max_timestamp: int) -> None:
         """Append batches of `size` bytes in all. After a StorageError, a part may have been written."""
-        self.file.append(buffers)
+        if self._unwritten:
+            self.write_out()
+        self._append_to_file(buffers)
         self.size += size
         self.next_offset = next_offset
         if max_timestamp > self.max_timestamp:
@@ -149,7 +182,7 @@ class Segment:
             raise self._failure
         if self._unwritten:
             try:
-                self.open().append(self._unwritten)
+                self._append_to_file(self._unwritten)
             except StorageError as error:
                 self._failure = error
                 raise
@@ -173,6 +206,10 @@ class Segment:
             offset = ends[index]
         return batches, size, offset
 
+    def prepare_read(self) -> None:
+        """Open or resume the file, so that an error of the next `read` is one of its bytes. Raises StorageError."""
+        self._usable_file()
+
     def read(self, position: int, size: int) -> bytes:
         """Read up to `size` bytes at `position`, but not beyond the valid part of the file."""
         size = min(size, self.size - position)
@@ -183,6 +220,7 @@ class Segment:
         self.write_out()
         duplicate = copy(self)
         duplicate._unwritten = []
+        duplicate._share = None
         duplicate.release()
         duplicate.open()
         return duplicate
@@ -193,9 +231,35 @@ class Segment:
             self.write_out()
         file = self._file
         self._file = None
+        self._is_suspended = self._is_replaced = False
+        if self._share is not None:
+            self._share.remove(self)
         return file
 
     def close(self) -> None:
         """Close the file if it is open. The next use opens it again."""
         if (file := self.release()) is not None:
             file.close()
+
+    def _usable_file(self) -> DiskFile:
+        """Return the file with a descriptor, and note its use in the share."""
+        file = self._file or self.open()
+        share = self._share
+        if share is None:
+            return file
+        if self._is_suspended:
+            size = file.size()
+            share.make_room()
+            file.resume()
+            share.add(self)
+            share.note_misses(1)
+            self._is_suspended = False
+            self._is_replaced |= file.size() != size
+        share.on_used(self)
+        return file
+
+    def _append_to_file(self, buffers: Sequence[Buffer]) -> None:
+        file = self._usable_file()
+        if self._is_replaced:  # the batches would be acknowledged, but not be at their positions
+            raise StorageError(f"cannot append to {self.path}: somebody has removed or changed it")
+        file.append(buffers)

@@ -41,7 +41,7 @@ class _ZeroFilledSegment(Segment):
         self.path = stored.path
         self.size = stored.size
 
-    def open(self) -> None:  # type: ignore[override]
+    def prepare_read(self) -> None:
         """Do nothing: `Disk.open` would create a file that retention has just deleted."""
 
     def read(self, position: int, size: int) -> bytes:

@@ -3,6 +3,7 @@
 The producers are saved in snapshots. To restore them, the newest snapshot is loaded, and the batches after it are read again.
 """
 
+from bisect import bisect_left
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ from quorumlog.wire.records.markers import read_marker
 
 from ..keys import Keys
 from ..log.part import DiscardPoint, StoredBatch
+from ..log.segment import Segment
 from .aborted import AbortedIndex
 from .reset import is_reset
 from .states import ProducerStates
@@ -30,11 +32,12 @@ class ProducerSnapshot(NamedTuple):
 class ProducerHistory:
     """The part of a log's derived data that updates producers and aborted transactions, and saves their snapshots."""
 
-    def __init__(self, store: KVStore, keys: Keys, states: ProducerStates, aborted: AbortedIndex) -> None:
+    def __init__(self, store: KVStore, keys: Keys, states: ProducerStates, aborted: AbortedIndex, *, is_blank: bool) -> None:
         self._store = store
         self._keys = keys
         self._states = states
         self._aborted = aborted
+        self._newest: list[Offset] | None = [] if is_blank else None  # see `_newest_offsets`
 
     def apply_batch(self, stored: StoredBatch, batch: WriteBatch) -> None:
         """Update the producers and aborted transactions with the next batch of the log."""
@@ -55,6 +58,7 @@ class ProducerHistory:
         and the aborted transactions that were synced: if it stops at damage, only they know of the markers there.
         """
         self._aborted.truncate(max(cut.replayed_from, cut.epochs_from), batch)
+        self._newest = [offset for offset in self._newest_offsets() if offset <= cut.replayed_from]
         batch.delete_range(self._keys.producers(cut.replayed_from + 1), self._keys.end_of(b"p"))
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
@@ -67,17 +71,23 @@ class ProducerHistory:
 
     # --- snapshots
 
-    def put_snapshot(self, offset: Offset, bases: Sequence[Offset], batch: WriteBatch) -> None:
+    def put_snapshot(self, offset: Offset, segments: Sequence[Segment], batch: WriteBatch) -> None:
         """Add a snapshot of the producers before `offset` to `batch`, and delete old snapshots.
 
-        The newest few are kept, and those at the segments' base offsets (`bases`).
+        The newest few are kept, and those at the base offsets of the log's segments.
         """
-        keys = self._keys
-        batch.put(keys.producers(offset), self._states.encode())
-        snapshot_offsets = [keys.number_of(key) for key, _ in self._store.scan(keys.producers(0), keys.end_of(b"p"))]
-        for old_offset in snapshot_offsets[: 1 - SNAPSHOTS_KEPT]:
-            if old_offset not in bases:
-                batch.delete(keys.producers(old_offset))
+        offsets = sorted({*self._newest_offsets(), offset})
+        batch.put(self._keys.producers(offset), self._states.encode())
+        self._newest = offsets[-SNAPSHOTS_KEPT:]
+        for old_offset in offsets[:-SNAPSHOTS_KEPT]:
+            if not _is_base(old_offset, segments):
+                batch.delete(self._keys.producers(old_offset))
+
+    def on_merged(self, former_bases: Sequence[Offset], batch: WriteBatch) -> None:
+        """Delete the old snapshots at offsets where no segment begins any more, because compaction has merged segments."""
+        for offset in former_bases:
+            if offset not in self._newest_offsets():
+                batch.delete(self._keys.producers(offset))
 
     def newest_snapshot(self, offset: Offset, *, first_base: Offset = 0) -> ProducerSnapshot | None:
         """Return the newest stored snapshot from `first_base` up to `offset`, or None.
@@ -107,3 +117,19 @@ class ProducerHistory:
             return first_base  # batches below the log start count, too
         self._states.restore(snapshot.encoded)
         return snapshot.offset
+
+    def _newest_offsets(self) -> list[Offset]:
+        """Return the offsets of the newest snapshots, in order. All older ones are at the base offsets of segments."""
+        if self._newest is None:
+            offsets: list[Offset] = []
+            highest = OFFSET_MAX
+            while len(offsets) < SNAPSHOTS_KEPT and highest >= 0 and (snapshot := self.newest_snapshot(highest)) is not None:
+                offsets.insert(0, snapshot.offset)
+                highest = snapshot.offset - 1
+            self._newest = offsets
+        return self._newest
+
+
+def _is_base(offset: Offset, segments: Sequence[Segment]) -> bool:
+    index = bisect_left(segments, offset, key=lambda segment: segment.base_offset)
+    return index < len(segments) and segments[index].base_offset == offset

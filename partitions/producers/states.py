@@ -14,6 +14,9 @@ one (KIP-98; epochs: KIP-360, KIP-890). Example, with the batches of one produce
 A producer may have five requests in flight (`max.in.flight.requests.per.connection`), so its last five batches are remembered.
 Leaders and followers derive this state from batch headers and transaction markers alone, so it survives a failover.
 
+If the node's share of memory is full, the least recently seen producers move to the store (`idle.py`). They are not forgotten, so
+no result depends on the share.
+
 The format of a snapshot:
 
     version uint8, whether producers were forgotten uint8, producer count uint32
@@ -29,8 +32,10 @@ Version 2 has neither coordinator epochs nor transactions. A leader also sends s
 """
 
 import struct
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import starmap
+from itertools import islice, starmap, takewhile
+from typing import NamedTuple
 
 from msgspec.structs import astuple
 
@@ -41,18 +46,24 @@ from quorumlog.wire.ids import Offset, ProducerEpoch
 from quorumlog.wire.records.markers import Marker
 from quorumlog.wire.values import Value
 
+from ..budgets import MemoryShare
 from .aborted import AbortedTransaction
+from .idle import IDLE_PRODUCER_BYTES, IdleProducer, IdleProducers
 from .open_transactions import DecidedTransaction, OpenTransactions
 
 BATCHES_REMEMBERED = 5
 SENT_BACK_MAX = 1_000
 NO_EPOCH = -1
+PRODUCER_BYTES = 1_000  # of memory, with five batches
+MOVED_AT_ONCE_MAX = 64  # producers, to the store
 _VERSION = 3
 _HEAD = struct.Struct(">BBI")
 _PRODUCER_V2 = struct.Struct(">qhqB")
 _PRODUCER = struct.Struct(">qhqBiq")
 _BATCH = struct.Struct(">iiqq")
 _DECIDED = struct.Struct(">qq")
+_LAST_TIMESTAMP = struct.Struct(">?q")  # follows an idle producer in the store: whether it is known, and its value
+_NO_LAST_TIMESTAMP = _LAST_TIMESTAMP.pack(False, 0)
 
 
 class ProducerBatch(Value, frozen=True, gc=False):
@@ -91,6 +102,13 @@ class _SentBack(Value, frozen=True):
     latest: int
 
 
+class Overflow(NamedTuple):
+    """The node's share of memory for producers, and the place for those of one log that do not fit it."""
+
+    share: MemoryShare
+    idle: IdleProducers
+
+
 class ProducerStates:
     """The idempotent producers of one partition, used to detect duplicate, out-of-order and fenced batches.
 
@@ -98,29 +116,33 @@ class ProducerStates:
     batch.
     """
 
-    def __init__(self, *, expiration_ms: int, producers_max: int) -> None:
+    def __init__(self, *, expiration_ms: int, producers_max: int, overflow: Overflow | None = None) -> None:
+        """Begin without producers. Without `overflow`, all stay in memory."""
         self._expiration_ms = expiration_ms
         self._producers_max = producers_max
-        self._producers: dict[int, ProducerState] = {}  # least recently seen first
+        self._producers: dict[int, ProducerState] = {}  # those in memory, least recently seen first
+        self._share = None if overflow is None else overflow.share
+        # Seen before all those in memory that have no open transaction. None of them has one.
+        self._idle = None if overflow is None else overflow.idle
         self._has_forgotten = False  # a producer was expired or evicted, so an unknown producer may have written here before
         self._sent_back: dict[int, _SentBack] = {}  # by producer id; see `_send_back_once`
         self.transactions = OpenTransactions()
 
     def __len__(self) -> int:
-        return len(self._producers)
+        return len(self._producers) + len(self._idle or ())
 
     def known(self) -> list[tuple[int, ProducerState]]:
         """Return all remembered producers as (producer id, state), sorted by id."""
-        return sorted(self._producers.items(), key=lambda item: item[0])
+        return sorted(self._all(), key=lambda item: item[0])
 
     def get(self, producer_id: int) -> ProducerState | None:
-        return self._producers.get(producer_id)
+        return self._producers.get(producer_id) or self._read_idle(producer_id)
 
     # --- before an append
 
     def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
         """Return whether the batch is a duplicate of one of its producer's last batches. Unlike `check`, this changes nothing."""
-        state = self._producers.get(header.producer_id)
+        state = self.get(header.producer_id)
         if state is None or state.epoch != header.producer_epoch or self._is_expired(header.producer_id, state, wall_ms):
             return False
         return (header.base_sequence, header.last_sequence) in (
@@ -152,7 +174,7 @@ class ProducerStates:
         refused, so one that may skip sequences is first refused with that error, too.
         """
         producer_id = header.producer_id
-        state = self._producers.get(producer_id)
+        state = self._producers.get(producer_id) or self._read_idle(producer_id)
         if state is None or self._is_expired(producer_id, state, wall_ms):
             if checks_sequence and is_pipelined:
                 raise _previous_is_missing(header)
@@ -185,7 +207,7 @@ class ProducerStates:
 
         A coordinator needs this check before it writes records in the producer's transaction.
         """
-        state = self._producers.get(producer_id)
+        state = self.get(producer_id)
         if state is not None:
             _check_not_older(producer_id, producer_epoch, state)
             if producer_id in self.transactions:
@@ -204,7 +226,7 @@ class ProducerStates:
 
         Raises INVALID_PRODUCER_EPOCH, or TRANSACTION_COORDINATOR_FENCED if the marker's coordinator has been replaced.
         """
-        state = self._producers.get(producer_id)
+        state = self.get(producer_id)
         if state is None:
             return True
         is_repeated = is_strict and producer_epoch == state.epoch
@@ -225,7 +247,7 @@ class ProducerStates:
 
     def update(self, header: BatchHeader, wall_ms: int) -> None:
         """Record an appended data batch in its producer's state. A first transactional batch opens a transaction."""
-        is_new_producer = header.producer_id not in self._producers
+        has_grown = header.producer_id not in self._producers
         state = self._touch(header, wall_ms)
         first_sequence = header.base_sequence
         if first_sequence != NO_SEQUENCE:  # what coordinators write for a producer has none
@@ -235,7 +257,7 @@ class ProducerStates:
             del state.batches[:-BATCHES_REMEMBERED]
         if header.attributes & TRANSACTIONAL and header.producer_id not in self.transactions:
             self.transactions.begin(header.producer_id, header.base_offset)
-        if is_new_producer:
+        if has_grown:
             self._make_room()
         if self._sent_back:
             self._sent_back.pop(header.producer_id, None)
@@ -259,8 +281,13 @@ class ProducerStates:
 
     def expire(self, wall_ms: int) -> None:
         """Forget the producers that have been idle for longer than the expiration time, and have no open transaction."""
+        if self._idle:
+            oldest_ms = wall_ms - self._expiration_ms
+            if count := sum(1 for _ in takewhile(lambda seen_ms: seen_ms < oldest_ms, self._idle.last_seen_ms)):
+                self._idle.remove_oldest(count)
+                self._has_forgotten = True
         expired = []
-        for producer_id, state in self._producers.items():
+        for producer_id, state in () if self._idle else self._producers.items():
             if self._is_expired(producer_id, state, wall_ms):
                 expired.append(producer_id)
             elif producer_id not in self.transactions:
@@ -268,10 +295,13 @@ class ProducerStates:
         for producer_id in expired:
             del self._producers[producer_id]
             self._has_forgotten = True
+        self._report_size()
 
     @property
     def next_expiry_ms(self) -> float:
         """The earliest wall time at which a producer can expire."""
+        if self._idle:
+            return self._idle.last_seen_ms[0] + self._expiration_ms
         idle = (state for producer_id, state in self._producers.items() if producer_id not in self.transactions)
         return next((state.last_seen_ms + self._expiration_ms for state in idle), NEVER)
 
@@ -280,32 +310,62 @@ class ProducerStates:
         self._producers = {
             producer_id: state for producer_id, state in self._producers.items() if producer_id in self.transactions
         }
+        if self._idle:
+            self._idle.clear()
+        self._report_size()
 
     def clear(self) -> None:
         self._producers.clear()
         self._sent_back.clear()
         self.transactions.clear()
         self._has_forgotten = False
+        if self._idle:
+            self._idle.clear()
+        self._report_size()
+
+    # --- the node's share of memory
+
+    def shrink(self) -> bool:
+        """Move some of the least recently seen producers to the store. Return False if all have open transactions."""
+        assert self._idle is not None
+        movable = (item for item in self._producers.items() if item[0] not in self.transactions)
+        moved = [
+            IdleProducer(producer_id, state.last_seen_ms, _encoded(producer_id, state, -1) + _encoded_last_timestamp(state))
+            for producer_id, state in islice(movable, min(MOVED_AT_ONCE_MAX, 1 + len(self._producers) // 8))
+        ]
+        if moved:
+            self._idle.extend(moved)
+        for producer in moved:
+            del self._producers[producer.producer_id]
+        if len(self._producers) <= MOVED_AT_ONCE_MAX:
+            self._producers = dict(self._producers)  # a dictionary keeps the room of its deleted entries
+        self._report_size()
+        return bool(moved)
+
+    def close(self) -> None:
+        """Leave the node's share. No producer is moved to the store any more."""
+        if self._share is not None:
+            self._share.report(self, 0)
+            self._share = None
 
     # --- snapshots
 
     def before(self, offset: Offset) -> "ProducerStates":
         """Return a copy with only the remembered batches below `offset` and their producers, and without transactions."""
         earlier = ProducerStates(expiration_ms=self._expiration_ms, producers_max=self._producers_max)
-        for producer_id, state in self._producers.items():
+        for producer_id, state in self._all():
             if batches := [batch for batch in state.batches if batch.last_offset < offset]:
                 earlier._producers[producer_id] = ProducerState(state.epoch, state.last_seen_ms, batches)
         return earlier
 
     def encode(self) -> bytes:
         """Serialize all producers and their transactions as a snapshot."""
-        parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(self._producers))]
-        for producer_id, state in self._producers.items():
-            first_offset = self.transactions.first_offsets.get(producer_id, -1)
-            count = len(state.batches)
-            coordinator_epoch = state.coordinator_epoch
-            parts.append(_PRODUCER.pack(producer_id, state.epoch, state.last_seen_ms, count, coordinator_epoch, first_offset))
-            parts += starmap(_BATCH.pack, map(astuple, state.batches))
+        producers = [encoded[: -_LAST_TIMESTAMP.size] for _, encoded in self._idle.all()] if self._idle else []
+        first_offsets = self.transactions.first_offsets
+        producers += [
+            _encoded(producer_id, state, first_offsets.get(producer_id, -1)) for producer_id, state in self._producers.items()
+        ]
+        parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(producers)), *producers]
         parts.extend(_DECIDED.pack(*transaction) for transaction in self.transactions.decided)
         return b"".join(parts)
 
@@ -317,32 +377,68 @@ class ProducerStates:
         layout = _PRODUCER if version >= _VERSION else _PRODUCER_V2
         position = _HEAD.size
         transaction_starts = {}
+        # The first ones go to the store without being decoded, if they do not fit the share.
+        excess_count = count - self._share.available // PRODUCER_BYTES if self._share is not None and layout is _PRODUCER else 0
+        idle: list[IdleProducer] = []
         for _ in range(count):
             producer_id, epoch, last_seen_ms, batch_count, *rest = layout.unpack_from(snapshot, position)
             coordinator_epoch, first_offset = rest or (NO_EPOCH, -1)
-            position += layout.size
-            end = position + batch_count * _BATCH.size
-            batches = [ProducerBatch(*fields) for fields in _BATCH.iter_unpack(snapshot[position:end])]
-            self._producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
+            end = position + layout.size + batch_count * _BATCH.size
+            if len(idle) < excess_count and first_offset < 0 and end <= len(snapshot):
+                idle.append(IdleProducer(producer_id, last_seen_ms, snapshot[position:end] + _NO_LAST_TIMESTAMP))
+            else:
+                batches = _decoded_batches(snapshot[position + layout.size : end])
+                self._producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
             if first_offset >= 0:
                 transaction_starts[producer_id] = first_offset
             position = end
         self.transactions.restore(
             transaction_starts, [DecidedTransaction._make(fields) for fields in _DECIDED.iter_unpack(snapshot[position:])]
         )
+        if idle and self._idle is not None:
+            self._idle.extend(idle)
+        self._keep_within_share()
 
     # --- inside
 
     def _touch(self, header: BatchHeader, wall_ms: int) -> ProducerState:
         """Mark the batch's producer as the most recently seen, and return its state. A new epoch gets a state without batches."""
-        state = self._producers.pop(header.producer_id, None)
+        producer_id = header.producer_id
+        state = self._producers.pop(producer_id, None) or self._take_idle(producer_id)
         if state is None or state.epoch != header.producer_epoch:
             coordinator_epoch = NO_EPOCH if state is None else state.coordinator_epoch
             state = ProducerState(header.producer_epoch, wall_ms, coordinator_epoch=coordinator_epoch)
         state.last_seen_ms = wall_ms
         state.last_timestamp = header.max_timestamp
-        self._producers[header.producer_id] = state
+        self._producers[producer_id] = state
         return state
+
+    def _all(self) -> Iterator[tuple[int, ProducerState]]:
+        """Yield the id and state of each producer, in the store or in memory."""
+        for producer_id, encoded in self._idle.all() if self._idle else ():
+            yield producer_id, _decoded_idle(encoded)
+        yield from self._producers.items()
+
+    def _read_idle(self, producer_id: int) -> ProducerState | None:
+        encoded = self._idle.get(producer_id) if self._idle else None
+        return None if encoded is None else _decoded_idle(encoded)
+
+    def _take_idle(self, producer_id: int) -> ProducerState | None:
+        """Remove a producer from the store, and return its state; None if it is not there."""
+        state = self._read_idle(producer_id)
+        if state is not None and self._idle is not None and self._share is not None:
+            self._idle.remove(producer_id)
+            self._share.note_misses(1)
+        return state
+
+    def _report_size(self) -> None:
+        if self._share is not None:
+            self._share.report(self, len(self._producers) * PRODUCER_BYTES + len(self._idle or ()) * IDLE_PRODUCER_BYTES)
+
+    def _keep_within_share(self) -> None:
+        self._report_size()
+        if self._share is not None:
+            self._share.make_room(self)
 
     def _check_same_transaction(self, header: BatchHeader, repeated: ProducerBatch) -> None:
         """Raise OUT_OF_ORDER_SEQUENCE_NUMBER if a transactional batch repeats the sequence of a batch of an ended transaction.
@@ -382,18 +478,43 @@ class ProducerStates:
         )
 
     def _make_room(self) -> None:
-        """Evict the least recently seen producer if there are too many.
+        """Forget the least recently seen producer if the log has too many, and keep the node's share of memory.
 
-        A producer with an open transaction is never evicted, because its marker needs the transaction's first offset.
+        A producer with an open transaction is never forgotten, because its marker needs the transaction's first offset.
         """
-        if len(self._producers) > self._producers_max:
+        if len(self) > self._producers_max and self._idle:
+            self._idle.remove_oldest(1)
+            self._has_forgotten = True
+        elif len(self) > self._producers_max:
             evicted = next((producer_id for producer_id in self._producers if producer_id not in self.transactions), None)
             if evicted is not None:
                 del self._producers[evicted]
                 self._has_forgotten = True
+        self._keep_within_share()
 
     def _is_expired(self, producer_id: int, state: ProducerState, wall_ms: int) -> bool:
         return wall_ms - state.last_seen_ms > self._expiration_ms and producer_id not in self.transactions
+
+
+def _encoded(producer_id: int, state: ProducerState, first_offset: Offset) -> bytes:
+    """Serialize a producer as a snapshot has it. `first_offset` is that of its open transaction, or -1."""
+    head = _PRODUCER.pack(producer_id, state.epoch, state.last_seen_ms, len(state.batches), state.coordinator_epoch, first_offset)
+    return b"".join([head, *starmap(_BATCH.pack, map(astuple, state.batches))])
+
+
+def _encoded_last_timestamp(state: ProducerState) -> bytes:
+    return _NO_LAST_TIMESTAMP if state.last_timestamp is None else _LAST_TIMESTAMP.pack(True, state.last_timestamp)
+
+
+def _decoded_batches(encoded: bytes) -> list[ProducerBatch]:
+    return list(starmap(ProducerBatch, _BATCH.iter_unpack(encoded)))
+
+
+def _decoded_idle(encoded: bytes) -> ProducerState:
+    _, epoch, last_seen_ms, _, coordinator_epoch, _ = _PRODUCER.unpack_from(encoded)
+    has_timestamp, timestamp = _LAST_TIMESTAMP.unpack(encoded[-_LAST_TIMESTAMP.size :])
+    batches = _decoded_batches(encoded[_PRODUCER.size : -_LAST_TIMESTAMP.size])
+    return ProducerState(epoch, last_seen_ms, batches, coordinator_epoch, timestamp if has_timestamp else None)
 
 
 def _check_not_older(producer_id: int, producer_epoch: ProducerEpoch, state: ProducerState) -> None:

@@ -14,7 +14,8 @@ from quorumlog.partitions.flushing import sync_together
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole, delete_together
+from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole, begin_deletion
+from quorumlog.partitions.pausable import run_to_end
 from quorumlog.partitions.replication.following import MustSaveRecords
 from quorumlog.partitions.results import AppendResult, CommittedRecord, DivergingEpoch, FollowerPosition, OutOfRange
 from quorumlog.wire.batches import HEADER_SIZE
@@ -317,7 +318,7 @@ def test_delete_leaves_neither_file_nor_key() -> None:
     for i in range(30):
         send(partition, [b"x%d" % i])
     host.flush(partition)
-    delete_together([partition])
+    run_to_end(begin_deletion([partition]))
     assert not host.disk.exists(host.directory)
     assert list(host.store.scan(b"", b"\xff")) == []
     assert host.leader().log_end_offset == 0
@@ -334,7 +335,7 @@ def test_no_part_of_a_moved_replica_returns_after_a_power_failure() -> None:
         send(partition, [b"x%d" % i])
     host.flush(partition)
     assert len(partition.log.segments) > 5
-    delete_together([partition], {partition.topic_id})
+    run_to_end(begin_deletion([partition], {partition.topic_id}))
     host.disk.crash(power=True)
     assert not host.disk.exists(host.directory)
 

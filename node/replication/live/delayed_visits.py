@@ -4,10 +4,12 @@ import asyncio
 from collections.abc import Callable, Iterable
 from itertools import islice
 
+from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.partition import Partition
 
 from ...chunks import InParts
+from ...loop_budget import TURN_S
 from ...tasks import Tasks, cancel_and_wait
 
 EARLY_SHARE = 0.4  # of the delay: a partition is visited so much earlier, if the task is awake anyway
@@ -18,7 +20,11 @@ AT_ONCE_MAX = 30  # partitions, some 50 us each: others are served in between
 class DelayedVisits:
     """A task that calls `visit` with the marked partitions, a few at a time, about `delay_s` after each one's first mark."""
 
-    def __init__(self, visit: Callable[[list[Partition]], None], tasks: Tasks, name: str, *, delay_s: float) -> None:
+    def __init__(
+        self, visit: Callable[[list[Partition]], None], tasks: Tasks, name: str, *, delay_s: float, clock: Clock | None = None
+    ) -> None:
+        """Pass a `clock` if a visit can take long. The partitions are then visited singly, for a limited time at once."""
+        self._clock = clock
         self._visit = visit
         self._tasks = tasks
         self._name = name
@@ -53,15 +59,25 @@ class DelayedVisits:
         now = asyncio.get_running_loop().time
         while self._due:
             await sleep(max(PACE_S, next(iter(self._due.values())) - now()))
-            while self._visit_due(now() + EARLY_SHARE * self._delay_s) == AT_ONCE_MAX:
+            while self._visit_due(now() + EARLY_SHARE * self._delay_s):
                 await sleep(PACE_S)
         self._task = None
 
-    def _visit_due(self, until: float) -> int:
-        """Visit some of the partitions that are due at the time `until`, and return their number."""
+    def _visit_due(self, until: float) -> bool:
+        """Visit some of the partitions that are due at the time `until`, and return whether there may be more."""
         due = [partition for partition, due_at in islice(self._due.items(), AT_ONCE_MAX) if due_at <= until]
-        for partition in due:
+        if self._clock is None:
+            self._visit_now(due)
+        else:
+            ends_at = self._clock.now() + TURN_S
+            for partition in due:
+                self._visit_now([partition])
+                if self._clock.now() >= ends_at:
+                    return True
+        return len(due) == AT_ONCE_MAX
+
+    def _visit_now(self, partitions: list[Partition]) -> None:
+        for partition in partitions:
             del self._due[partition]
-        if due:
-            self._visit(due)
-        return len(due)
+        if partitions:
+            self._visit(partitions)

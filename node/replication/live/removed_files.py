@@ -1,11 +1,13 @@
 """Notices segment files that somebody has removed or replaced under the running node, and restores them from the open files.
 
-Writes and syncs of such a file succeed, but its records are gone as soon as the node closes it.
+Writes and syncs of such a file succeed, but its records are gone as soon as the node closes it. A file that was suspended
+at that time cannot be restored, and is repaired from other replicas.
 """
 
 import asyncio
 import logging
 from collections.abc import Callable, Iterable
+from itertools import islice
 
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.log.scan import DamagedBatch
@@ -13,9 +15,12 @@ from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.log.stored import file_size
 from quorumlog.partitions.partition import Partition
 
+from ...chunks import PAUSE_S
+
 logger = logging.getLogger(__name__)
 
 CHECK_DELAY_S = 2.0  # so that a busy partition costs one check in this time, and not one for each checkpoint
+CHECKED_AT_ONCE_MAX = 200  # partitions
 
 
 class FileChecks:
@@ -37,9 +42,11 @@ class FileChecks:
             self._timer.cancel()
 
     def _check(self) -> None:
-        self._timer = None
-        written, self._written = self._written, {}
+        written = list(islice(self._written, CHECKED_AT_ONCE_MAX))
+        has_more = len(written) < len(self._written)
+        self._timer = asyncio.get_running_loop().call_later(PAUSE_S, self._check) if has_more else None
         for partition in written:
+            del self._written[partition]
             segments = partition.log.take_written_segments()
             restore_removed(partition, [segment for segment in segments if not segment.corrupt_ranges])  # or it has a repair
             if partition.status.failed_reads:
@@ -58,7 +65,7 @@ def restore_removed(partition: Partition, segments: Iterable[Segment]) -> None:
         if not segment.is_open or segment.is_pinned:
             continue
         try:
-            size = segment.file.size_at_path()
+            size = segment.written_file().size_at_path()
             if size is not None and size < segment.size:
                 _note_corrupt(partition, segment, f"the file has {size} bytes, but {segment.size} were written")
             # A rolled segment may have been replaced with a good copy, which scrubbing checks.

@@ -11,6 +11,7 @@ timers, it reads only what the node wrote in its last seconds, or the few bytes 
 
 from collections.abc import Collection
 
+from quorumlog.host.ports import Clock
 from quorumlog.partitions.partition import Partition
 
 from ...tasks import Tasks
@@ -24,11 +25,13 @@ SAVED_AFTER_S, JOURNALED_SAVED_AFTER_S = 5.0, 25.0
 class Settling:
     """The delayed work for the logs that the flusher has made durable. `Effects` owns it."""
 
-    def __init__(self, flusher: Flusher, tasks: Tasks) -> None:
+    def __init__(self, flusher: Flusher, clock: Clock, tasks: Tasks) -> None:
         self._flusher = flusher
         self._journaled = DelayedVisits(self._settle, tasks, "settle journaled logs", delay_s=SETTLED_AFTER_S)
-        self._settled = DelayedVisits(_save_derived, tasks, "save snapshots of journaled logs", delay_s=JOURNALED_SAVED_AFTER_S)
-        self._synced = DelayedVisits(_save_derived, tasks, "save snapshots of synced logs", delay_s=SAVED_AFTER_S)
+        self._settled = DelayedVisits(
+            _save_derived, tasks, "save snapshots of journaled logs", delay_s=JOURNALED_SAVED_AFTER_S, clock=clock
+        )
+        self._synced = DelayedVisits(_save_derived, tasks, "save snapshots of synced logs", delay_s=SAVED_AFTER_S, clock=clock)
 
     def on_journaled(self, partitions: Collection[Partition]) -> None:
         self._journaled.mark(partitions)

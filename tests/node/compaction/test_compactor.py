@@ -15,7 +15,8 @@ from quorumlog.node.compaction.compactor import FAILURE_BACKOFF_S, Compactor
 from quorumlog.node.replication.schedule import ChangedPartitions
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
-from quorumlog.partitions.partition import Partition, delete_together
+from quorumlog.partitions.partition import Partition, begin_deletion
+from quorumlog.partitions.pausable import run_to_end
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.compaction.stage import COMPACT, put, records
@@ -185,7 +186,7 @@ def test_compaction_stops_before_its_partition_is_deleted() -> None:
         await stage.compactor.before_deletion(partition)
         directory = directory_name(partition.tp, partition.topic_id)
         assert not [name for name in stage.host.disk.list(directory) if not name.endswith(".log")]
-        delete_together([partition])
+        run_to_end(begin_deletion([partition]))
         await asyncio.sleep(10)
         assert stage.compactor.passes == 0
 

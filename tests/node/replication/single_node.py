@@ -14,6 +14,7 @@ from quorumlog.wire.ids import TopicPartition
 from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
+from tests.fakes.virtual_time import InlineWorker
 
 TOPIC_ID, BEFORE, NOW = UUID(int=1), UUID(int=10), UUID(int=11)
 TP = TopicPartition("orders", 0)
@@ -46,6 +47,7 @@ def make_replicas(flush_worker: Worker | None = None, fatal: list[BaseException]
         store=SimStore(rng),
         clock=clock,
         flush_worker=flush_worker or ThreadWorker("flusher"),
+        store_worker=InlineWorker(),
         settings=PartitionSettings(),
         broker_defaults={},
         incarnation_id=NOW,

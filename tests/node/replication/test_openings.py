@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from collections.abc import Callable
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock, patch
 
@@ -12,12 +13,15 @@ from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import PartitionRecord, RemoveTopic
 from quorumlog.node.chunks import PAUSE_S
+from quorumlog.node.loop_budget import TURN_S
 from quorumlog.node.repair.scrubber import Scrubber
 from quorumlog.node.replication.follower_side import FollowerSide
-from quorumlog.node.replication.replicas import Replicas
+from quorumlog.node.replication.replicas import STEPS_FOR_A_PARTITION, Replicas
+from quorumlog.node.replication.slices import Slices
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.keys import stored_partitions
 from quorumlog.partitions.partition import PartitionSettings, ReplicaRole
+from quorumlog.partitions.pausable import run_to_end
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.clock import SimClock
@@ -231,5 +235,130 @@ def test_a_stray_that_is_assigned_again_during_the_search_stays() -> None:
         replicas.on_image(WITHOUT, WITH_TOPIC, None)
         await search
         assert len(list(stored_partitions(machine.store))) == len(machine.disk.list("logs")) == COUNT
+
+    run(main())
+
+
+# --- one log with many segments
+
+SEGMENTS = 100
+SLICED = PartitionSettings(handled_at_once_max=1)
+STEPS_MAX = STEPS_FOR_A_PARTITION
+KEY = (TOPIC_ID, 0)
+
+
+async def aged_machine() -> Machine:
+    """Return a stopped machine with one partition, whose segments have one record each."""
+    machine = Machine()
+    replicas = machine.start(ONE)
+    partition = replicas.by_id[KEY]
+    for _ in range(SEGMENTS):
+        inspect_and_append(partition, batch_of([b"a"]), acks=1, now=0.0, wall_ms=0)
+        partition.log.roll(0)
+    await replicas.close()
+    return machine
+
+
+def segment_count(machine: Machine) -> int:
+    return len(machine.disk.files("logs"))
+
+
+def test_a_slice_ends_when_its_time_is_spent() -> None:
+    done = []
+    work = (done.append(step) for step in range(100))
+    assert not Slices(lambda: len(done) * TURN_S / 4, steps_max=1000).run_one(work)
+    assert len(done) == 4
+
+
+def test_one_log_with_many_segments_is_opened_in_slices_and_gets_the_newest_metadata() -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        with patch.object(machine.disk, "open", wraps=machine.disk.open) as opened:
+            replicas = machine.start(ONE, SLICED)
+            newer = replace(image_of(NOW, leader=1, leader_epoch=7), topic_configs={"orders": {"retention.bytes": "77"}})
+            replicas.on_image(ONE, newer, None)
+            await replicas.set_strays_aside()
+            while replicas.is_opening:
+                assert opened.call_count <= 2 * STEPS_MAX
+                opened.reset_mock()
+                await asyncio.sleep(PAUSE_S)
+        partition = replicas.by_id[KEY]
+        assert (partition.log_end_offset, partition.leader_epoch, partition.config.retention_bytes) == (SEGMENTS, 7, 77)
+
+    run(main())
+
+
+def test_a_log_whose_topic_is_deleted_during_its_recovery_is_deleted() -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        replicas = machine.start(ONE, SLICED)
+        replicas.on_image(ONE, WITHOUT, (RemoveTopic(TOPIC_ID),))
+        await asyncio.sleep(SETTLED_S)
+        assert (replicas.by_id, machine.disk.list("logs"), list(stored_partitions(machine.store))) == ({}, [], [])
+
+    run(main())
+
+
+def test_a_stop_during_a_recovery_leaves_the_log_as_it_was() -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        replicas = machine.start(ONE, SLICED)
+        await asyncio.sleep(15 * PAUSE_S)
+        assert replicas.is_opening
+        await replicas.close()
+        assert machine.start(ONE).by_id[KEY].log_end_offset == SEGMENTS
+
+    run(main())
+
+
+@pytest.mark.parametrize("what", ["records", "topic"])
+def test_files_are_deleted_by_the_worker_in_slices_after_a_sync_of_the_store(what: str) -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        replicas = machine.start(ONE, SLICED)
+        await asyncio.sleep(SETTLED_S)
+        deleted_counts = []
+
+        async def run_job(_: InlineWorker, work: Callable[[], object]) -> object:
+            before = segment_count(machine)
+            result = work()
+            deleted_counts.append(before - segment_count(machine))
+            assert not deleted_counts[-1] or not machine.store.unsynced_count()
+            return result
+
+        with patch.object(InlineWorker, "run", run_job):
+            if what == "records":
+                replicas.by_id[KEY].appender.delete_records(SEGMENTS)
+            else:
+                replicas.on_image(ONE, WITHOUT, (RemoveTopic(TOPIC_ID),))
+            await asyncio.sleep(SETTLED_S)
+        assert max(deleted_counts) <= STEPS_MAX
+        assert sum(deleted_counts) == SEGMENTS + (what == "topic")
+
+    run(main())
+
+
+def test_a_late_deletion_spares_a_new_segment_with_the_name_of_an_obsolete_one() -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        partition = machine.start(ONE).by_id[KEY]
+        partition.log.raise_start(SEGMENTS)
+        late_deletion = partition.log.obsolete.deletion()
+        partition.log.reset(5)
+        run_to_end(late_deletion)
+        await asyncio.sleep(SETTLED_S)
+        assert machine.disk.files("logs") == [partition.log.active.path]
+
+    run(main())
+
+
+def test_a_start_deletes_the_obsolete_segments_that_a_crash_has_left() -> None:
+    async def main() -> None:
+        machine = await aged_machine()
+        log = machine.start(ONE).by_id[KEY].log
+        log.obsolete.on_added = lambda: None
+        log.raise_start(SEGMENTS - 1)
+        machine.crash(power=False)
+        assert (machine.start(ONE).by_id[KEY].log_start_offset, segment_count(machine)) == (SEGMENTS - 1, 2)
 
     run(main())

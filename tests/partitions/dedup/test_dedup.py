@@ -1,15 +1,19 @@
 """Tests that a partition drops and acknowledges duplicate events, also across crashes and failovers."""
 
+import struct
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from quorumlog.partitions.dedup.dedup import ids_in
+from quorumlog.host.ports import WriteBatch
+from quorumlog.partitions.dedup.chunks import CHUNK_IDS_MAX, Chunk
+from quorumlog.partitions.dedup.dedup import ID_MEMORY_BYTES, ids_in
 from quorumlog.partitions.dedup.event_ids import hashed
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
@@ -21,13 +25,18 @@ from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
 from tests.partitions.appending import inspect_and_append, to_verify
 from tests.partitions.crashing import Crash, crash_before
-from tests.partitions.stage import TINY, TOPIC_ID, Host, changed, stored
+from tests.partitions.stage import SETTINGS, TINY, TOPIC_ID, Host, changed, stored
 from tests.partitions.trio import Node, Trio, run
 from tests.sorting import examples, slow_except
 
 HOUR_MS = 3_600_000
 DEDUP = replace(TINY, quorumlog_dedup_window_ms=HOUR_MS)
 KEYS = Keys(TOPIC_ID, 0)
+ROOMS = [0, 3, 1_000_000]  # the ids that the node's share of memory has room for
+
+
+def host_with_room(room: int, seed: int = 1, **topic: int) -> Host:
+    return Host(seed, config=replace(DEDUP, **topic), settings=replace(SETTINGS, event_id_bytes_total_max=room * ID_MEMORY_BYTES))
 
 
 def events(ids: Sequence[str | None], *, compression: Compression = Compression.NONE, **producer: Any) -> bytes:
@@ -65,7 +74,9 @@ def headers(partition: Partition) -> list[BatchHeader]:
 
 def remembered(partition: Partition) -> dict[bytes, int]:
     assert partition.dedup is not None
-    return dict(partition.dedup.ids.since(0)[1])
+    ids = dict(partition.dedup.remembered())
+    assert partition.dedup.lookup(list(ids), 0) == ids
+    return ids
 
 
 def chunks(host: Host) -> list[int]:
@@ -244,8 +255,9 @@ def test_deduplication_can_be_switched_while_the_log_is_open() -> None:
     assert chunks(host) == [], "switched off while the node was down"
 
 
-def test_remembered_ids_are_bounded_and_evictions_are_counted() -> None:
-    host = Host(config=replace(DEDUP, quorumlog_dedup_ids_max=16))
+@pytest.mark.parametrize("room", ROOMS)
+def test_remembered_ids_are_bounded_and_evictions_are_counted(room: int) -> None:
+    host = host_with_room(room, quorumlog_dedup_ids_max=16)
     partition = host.leader()
     for number in range(100):
         put(partition, events([f"e{number}"]))
@@ -263,9 +275,10 @@ def test_remembered_ids_are_bounded_and_evictions_are_counted() -> None:
 # --- restarts
 
 
-def test_a_clean_restart_restores_all_event_ids_from_the_store() -> None:
+@pytest.mark.parametrize("room", ROOMS)
+def test_a_clean_restart_restores_all_event_ids_from_the_store(room: int) -> None:
     """A clean restart restores all event ids and their ages without reading a segment."""
-    host = Host(config=DEDUP)
+    host = host_with_room(room)
     partition = host.leader()
     for number in range(60):
         put(partition, events([f"e{number}"]), wall_ms=1000 + number * 1000)
@@ -294,7 +307,7 @@ def test_expired_event_ids_are_deleted_from_the_store() -> None:
 def test_truncation_forgets_exactly_the_ids_of_removed_records() -> None:
     """Truncation forgets exactly the ids of the removed records, even within a saved chunk and before a crash."""
     for seed in range(20):
-        host = Host(seed, config=DEDUP)
+        host = host_with_room(ROOMS[seed % 3], seed)
         partition = host.leader()
         for number in range(30):
             put(partition, events([f"e{number}"]))
@@ -318,15 +331,16 @@ def test_truncation_forgets_exactly_the_ids_of_removed_records() -> None:
         assert remembered(host.leader(leader_epoch=4)) == expected
 
 
+@pytest.mark.parametrize("room", [8, 1_000_000])
 @pytest.mark.parametrize("power", [False, True])
-def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: bool) -> None:
+def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: bool, room: int) -> None:
     """After a crash at any step of saving, truncating or closing, the remembered event ids match the log.
 
     The test also crashes a second time, during recovery.
     """
     step, is_over = 0, False
     while not is_over:
-        host = Host(step, config=DEDUP)
+        host = host_with_room(room, step)
         partition = host.leader()
         for number in range(20):
             put(partition, events([f"e{number}"]))
@@ -371,6 +385,82 @@ def test_a_rebuilt_store_knows_the_ids_of_a_known_topic() -> None:
     assert put(host.leader(leader_epoch=2), events(["b"])).answered_offset == 1
 
 
+# --- the node's share of memory
+
+
+def fill(partition: Partition, first: int, end: int, *, wall_ms: int = 1000) -> None:
+    for start in range(first, end, 20):
+        put(partition, events([f"e{number}" for number in range(start, start + 20)]), wall_ms=wall_ms)
+
+
+def count_of_kind(host: Host, kind: bytes) -> int:
+    return len(list(host.store.scan(*KEYS.of_kind(kind))))
+
+
+def test_ids_beyond_the_share_are_found_and_a_start_does_not_read_them() -> None:
+    host = host_with_room(100)
+    partition = host.leader()
+    fill(partition, 0, 2000)
+    assert 0 < partition.dedup.ids.in_memory_count <= 100
+    partition.close()
+    with patch.object(Chunk, "decode", wraps=Chunk.decode) as decode:
+        partition = host.leader(leader_epoch=2)
+    assert sum(len(Chunk.decode(*call.args).offsets) for call in decode.call_args_list) <= 100
+    assert len(partition.dedup.ids) == 2000
+    fill(partition, 0, 2000)
+    assert (partition.dedup.dropped, partition.log_end_offset) == (2000, 2000)
+    assert Chunk.decode(partition.dedup.exported(5, 1995)).pairs() == [(hashed(b"e%d" % n), n) for n in range(5, 1995)]
+
+
+def test_the_index_has_at_most_two_windows_of_ids_and_expires_with_them() -> None:
+    host = host_with_room(0, quorumlog_dedup_window_ms=1000)
+    partition = host.leader()
+    for step in range(60):
+        fill(partition, 20 * step, 20 * step + 20, wall_ms=1000 + 100 * step)
+        assert sorted(remembered(partition).values()) == list(range(max(0, 20 * step - 200), 20 * step + 20))
+        assert count_of_kind(host, b"h") <= 2 * 240
+    partition.apply_retention(100_000)
+    partition.close()
+    assert (count_of_kind(host, b"h"), chunks(host)) == (0, [])
+
+
+def test_switching_deduplication_off_deletes_the_index() -> None:
+    host = host_with_room(0)
+    partition = host.leader()
+    fill(partition, 0, 20)
+    partition.apply_config(TINY)
+    assert [count_of_kind(host, kind) for kind in (b"d", b"h", b"m")] == [0, 0, 0]
+
+
+@pytest.mark.parametrize("room", [0, 1_000_000])
+def test_the_large_chunk_of_an_older_version_is_divided_and_replaces_an_index_that_it_has_outdated(room: int) -> None:
+    """An older version, which ignores the index, has truncated the log, and has written one chunk under its snapshot's offset."""
+    host = host_with_room(room)
+    partition = host.leader()
+    fill(partition, 0, 1200)
+    put(partition, events([None]))
+    partition.close()
+    pairs = [(hashed(b"other%d" % number), number) for number in range(1200)]
+    batch = WriteBatch()
+    batch.delete_range(*KEYS.of_kind(b"d"))
+    head = struct.pack(">BIIqqqqqq", 1, 2, 1200, 0, 1000, 1000, 600, 500_000, 500_000)
+    batch.put(KEYS.event_ids(1201), head + b"".join(dict(pairs)) + struct.pack(">1200q", *range(1200)))
+    host.store.write(batch)
+    partition = host.leader(leader_epoch=2)
+    assert chunks(host) == [CHUNK_IDS_MAX, 2 * CHUNK_IDS_MAX, 1200]
+    assert remembered(partition) == dict(pairs)
+    assert not put(partition, events(["e5"])).duplicate
+    assert put(partition, events(["other600"]), wall_ms=2000 + HOUR_MS).duplicate
+    assert not put(partition, events(["other599"]), wall_ms=2000 + HOUR_MS).duplicate
+
+
+def test_a_follower_gets_earlier_ids_that_are_only_in_the_leaders_index() -> None:
+    leader, follower = host_with_room(0).leader(), host_with_room(0).open()
+    fill(leader, 0, 100)
+    follower.dedup.adopt(leader.dedup.earlier_ids(0, 90), 1000)
+    assert remembered(follower) == {hashed(b"e%d" % number): number for number in range(90)}
+
+
 # --- everything at once
 
 
@@ -381,7 +471,7 @@ class DedupModel:
     """
 
     def __init__(self, seed: int) -> None:
-        self.host = Host(seed, config=replace(DEDUP, quorumlog_dedup_window_ms=1000))
+        self.host = host_with_room(ROOMS[seed % 3], seed, quorumlog_dedup_window_ms=1000)
         self.wall_ms = 10_000
         self.latest_ms = 0  # a clock that goes back over a restart does not bring back what has left the window
         self.epoch = self.era = 0
@@ -470,7 +560,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=examples(quick=20, rest=200), deadline=None)
+@settings(max_examples=examples(quick=30, rest=600), deadline=None)
 @given(STEPS, st.integers(0, 100))
 def test_duplicates_are_always_dropped_and_new_events_never(steps: list[tuple[str, int]], seed: int) -> None:
     everything = DedupModel(seed)

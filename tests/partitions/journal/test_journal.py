@@ -8,7 +8,8 @@ from quorumlog.host.ports import StorageError
 from quorumlog.partitions.flushing import TAILS_BYTES_MAX
 from quorumlog.partitions.journal.file import create_journal
 from quorumlog.partitions.journal.journal import RING_SIZE_MIN
-from quorumlog.partitions.partition import delete_together
+from quorumlog.partitions.partition import begin_deletion
+from quorumlog.partitions.pausable import run_to_end
 from tests.partitions.compaction.stage import close_segment, compact
 
 from .stage import LARGE, Storage
@@ -68,7 +69,7 @@ def test_a_replay_does_not_write_into_a_replaced_file(change: str) -> None:
             close_segment(log, storage)
             compact(log, storage)
         case "move":
-            delete_together([log], {log.topic_id})
+            run_to_end(begin_deletion([log], {log.topic_id}))
             storage.logs = [storage.open_log(0)]
             storage.elect(storage.logs[0])
     storage.commit(LARGE)

@@ -10,7 +10,8 @@ import hypothesis.strategies as st
 from hypothesis import given, settings
 
 from quorumlog.host.ports import StorageError
-from quorumlog.partitions.partition import delete_together
+from quorumlog.partitions.partition import begin_deletion
+from quorumlog.partitions.pausable import run_to_end
 from tests.partitions.compaction.stage import compact, put, records
 from tests.sorting import examples
 
@@ -100,7 +101,7 @@ class JournalSimulation(Storage):
             case "move":
                 self.finish_round()
                 twin.needed.clear()
-                delete_together([log], {log.topic_id})
+                run_to_end(begin_deletion([log], {log.topic_id}))
                 twin.values.clear()
                 self.logs[index] = self.open_log(index)
                 self.elect(self.logs[index])

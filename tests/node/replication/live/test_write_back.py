@@ -43,7 +43,7 @@ class Node(Storage):
         self.tasks, self.flush_worker = Tasks(self.errors.append), LateWorker()
         workers = self.flush_worker, InlineWorker()
         self.flusher = Flusher(self.store, self.journal, LoopClock(), *workers, self.tasks, on_flushed=lambda _: None)
-        settling = Settling(self.flusher, self.tasks)
+        settling = Settling(self.flusher, LoopClock(), self.tasks)
         self.flusher._on_journaled = settling.on_journaled
         space = DiskSpace(lambda: Volume(1 << 30, free), least_free=0)
         parts = self.journal, self.disk, self.store, space, LateWorker(), self.tasks
