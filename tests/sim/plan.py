@@ -221,8 +221,14 @@ def draw_settings(rng: random.Random) -> dict[str, int]:
         "leader_rebalance_interval_s": rng.choice((0, 1, 1, 300)),
         "retention_check_interval_ms": rng.choice((500, 5_000)),
     }
-    settings["journal_bytes"] = random.Random(str(settings)).choice((0, 1 << 16, 1 << 16, 1 << 18, 1 << 21))
-    return settings | {"coordinator_snapshot_bytes": 0 if segment_bytes == 65536 else 64}
+    own_stream = random.Random(str(settings))  # so that they shift no other draw
+    return settings | {
+        "journal_bytes": own_stream.choice((0, 1 << 16, 1 << 16, 1 << 18, 1 << 21)),
+        "segment_files_open_max": own_stream.choice((8, 8, 100_000)),
+        "event_id_bytes_total_max": own_stream.choice((0, 1_000, 5_000, 1 << 27)),
+        "producer_bytes_total_max": own_stream.choice((0, 4_000, 1 << 27)),
+        "coordinator_snapshot_bytes": 0 if segment_bytes == 65536 else 64,
+    }
 
 
 def draw_faults(rng: random.Random, options: Options, heal_at_s: float) -> tuple[Fault, ...]:

@@ -58,7 +58,7 @@ class EventsOnce(Invariant):
         if self._model.is_rotten(copy.node_id, copy.key):  # what it remembers may be what was there before
             return
         start = copy.stand.log_start
-        in_index = {event_hash: offset for event_hash, offset in dedup.ids.since(0)[1] if offset >= start}
+        in_index = dict(dedup.remembered(start))
         by_content = copy.partition.config.quorumlog_dedup_by_content
         in_log = {
             (_content_hash(record) if by_content and b"@" not in event else _hash_of(event)): record.offset
@@ -70,6 +70,10 @@ class EventsOnce(Invariant):
         if in_index != in_log:
             offsets = sorted({offset for _, offset in in_index.items() ^ in_log.items()})
             raise self.broken(f"{copy}: what it remembers of offsets {offsets[:10]} is not what its log has there")
+        found = dedup.lookup(list(in_log), dedup.ids.now_ms)
+        if found != in_log:
+            offsets = sorted({offset for _, offset in found.items() ^ in_log.items()})
+            raise self.broken(f"{copy}: a search in memory and in the index does not find the ids at offsets {offsets[:10]}")
 
     def _name(self, topic_id: object) -> str:
         return next((name for name, ids in self._model.ids_of_topic.items() if topic_id in ids), str(topic_id))

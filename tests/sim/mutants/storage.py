@@ -107,7 +107,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="takes-every-log-for-blank",
         breaks="A log is opened without recovery only if its partition was created after this process had registered.",
         needs="A node that starts again with records on its disk.",
-        edits=(edit(f"{REPLICAS}._open_some", ("is_blank=is_blank[key]", "is_blank=True")),),
+        edits=(edit(f"{REPLICAS}._open_some", ("is_blank=is_blank", "is_blank=True")),),
         seeds=40,
     ),
     Mutant(
@@ -340,6 +340,20 @@ STORAGE: tuple[Mutant, ...] = (
             ),
         ),
         seeds=40,
+    ),
+    Mutant(
+        name="forgets-the-producers-in-the-store",
+        breaks="A producer that does not fit the node's share of memory is still known.",
+        needs="A small share, and a producer that sends a batch again.",
+        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.check", (" or self._read_idle(producer_id)", "")),),
+        seeds=40,
+    ),
+    Mutant(
+        name="saves-only-the-producers-in-memory",
+        breaks="A snapshot has the producers that wait in the store, too.",
+        needs="A small share, and a node that restarts, then leads, and gets a batch again.",
+        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.encode", ("if self._idle else", "if False else")),),
+        seeds=80,
     ),
     Mutant(
         name="begins-without-the-earlier-producers",

@@ -279,7 +279,7 @@ UNIT_TESTS = {
         "partitions/producers/test_transactions.py::test_an_abort_before_the_snapshot_survives_a_scan_that_begins_earlier"
     ),
     "forgets-ids-in-recovery": (
-        "partitions/dedup/test_dedup.py::test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others[True]"
+        "partitions/dedup/test_dedup.py::test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others[True-1000000]"
     ),
     "counts-failed-copies": "node/features/tiering/test_uploads.py::test_failed_uploads_do_not_count_towards_the_limit_of_size",
     "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_truncation_forgets_exactly_the_ids_of_removed_records",
