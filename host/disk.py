@@ -284,6 +284,9 @@ class RealFile:
         self.write_count = 0
         self._synced_count = 0  # so many of the writes are durable
         self._closed_count = 0  # so many of them went through descriptors that are closed
+        self._fd: int = -1
+        self._size: int = 0
+        self.device: int = 0
         self._open()
         self._written_back = self._size
 
