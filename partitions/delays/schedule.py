@@ -21,7 +21,7 @@ would not count, and d would be delivered by a new one.
 """
 
 from collections.abc import Callable, Iterable
-from itertools import islice
+from itertools import islice, takewhile
 from typing import NamedTuple, TypeVar
 
 from quorumlog.host.ports import NEVER
@@ -286,10 +286,8 @@ class Schedule:
         oldest = self.table.oldest()
         if oldest is None or (segment := log.segment_at(oldest)) is log.active:
             return NEVER
-        if (
-            sum(later.size for later in log.segments if later.base_offset >= segment.base_offset)
-            > segment.size + GARBAGE_RATIO * size
-        ):
+        later_segments = takewhile(lambda later: later is not segment, reversed(log.segments))
+        if sum(later.size for later in later_segments) > GARBAGE_RATIO * size:
             return 0
         compacted_ms = segment.created_ms + config.max_compaction_lag_ms if config.is_compacted else NEVER
         expired_ms = kept_until_ms(segment, config) if config.is_deleting else NEVER
