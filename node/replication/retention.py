@@ -2,8 +2,8 @@
 
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms
+from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.pausable import Pausable, run_to_end
 
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
@@ -21,19 +21,19 @@ class Retention:
         while True:
             await sleep(interval_s)
             async for part in self._schedule.in_parts():
-                await self._replicas.slices.run(self._apply(part))
+                await self._replicas.slices.run(self._apply([partition]) for partition in part)
 
     def apply_now(self) -> None:
-        run_to_end(self._apply(self._schedule.due()))
+        self._apply(self._schedule.due())
 
-    def _apply(self, partitions: list[Partition]) -> Pausable[None]:
-        for partition in partitions:
-            if partition.status.is_retired:
-                continue
-            log = partition.log
-            ends_before = log.segments[0], log.active
-            self._replicas.apply_retention([partition])
+    def _apply(self, partitions: list[Partition]) -> None:
+        ends_before = {partition: _end_segments(partition) for partition in partitions if not partition.status.is_retired}
+        self._replicas.apply_retention(ends_before)
+        for partition, ends in ends_before.items():
             self._schedule.postpone(partition, next_expiry_ms(partition))
-            if (log.segments[0], log.active) != ends_before:
+            if _end_segments(partition) != ends:
                 self._changes.note(partition)  # it is smaller, or has a closed segment to compact
-            yield
+
+
+def _end_segments(partition: Partition) -> tuple[Segment, Segment]:
+    return partition.log.segments[0], partition.log.active

@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 from quorumlog.host.ports import StorageError
+from quorumlog.node.loop_budget import TURN_S
 from quorumlog.node.replication.live.delayed_visits import AT_ONCE_MAX, EARLY_SHARE, DelayedVisits
 from quorumlog.node.tasks import Tasks
 from tests.fakes.virtual_time import run
@@ -50,6 +51,20 @@ def test_partitions_that_are_due_at_about_the_same_time_share_a_wake_up():
             await asyncio.sleep(0.75 * EARLY_SHARE * DELAY_S)
         await asyncio.sleep(100.0)
         assert [partition.visited_at for partition in partitions] == [[DELAY_S], [DELAY_S], [(1 + 1.5 * EARLY_SHARE) * DELAY_S]]
+        await visits.close()
+
+    run(script())
+
+
+def test_long_visits_are_divided_by_time():
+    async def script():
+        partitions = [FakePartition() for _ in range(6)]
+        clock = SimpleNamespace(now=lambda: 0.6 * TURN_S * sum(len(partition.visited_at) for partition in partitions))
+        visits = DelayedVisits(note_time, Tasks(lambda _: None), "visits", delay_s=DELAY_S, clock=clock)
+        visits.mark(partitions)
+        await asyncio.sleep(DELAY_S + 1.0)
+        times = [at for partition in partitions for at in partition.visited_at]
+        assert [times.count(at) for at in times] == [2] * 6
         await visits.close()
 
     run(script())
