@@ -434,6 +434,7 @@ class _Recovery:
                 if segment.base_offset != expected:
                     reason = f"the next segment begins at offset {segment.base_offset}"
                     raise DamagedBatch(current, current.size, expected, reason)
+                current.close()
                 current = segment
                 position = 0
                 max_timestamp = NO_TIMESTAMP

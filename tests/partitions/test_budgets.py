@@ -13,6 +13,7 @@ from hypothesis import given, settings
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.budgets import EXHAUSTED_MISSES, MINUTE_S, Share, StorageBudgets
 from quorumlog.partitions.keys import Keys
+from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers.history import SNAPSHOTS_KEPT
 from quorumlog.partitions.producers.idle import IdleProducers
@@ -72,6 +73,24 @@ def test_more_written_logs_than_descriptors_lose_nothing_in_a_power_failure() ->
         assert sum(file.has_descriptor for file in files) == 8
     host.crash(power=True)
     assert [stored(log) for log in host.start(30, leader_epoch=2)] == written
+
+
+def test_a_rebuild_needs_few_descriptors_although_it_has_no_share() -> None:
+    host = Host()
+    partition = host.leader()
+    for _ in range(20):
+        send(partition, [bytes(700)])
+    partition.close()
+    files, open_counts, plain_open = [], [], host.disk.open
+
+    def counted_open(path: str) -> Any:
+        files.append(plain_open(path))
+        open_counts.append(sum(file.has_descriptor for file in files))
+        return files[-1]
+
+    with patch.object(host.disk, "open", counted_open):
+        rebuild(host.disk, host.store, wall_ms=1000)
+    assert max(open_counts) <= 2
 
 
 def test_closed_logs_return_their_shares() -> None:
