@@ -4,6 +4,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.pausable import Pausable
 
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
@@ -21,10 +22,15 @@ class Retention:
         while True:
             await sleep(interval_s)
             async for part in self._schedule.in_parts():
-                await self._replicas.slices.run(self._apply([partition]) for partition in part)
+                await self._replicas.slices.run(self._apply_singly(part))
 
     def apply_now(self) -> None:
         self._apply(self._schedule.due())
+
+    def _apply_singly(self, partitions: list[Partition]) -> Pausable[None]:
+        for partition in partitions:
+            self._apply([partition])
+            yield
 
     def _apply(self, partitions: list[Partition]) -> None:
         ends_before = {partition: _end_segments(partition) for partition in partitions if not partition.status.is_retired}
