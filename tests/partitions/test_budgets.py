@@ -10,7 +10,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from quorumlog.host.ports import StorageError
+from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.partitions.budgets import EXHAUSTED_MISSES, MINUTE_S, Share, StorageBudgets
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
@@ -168,6 +168,18 @@ def test_a_snapshot_reads_no_earlier_ones_and_keeps_those_of_the_segments() -> N
     offsets = {keys.number_of(key) for key, _ in host.store.scan(*keys.of_kind(b"p"))}
     assert offsets == {segment.base_offset for segment in partition.log.segments[1:]} | set(range(63 - SNAPSHOTS_KEPT, 63))
     assert partition.size == sum(segment.size for segment in partition.log.segments)
+
+
+def test_compaction_deletes_the_old_snapshots_of_merged_segments_but_not_the_newest() -> None:
+    host = Host()
+    partition = host.leader()
+    for _ in range(10):
+        send(partition, [bytes(700)])
+    batch = WriteBatch()
+    partition.log.derived.history.on_merged(range(1, 9), batch)
+    host.store.write(batch)
+    keys = Keys(TOPIC_ID, 0)
+    assert [keys.number_of(key) for key, _ in host.store.scan(*keys.of_kind(b"p"))] == list(range(10 - SNAPSHOTS_KEPT, 10))
 
 
 def outcome(states: ProducerStates, action: str, producer_id: int, sequence: int, offset: int, wall_ms: int) -> Any:
