@@ -50,7 +50,7 @@ RETENTION = "retention.ms"
 PROLONGING = ("segment.ms", "message.timestamp.after.max.ms", DELAY_MAX)
 # With less, each batch could get a segment of its own on the shared nodes. The last two give segments of at least 1 MiB.
 FLOORS = {"segment.ms": 60_000, "max.compaction.lag.ms": 60_000, "segment.index.bytes": 8_192, "index.interval.bytes": 1_024}
-CEILINGS = {"quorumlog.dedup.ids.max": 1_000_000}  # the default: the ids are in the memory of the nodes
+CEILINGS = {"quorumlog.dedup.ids.max": 1_000_000}  # the default: the ids use a share of memory that all tenants need
 STRATEGIES = ("confluent.key.subject.name.strategy", "confluent.value.subject.name.strategy")
 
 

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from quorumlog.metadata.records import ResourceKind
+from quorumlog.partitions.budgets import Share as StorageShare
+from quorumlog.partitions.budgets import StorageBudgets
 from quorumlog.wire.reports import EXHAUSTED_SHARES, ExhaustedShare
 
 from .config import NodeConfig
@@ -41,12 +43,14 @@ class Budgets:
         sessions: FetchSessions,
         last: LastFetches,
         share_sessions: ShareSessions,
+        storage: StorageBudgets,
     ) -> None:
         self._config = config
         self._clients = clients
         self._fetch_sessions = sessions
         self._last_fetches = last
         self._share_sessions = share_sessions
+        self._storage = storage
         self._now = asyncio.get_running_loop().time
 
     def shares(self) -> list[Share]:
@@ -70,6 +74,9 @@ class Budgets:
                 responses.bytes_max,
                 self._if_recent(responses.waited_at, "consumers wait"),
             ),
+            _of_storage("event_id_bytes_total_max", self._storage.event_ids, "deduplication reads from the disk, and is slower"),
+            _of_storage("producer_bytes_total_max", self._storage.producers, "idempotent producers are slower"),
+            _of_storage("segment_files_open_max", self._storage.files, "files are often opened again, which costs CPU time"),
             Share("fetch_session_bytes_total_max", session_bytes, self._config.fetch_session_bytes_total_max, ""),
             Share(
                 "group_share_max_share_sessions",
@@ -97,6 +104,10 @@ class Budgets:
 
     def _if_recent(self, noticed_at: float, effect: str) -> str:
         return effect if self._now() - noticed_at < EXHAUSTED_FOR_S else ""
+
+
+def _of_storage(setting: str, share: StorageShare, effect: str) -> Share:
+    return Share(setting, share.used, share.limit, effect if share.is_exhausted else "")
 
 
 def fetch_caches(

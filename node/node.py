@@ -478,7 +478,9 @@ class Node:
         markers = MarkerWriter(self.leading, self._groups)
         transactions = self._make_transactions(producer_ids, markers)
         fetch_sessions, last_fetches = fetch_caches(config, self.replicas.reads, host.rng.randint)
-        self.budgets = Budgets(config, self.clients, fetch_sessions, last_fetches, self.features.shares.sessions)
+        self.budgets = Budgets(
+            config, self.clients, fetch_sessions, last_fetches, self.features.shares.sessions, self.replicas.budgets
+        )
         core = CoreReports(
             config,
             self.leading,

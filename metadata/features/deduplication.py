@@ -21,7 +21,8 @@ SETTINGS = (
         "quorumlog.dedup.ids.max",
         1_000_000,
         "Maximum number of event ids that a partition remembers within quorumlog.dedup.window.ms. Each takes "
-        "about 150 bytes of memory. If there are more, the oldest are forgotten early; this is counted and logged.",
+        "about 150 bytes of memory, as long as event_id_bytes_total_max allows. "
+        "If there are more, the oldest are forgotten early; this is counted and logged.",
         least=1,
         most=10_000_000,
     ),

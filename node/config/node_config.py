@@ -294,7 +294,7 @@ class NodeConfig(StreamsSettings):
         "Memory for remembering the partitions of consumers. Without it, a fetch costs more CPU time.", 150_000_000, minimum=0
     )
     event_id_bytes_total_max: int = setting(
-        "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 128 << 20, minimum=0
+        "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 2 << 30, minimum=0
     )
     producer_bytes_total_max: int = setting(
         "Memory for the sequence numbers of the idempotent producers of all partitions.", 128 << 20, minimum=0

@@ -2,8 +2,13 @@
 
 import pytest
 
+from quorumlog.admin import Admin
+from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.node.config.budgets import MEMORY_DIVISORS, OTHER_FILES_MIN, ProcessLimits
+from quorumlog.testing import Cluster
+from quorumlog.wire.records.record import Record, build_batch
+from tests.cluster.raw import RawConnection, produce
 
 MIB = 1 << 20
 
@@ -21,7 +26,7 @@ def test_the_shares_of_a_small_container_leave_half_of_its_memory():
 
 
 def test_a_large_machine_keeps_the_defaults():
-    config, defaults = config_with(ProcessLimits(4096 * MIB, 1 << 20)), config_with(None)
+    config, defaults = config_with(ProcessLimits(32_768 * MIB, 1 << 20)), config_with(None)
     for name in (*MEMORY_DIVISORS, "connections_max", "segment_files_open_max"):
         assert getattr(config, name) == getattr(defaults, name)
 
@@ -37,3 +42,15 @@ def test_the_setting_overrides_the_limit_of_the_machine():
     assert config_with(ProcessLimits(64_000 * MIB), memory_bytes=1024 * MIB).request_bytes_total_max == 128 * MIB
     with pytest.raises(ConfigError, match="memory_bytes is 512; a node needs at least"):
         config_with(None, memory_bytes=512)
+
+
+def test_health_names_a_share_that_clients_have_noticed():
+    with Cluster(nodes=1, settings={"event_id_bytes_total_max": 0}) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        topic = cluster.create_topic(configs={"quorumlog.dedup.window.ms": "60000"})
+        assert not check_health(admin).warnings
+        with RawConnection(cluster.bootstrap_servers) as node:
+            for name in (b"a", b"b"):
+                records = [Record(number, 0, None, b"", (("event-id", name + b"%d" % number),)) for number in range(1_000)]
+                assert produce(node, topic, build_batch(records)).error_code == 0
+        (warning,) = check_health(admin).warnings
+        assert warning.startswith("node 1 has used up event_id_bytes_total_max (0), so deduplication reads from the disk")
