@@ -90,7 +90,7 @@ def _replace_process(
     trial = Draft(draft.image, draft.config)
     trial.add(_registration(request, epoch, host=request.host if draft.image.level >= HOSTS else None))
     release(trial, request.node_id)
-    if trial.is_partial:
+    if trial.leftovers.failing:
         fence(draft, sessions, request.node_id)
         release(draft, request.node_id)
         return RegisterBrokerReply(NOT_YET)
@@ -137,7 +137,7 @@ def heartbeat(draft: Draft, sessions: Sessions, request: BrokerHeartbeat, now: f
         elections.remove_from_isrs(draft, broker.node_id)
     elif broker.fenced and request.caught_up and not broker.in_shutdown:
         _change(draft, broker, fenced=False, in_shutdown=False)
-        elections.elect_missing_leaders(draft)
+        elections.elect_missing_leaders_on(draft, broker.node_id)
     broker = draft.image.brokers[broker.node_id]
     if not broker.fenced:
         sessions.refresh(broker.node_id, now)
@@ -152,7 +152,7 @@ def _change(draft: Draft, broker: Broker, *, fenced: bool, in_shutdown: bool, ho
 
 def _is_needed(draft: Draft, node_id: NodeId) -> bool:
     """Return whether the broker is in the ISR of a partition that has a leader: it leads, or the leader waits for it."""
-    return any(node_id in state.isr and state.leader != NO_LEADER for _, state in draft.partitions())
+    return any(node_id in state.isr and state.leader != NO_LEADER for _, state in draft.partitions_on(node_id))
 
 
 def fence(draft: Draft, sessions: Sessions, *node_ids: NodeId) -> None:

@@ -20,7 +20,7 @@ from .access.requests import AlterCredentials, AlterQuotas, CreateAcls, DeleteAc
 from .codec import decode_reply, encode_reply
 from .configs import alter
 from .configs.maintenance import decommissioned_nodes
-from .draft import ControllerConfig, ControllerResult, Draft
+from .draft import ControllerConfig, ControllerResult, Draft, Leftovers
 from .features.conflicts import Known
 from .image import Image
 from .levels import RECEIPTS
@@ -30,8 +30,9 @@ from .links.watch import LinkWatch
 from .probations import Probations, excluded_nodes
 from .receipts import REPLY_BYTES_MAX, Origin, ReceiptRecord
 from .recent_changes import TOO_OLD, StaleRequest
-from .replicas import evacuation, handovers, isr, reassignment
-from .replicas.balancing import Balancer
+from .replicas import handovers, isr, reassignment
+from .replicas.balancing import Balancer, Description, Progress
+from .replicas.evacuation import Evacuation
 from .replicas.requests import DescribeBalance, ReportLoads
 from .requests import (
     AllocateProducerIds,
@@ -60,7 +61,9 @@ from .requests import (
     UnregisterBroker,
     UpdateLevel,
 )
+from .search import Search
 from .sessions import Sessions
+from .steps import finish
 from .sweep import Sweep
 
 __all__ = ["Controller", "ControllerConfig", "ControllerResult"]
@@ -77,13 +80,15 @@ class Controller:
     def __init__(self, image: Image, *, now: float, config: ControllerConfig, new_uuid: Callable[[], UUID]) -> None:
         self.image = image  # includes all decisions so far, committed or not
         self._config = config
+        self._created_at = now  # as a deadline, it means at once
         self._new_uuid = new_uuid
         self._sessions = Sessions(
             (node for node, broker in image.brokers.items() if not broker.fenced), now, config.session_timeout_s
         )
         self._sweep = Sweep()
-        self._sweep.begin(Draft(image, config))  # the last controller may have left a failover incomplete
+        self._sweep.begin(image, Leftovers(is_anywhere=True))  # the last controller may have left a failover incomplete
         self._sweep_at = now  # each `_at` is the time at which `tick` next runs that job, or NEVER
+        self._evacuation = Evacuation()
         self._evacuate_at = now  # continue what the last controller has begun
         self._probations = Probations(image, now)
         self._exclude_at = now
@@ -91,6 +96,8 @@ class Controller:
         self._links_at = now
         self._balancer = Balancer()
         self._balance_at = now
+        self._preferred: Search | None = None  # for partitions that their preferred replicas should lead
+        self._preferred_moves = 0  # since the last pause of that search
         self._rebalance_at = now + config.leader_rebalance_interval_s if config.leader_rebalance_interval_s else NEVER
 
     def earlier_reply(self, origin: Origin) -> Reply | None:
@@ -115,6 +122,9 @@ class Controller:
         draft.state.check_complete()
         if decommissioned_nodes(draft.image) != decommissioned_nodes(self.image):
             self._evacuate_at = now
+        if draft.image.replica_index.moving is not self.image.replica_index.moving:  # a move may have ended
+            self._evacuate_at = now if self._evacuate_at != NEVER else NEVER
+            self._balance_at = now if self._balance_at != NEVER else NEVER
         if draft.image.broker_configs is not self.image.broker_configs:
             self._balance_at = now
         if draft.image.level < self.image.level:
@@ -141,15 +151,19 @@ class Controller:
     def continue_sweep(self) -> ControllerResult:
         """Decide the next part of a change that is too large for one decision, such as a failover.
 
-        Call it when the previous part is committed. The decision has no records if nothing is left.
+        Call it when the previous part is committed. If the decision has no records, nothing is left, or `tick` continues.
         """
         draft = Draft(self.image, self._config)
-        self._sweep.decide_part(draft)
+        self._decide_part(draft)
         if self._probations.has_more_to_exclude and not draft.records:
             self._probations.exclude(draft)
         if self._links.has_more_to_move and not draft.records:
             self._links.move_leaders(draft)
         return self._take(draft, Done())
+
+    def describe_balance(self) -> Description:
+        """Return the steps that compute the reply to DescribeBalance for the present image. Decisions may come in between."""
+        return self._balancer.describe(self.image, self._config)
 
     @property
     def successor(self) -> NodeId | None:
@@ -166,44 +180,83 @@ class Controller:
         if silent := self._sessions.expired(now):
             brokers.fence(draft, self._sessions, *silent)
         if now >= self._sweep_at:
-            self._sweep_at = NEVER
-            self._sweep.decide_part(draft)
+            self._decide_part(draft)
         self._probations.end_expired(draft, now)
         if now >= self._exclude_at:
             self._probations.exclude(draft)
-            self._exclude_at = now + self._search_pause_s(True if excluded_nodes(draft.image) else None)
+            self._exclude_at = now + self._search_pause_s(is_needed=bool(excluded_nodes(draft.image)))
         if now >= self._links_at:
             self._links.review(draft, quorum, now)
-            self._links_at = now + self._search_pause_s(None if self._links.is_idle else True)
+            self._links_at = now + self._search_pause_s(is_needed=not self._links.is_idle)
         if now >= self._rebalance_at:
-            has_more = elections.move_to_preferred(draft, self._config.leader_moves_max)
-            if not has_more:
-                self._balancer.spread_leaders(draft)
-            self._rebalance_at = now + (
-                self._config.leader_moves_pause_s if has_more else self._config.leader_rebalance_interval_s
-            )
+            self._rebalance_at = now + self._rebalance_leaders(draft)
         if now >= self._evacuate_at:
-            is_busy = evacuation.evacuate(draft, self._config.evacuation_moves_max)
-            self._evacuate_at = now + self._search_pause_s(is_busy if decommissioned_nodes(draft.image) else None)
+            self._evacuate_at = now + self._evacuate(draft)
         if now >= self._balance_at:
-            self._balance_at = now + self._search_pause_s(self._balancer.continue_round(draft))
+            self._balance_at = now + self._balance(draft, now)
         return self._take(draft, Done())
 
-    def _search_pause_s(self, is_busy: bool | None) -> float:
-        """Return the seconds to wait before the next search for replicas to move or to exclude from ISRs.
+    def _decide_part(self, draft: Draft) -> None:
+        """Add the next part of the sweep. Its commit causes the next one; if it is empty and more is left, the timer must."""
+        record_count = len(draft.records)
+        self._sweep.decide_part(draft)
+        self._sweep_at = self._created_at if len(draft.records) == record_count and not self._sweep.is_done else NEVER
 
-        The wait is short if `is_busy` is True, long if it is False, and endless if it is None (nothing to search for).
-        """
-        if is_busy is None:
+    def _rebalance_leaders(self, draft: Draft) -> float:
+        """Give some partitions back to their preferred replicas, and then spread the leaders. Return the seconds to pause."""
+        config = self._config
+        if not self._balancer.is_spreading_leaders:
+            self._preferred = self._preferred or Search(draft.image)
+            partitions = self._preferred.next_partitions(draft.image, config.visits_at_once_max)
+            self._preferred_moves += elections.move_to_preferred(
+                draft, partitions, config.leader_moves_max - self._preferred_moves
+            )
+            if self._preferred_moves == config.leader_moves_max:
+                self._preferred_moves = 0
+                return config.leader_moves_pause_s
+            if not self._preferred.is_done:
+                return 0.0
+            self._preferred = None
+            self._preferred_moves = 0
+        self._balancer.spread_leaders(draft)
+        return 0.0 if self._balancer.is_spreading_leaders else config.leader_rebalance_interval_s
+
+    def _evacuate(self, draft: Draft) -> float:
+        """Begin moves away from decommissioned nodes, and return the seconds to pause unless a move ends."""
+        is_busy = self._evacuation.continue_moves(draft)
+        if not decommissioned_nodes(draft.image):
             return NEVER
-        # A search takes some 10 us per partition of the cluster: in a large one it must not occupy the controller.
-        partitions = sum(len(topic.partitions) for topic in self.image.topics.values())
-        return (self._config.moves_pause_s if is_busy else self._config.moves_idle_s) * (1 + partitions / 10_000)
+        if self._evacuation.is_interrupted:
+            return 0.0
+        return self._config.moves_pause_s if is_busy else self._config.moves_idle_s
+
+    def _balance(self, draft: Draft, now: float) -> float:
+        """Continue the balancer's round, and return the seconds to pause unless a move ends."""
+        progress = self._balancer.continue_round(draft, now)
+        match progress:
+            case Progress.OFF:
+                return NEVER
+            case Progress.PLANNING:
+                return 0.0
+            case Progress.MOVING:
+                return self._config.moves_pause_s * self._balancer.pause_factor
+            case Progress.IDLE:
+                return self._config.moves_idle_s * self._balancer.pause_factor
+            case _:
+                assert_never(progress)
+
+    def _search_pause_s(self, *, is_needed: bool) -> float:
+        """Return the seconds before the next search among the partitions of slow nodes, or of the ends of broken links."""
+        # Those can be most partitions of the cluster: in a large one, the search must not occupy the controller.
+        return self._config.moves_pause_s * (1 + self.image.replica_index.partition_count / 10_000) if is_needed else NEVER
 
     def next_deadline(self) -> float:
-        """Return the time at which `tick` must be called next. A request can change it."""
-        searches = self._sweep_at, self._exclude_at, self._links_at, self._rebalance_at, self._evacuate_at, self._balance_at
-        return min(self._sessions.next_deadline(), self._probations.next_deadline(self.image), *searches)
+        """Return the time at which `tick` must be called next. A request or a part of a sweep can change it."""
+        return min(self._sessions.next_deadline(), self._probations.next_deadline(self.image), self.next_job_at())
+
+    def next_job_at(self) -> float:
+        """Return `next_deadline` without the ends of sessions and probations. Its cost does not depend on the cluster."""
+        return min(self._sweep_at, self._exclude_at, self._links_at, self._rebalance_at, self._evacuate_at, self._balance_at)
 
     def _note_links(self, report: ReportLinks, now: float) -> None:
         self._links.report(self.image, report, now)
@@ -213,8 +266,8 @@ class Controller:
     def _take(self, draft: Draft, reply: Reply) -> ControllerResult:
         """Adopt the draft's image, start a sweep if the draft has left elections undone, and return its decision."""
         self.image = draft.image
-        if draft.is_partial:
-            self._sweep.begin(draft)
+        self._sweep.begin(draft.image, draft.leftovers)
+        self._balancer.on_decision(draft.image, draft.records)
         return ControllerResult(tuple(draft.records), reply)
 
     def _answer(self, draft: Draft, request: Request, now: float) -> Reply:
@@ -268,7 +321,7 @@ class Controller:
             case ReportLoads():
                 return self._balancer.report(draft, request)
             case DescribeBalance():
-                return self._balancer.describe(draft)
+                return finish(self.describe_balance())
             case CreateAcls():
                 return acls.create_acls(draft, request)
             case DeleteAcls():

@@ -19,6 +19,8 @@ from .requests import Reply
 
 T = TypeVar("T")
 
+VISITS_PER_CHANGE = 10  # a change of a partition takes about as long as a look at so many
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ControllerConfig:
@@ -29,12 +31,17 @@ class ControllerConfig:
     leader_moves_max: int = 100  # in one round
     leader_moves_pause_s: float = 1.0  # between rounds while more than that many are to be moved
     evacuation_moves_max: int = 10  # moves away from decommissioned nodes at the same time
-    moves_pause_s: float = 0.5  # between searches for replicas to move while some are moving
+    moves_pause_s: float = 0.5  # between searches for replicas to move while some are moving; the end of a move cuts it short
     moves_idle_s: float = 5.0  # the same while none is, for example because too few nodes are live
     changes_at_once_max: int = 1_000  # of partitions, in one part of a failover: see sweep.py
     partitions_per_request_max: int = 10_000
     partitions_max: int = 100_000  # in the cluster
     broker_defaults: Mapping[str, str] = field(default_factory=dict)  # static settings under Kafka's names
+
+    @property
+    def visits_at_once_max(self) -> int:
+        """The number of partitions after which a search or a plan pauses, so that other work can run."""
+        return VISITS_PER_CHANGE * self.changes_at_once_max
 
 
 class ControllerResult(Value, frozen=True):
@@ -45,6 +52,15 @@ class ControllerResult(Value, frozen=True):
 
     records: tuple[Record, ...]
     reply: Reply
+
+
+@dataclass(slots=True)
+class Leftovers:
+    """The partitions in which a decision has left changes to a sweep (`sweep.py`), as when it has reached its limit."""
+
+    failing: set[NodeId] = field(default_factory=set)  # those on these nodes may need another leader or a smaller ISR
+    is_anywhere: bool = False  # any partition may need that, or may be able to end its move
+    returning: set[NodeId] = field(default_factory=set)  # these nodes may be able to lead their preferred partitions again
 
 
 class Draft:
@@ -58,7 +74,7 @@ class Draft:
         self.config = config
         self.state = HeldState(known or {})
         self.records: list[Record] = []
-        self.is_partial = False  # a sweep must make further changes, as when the limit of changes was reached
+        self.leftovers = Leftovers()
 
     def add(self, record: Record) -> None:
         """Append a record to the decision, and apply it to the draft's image."""
@@ -124,9 +140,13 @@ class Draft:
             for number in sorted(listed_topic.partitions):
                 yield name, listed_topic.partitions[number]
 
-    def partitions_on(self, node_id: NodeId) -> Iterator[tuple[str, PartitionState]]:
-        """Iterate over the topic name and state of each partition that has a replica on this node."""
-        return ((name, state) for name, state in self.partitions() if node_id in state.replicas)
+    def partitions_on(self, *node_ids: NodeId) -> Iterator[tuple[str, PartitionState]]:
+        """Iterate like `partitions`, but only over those with a replica on one of these nodes. The others cost nothing."""
+        return _states(self.image, self.image.replica_index.on_nodes(node_ids))
+
+    def moving_partitions(self) -> Iterator[tuple[str, PartitionState]]:
+        """Iterate like `partitions`, but only over those with a reassignment in progress. The others cost nothing."""
+        return _states(self.image, self.image.replica_index.in_motion())
 
     @property
     def changes_at_once_max(self) -> int | None:
@@ -135,6 +155,11 @@ class Draft:
         There is no limit at low levels: the next controller may run a version that would not complete a partial decision.
         """
         return self.config.changes_at_once_max if self.image.level >= SERVICES else None
+
+    @property
+    def visits_at_once_max(self) -> int | None:
+        """The maximum number of partitions that one part of a search of the whole cluster looks at, or None for no limit."""
+        return None if self.changes_at_once_max is None else self.config.visits_at_once_max
 
     def min_isr(self, topic: str, state: PartitionState) -> int:
         """Return the partition's effective `min.insync.replicas`, which is at most its number of replicas.
@@ -145,3 +170,10 @@ class Draft:
 
     def unclean_election_allowed(self, topic: str) -> bool:
         return unclean_election_allowed(self.image, topic, self.config.broker_defaults)
+
+
+def _states(image: Image, topics: Iterable[tuple[str, list[int]]]) -> Iterator[tuple[str, PartitionState]]:
+    for name, numbers in topics:
+        partitions = image.topics[name].partitions
+        for number in numbers:
+            yield name, partitions[number]

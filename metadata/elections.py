@@ -30,9 +30,11 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from .configs.maintenance import drained_nodes
+from .configs.setting import INT_MAX
+from .configs.topic import effective_min_isr
 from .draft import Draft
 from .image import NO_LEADER, PartitionState
-from .levels import UNCLEAN_EPOCHS
+from .levels import DRAINS_IN_PARTS, UNCLEAN_EPOCHS
 from .links.broken import Links
 from .records import PartitionChange
 from .requests import ElectionResult, ElectLeaders, ElectLeadersReply
@@ -190,23 +192,39 @@ def change_partitions_up_to_limit(draft: Draft, partitions: Partitions, step: St
 
     Return True if the limit was reached, so that some partitions may be left.
     """
-    changes = list(islice(_settlements(draft, partitions, step), draft.changes_at_once_max))
-    draft.add_all(changes)
-    return len(changes) == draft.changes_at_once_max
+    return add_up_to_limit(draft, _settlements(draft, partitions, step))
+
+
+def add_up_to_limit(draft: Draft, changes: Iterable[PartitionChange]) -> bool:
+    """Add changes to the draft until it has reached its limit. Return True if it has, so that some may be left."""
+    taken = list(islice(changes, draft.changes_at_once_max))
+    draft.add_all(taken)
+    return len(taken) == draft.changes_at_once_max
 
 
 def _settlements(draft: Draft, partitions: Partitions, step: Step) -> Iterator[PartitionChange]:
-    """Yield the change record of each partition that `step` or an election changes.
-
-    Thousands of partitions differ only in their identity and their epochs. Each such case is decided once.
-    """
-    cases: dict[Hashable, PartitionChange | None] = {}
+    """Yield the change record of each partition that `step` or an election changes."""
+    cases = _Cases(draft, step)
     for topic, state in partitions:
-        case = draft.image.topic_configs.get(topic), _CASE(state)
-        if case not in cases:
-            cases[case] = _settlement(draft, topic, state, step(topic, state))
-        if (change := cases[case]) is not None:
-            yield _same_change(change, state)
+        if (change := cases.change_of(topic, state)) is not None:
+            yield change
+
+
+class _Cases:
+    """The results of one step for many partitions. Thousands differ only in their identity and epochs, and are decided once."""
+
+    def __init__(self, draft: Draft, step: Step) -> None:
+        self._draft = draft
+        self._step = step
+        self._changes: dict[Hashable, PartitionChange | None] = {}
+
+    def change_of(self, topic: str, state: PartitionState) -> PartitionChange | None:
+        """Return the record for the step and the election that follows it, or None if the partition does not change."""
+        case = self._draft.image.topic_configs.get(topic), _CASE(state)
+        if case not in self._changes:
+            self._changes[case] = _settlement(self._draft, topic, state, self._step(topic, state))
+        change = self._changes[case]
+        return None if change is None else _same_change(change, state)
 
 
 def _same_change(change: PartitionChange, state: PartitionState) -> PartitionChange:
@@ -258,8 +276,65 @@ def _candidates(draft: Draft, topic: str, state: PartitionState, excluded_node: 
 def remove_from_isrs(draft: Draft, *node_ids: NodeId) -> None:
     """Take fenced, restarted or stopping brokers out of the ISRs that they can leave, and elect new leaders where needed."""
     leaving = frozenset(node_ids)
-    in_sync = ((topic, state) for topic, state in draft.partitions() if not leaving.isdisjoint(state.isr))
-    draft.is_partial |= change_partitions_up_to_limit(draft, in_sync, partial(without_offline_members, draft))
+    in_sync = ((topic, state) for topic, state in draft.partitions_on(*leaving) if not leaving.isdisjoint(state.isr))
+    if add_up_to_limit(draft, failovers(draft, in_sync)):
+        draft.leftovers.failing |= leaving
+
+
+def failovers(draft: Draft, partitions: Partitions) -> Iterator[PartitionChange]:
+    """Yield the changes for partitions that have an absent ISR member, no leader or a drained one, or a move that can end.
+
+    Each is that of `without_offline_members` and an election. Nearly all are *plain*: enough members remain, and no other rule
+    applies. These are computed directly, because a large cluster has too many different sets of replicas for `_Cases`.
+    """
+    image = draft.image
+    active = frozenset(filter(draft.is_active_broker, image.brokers))
+    drained = drained_nodes(image)
+    shunned = drained.union(image.links.avoided)
+    cases = _Cases(draft, partial(without_offline_members, draft))
+    remainders: dict[tuple[NodeId, ...], tuple[NodeId, ...]] = {}  # the active members of each ISR
+    min_isr = _MinIsrs(draft)
+    for topic, state in partitions:
+        leader = state.leader
+        is_unusual = leader == NO_LEADER or leader in drained or state.adding or state.removing
+        if active.issuperset(state.isr):
+            if not is_unusual:
+                continue
+        elif not (is_unusual or state.elr):
+            isr = remainders.get(state.isr)
+            if isr is None:
+                isr = remainders[state.isr] = tuple(filter(active.__contains__, state.isr))
+            if len(isr) >= min_isr[topic] and (leader in isr or shunned.isdisjoint(isr)):
+                yield _plain_failover(state, isr)
+                continue
+        if (change := cases.change_of(topic, state)) is not None:
+            yield change
+
+
+class _MinIsrs(dict[str, int]):
+    """The value of `min.insync.replicas` by topic, looked up when it is first needed. No partition needs more."""
+
+    def __init__(self, draft: Draft) -> None:
+        self._draft = draft
+        self._by_settings: dict[Hashable, int] = {}
+
+    def __missing__(self, topic: str) -> int:
+        image = self._draft.image
+        settings = image.topic_configs.get(topic)
+        if settings not in self._by_settings:
+            self._by_settings[settings] = effective_min_isr(image, topic, INT_MAX, self._draft.config.broker_defaults)
+        self[topic] = value = self._by_settings[settings]
+        return value
+
+
+def _plain_failover(state: PartitionState, isr: tuple[NodeId, ...]) -> PartitionChange:
+    """Return the record that shrinks the ISR. If the leader leaves, the first replica that stays takes over."""
+    if state.leader in isr:
+        return PartitionChange(state.topic_id, state.partition, state.partition_epoch + 1, isr)
+    heir = next(filter(isr.__contains__, state.replicas))
+    return PartitionChange(
+        state.topic_id, state.partition, state.partition_epoch + 1, isr, leader=heir, leader_epoch=state.leader_epoch + 1
+    )
 
 
 def without_offline_members(draft: Draft, topic: str, state: PartitionState) -> PartitionState:
@@ -277,46 +352,63 @@ def without_offline_members(draft: Draft, topic: str, state: PartitionState) -> 
 
 def remove_from_isrs_and_elrs(draft: Draft, node_id: NodeId) -> None:
     """Remove a broker whose disk was replaced from every ISR and ELR, and elect new leaders where needed."""
-    draft.is_partial |= change_partitions_up_to_limit(
-        draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id)
-    )
+    if change_partitions_up_to_limit(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id)):
+        draft.leftovers.failing.add(node_id)
 
 
 def move_leaders_off_drained(draft: Draft) -> None:
     """Move leadership from drained nodes to other in-sync replicas, where that is possible."""
-    for topic, state in draft.partitions():
-        if state.leader != NO_LEADER and draft.is_drained(state.leader):
-            change_partition(draft, topic, state, state)
+    drained = drained_nodes(draft.image)
+    led = ((topic, state) for topic, state in draft.partitions_on(*drained) if state.leader in drained)
+    if draft.image.level < DRAINS_IN_PARTS:
+        change_partitions(draft, led, _unchanged)
+    elif change_partitions_up_to_limit(draft, led, _unchanged):
+        draft.leftovers.failing |= drained
 
 
 def restore_preferred_leaders(draft: Draft, node_ids: Collection[NodeId]) -> None:
     """Make nodes that are no longer drained the leaders of the partitions whose preferred replicas they are, if they can lead."""
-    for _, state in draft.partitions():
-        if (
-            state.replicas[0] in node_ids
-            and state.leader not in (NO_LEADER, state.replicas[0])
-            and _preferred_can_lead(draft, state)
-        ):
-            _lead_by_preferred(draft, state)
+    changes = returns_to_preferred(draft, draft.partitions_on(*node_ids), node_ids)
+    if draft.image.level < DRAINS_IN_PARTS:
+        draft.add_all(list(changes))
+    elif add_up_to_limit(draft, changes):
+        draft.leftovers.returning.update(node_ids)
 
 
 def elect_missing_leaders(draft: Draft, topic: str | None = None) -> None:
     """Elect a leader for each partition, of all or of one topic, that has none and can have one."""
-    leaderless = ((name, state) for name, state in draft.partitions(topic) if state.leader == NO_LEADER)
-    draft.is_partial |= change_partitions_up_to_limit(draft, leaderless, lambda _, state: state)
+    draft.leftovers.is_anywhere |= _elect_for_leaderless(draft, draft.partitions(topic))
 
 
-def move_to_preferred(draft: Draft, moves_max: int) -> bool:
-    """Give the leadership of at most `moves_max` partitions back to their preferred replicas. Return True if more are left."""
-    moves = 0
-    for _, state in draft.partitions():
-        if state.leader in (NO_LEADER, state.replicas[0]) or not _preferred_can_lead(draft, state):
-            continue
-        if moves == moves_max:
-            return True
-        _lead_by_preferred(draft, state)
-        moves += 1
-    return False
+def elect_missing_leaders_on(draft: Draft, node_id: NodeId) -> None:
+    """Elect a leader for each partition with a replica on this node that has none and can have one."""
+    if _elect_for_leaderless(draft, draft.partitions_on(node_id)):
+        draft.leftovers.failing.add(node_id)
+
+
+def _elect_for_leaderless(draft: Draft, partitions: Partitions) -> bool:
+    leaderless = ((topic, state) for topic, state in partitions if state.leader == NO_LEADER)
+    return change_partitions_up_to_limit(draft, leaderless, _unchanged)
+
+
+def _unchanged(_topic: str, state: PartitionState) -> PartitionState:
+    return state
+
+
+def returns_to_preferred(draft: Draft, partitions: Partitions, node_ids: Collection[NodeId]) -> Iterator[PartitionChange]:
+    """Yield the changes that give partitions back to their preferred replicas, if those are among `node_ids` and can lead."""
+    for _, state in partitions:
+        preferred = state.replicas[0]
+        if state.leader not in (preferred, NO_LEADER) and preferred in node_ids and _preferred_can_lead(draft, state):
+            yield _led_by_preferred(state)
+
+
+def move_to_preferred(draft: Draft, partitions: Partitions, moves_max: int) -> int:
+    """Give at most `moves_max` of these partitions back to their preferred replicas, and return their number."""
+    active = frozenset(filter(draft.is_active_broker, draft.image.brokers)) - drained_nodes(draft.image)
+    changes = list(islice(returns_to_preferred(draft, partitions, active), moves_max))
+    draft.add_all(changes)
+    return len(changes)
 
 
 def _preferred_can_lead(draft: Draft, state: PartitionState) -> bool:
@@ -327,10 +419,10 @@ def _preferred_can_lead(draft: Draft, state: PartitionState) -> bool:
     return is_able and is_reached and not draft.is_drained(preferred)
 
 
-def _lead_by_preferred(draft: Draft, state: PartitionState) -> None:
+def _led_by_preferred(state: PartitionState) -> PartitionChange:
     change = change_between(state, replace(state, leader=state.replicas[0]))
     assert change is not None, state
-    draft.add(change)
+    return change
 
 
 # --- on request
@@ -376,7 +468,7 @@ def _elect_preferred(draft: Draft, topic: str, state: PartitionState) -> None:
             f"{where}: preferred replica {preferred} is not live, not in sync, drained, or has a broken link "
             f"(in sync are {list(state.isr)})",
         )
-    _lead_by_preferred(draft, state)
+    draft.add(_led_by_preferred(state))
 
 
 def _elect_unclean(draft: Draft, topic: str, state: PartitionState) -> None:

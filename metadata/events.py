@@ -47,6 +47,7 @@ from .records import (
     UnregisterBroker,
 )
 from .replay import replay
+from .replica_index import ReplicaIndex
 
 RECORDS_KEPT_MAX = 5_000
 RECORDS_PER_ENTRY_MAX = 200  # that become events of their own
@@ -54,6 +55,7 @@ EVENTS_PER_PAGE = 200
 OF_ACCESS = (AclRecord, CredentialRecord, QuotaRecord, TokenRecord)  # the audit log has these
 NO_EVENTS = (ProducerIds, BucketRecord, RemoteRecord, MirroredRecord, LineageRecord, CopiedRecord, ReceiptRecord, *OF_ACCESS)
 NO_ACCESS = AccessImage()
+NO_INDEX = ReplicaIndex()
 SHOWN_KEYS = BROKER_SETTINGS.keys() | TOPIC_SETTINGS.keys() | GROUP_SETTINGS.keys()
 
 
@@ -140,8 +142,11 @@ class EventHistory:
 
 
 def _without_access(image: Image) -> Image:
-    """Return the image without access data and receipts, so that the history keeps no deleted tokens, users and replies."""
-    return replace(image, access=NO_ACCESS, receipts=Receipts())
+    """Return the image without access data and receipts, so that the history keeps no deleted tokens, users and replies.
+
+    It keeps no old versions of the index either, which events do not need.
+    """
+    return replace(image, access=NO_ACCESS, receipts=Receipts(), replica_index=NO_INDEX)
 
 
 def _size(entry: HistoryEntry) -> int:

@@ -17,6 +17,7 @@ from .links.broken import Links
 from .log_order import LogEnd
 from .persistent import PersistentMap
 from .receipts import Receipts
+from .replica_index import ReplicaIndex
 
 NO_LEADER = -1
 FIRST_BROKER_EPOCH = 1  # of the first registration in a new cluster
@@ -158,6 +159,11 @@ class Topic:
     partitions: PersistentMap[int, PartitionState] = field(default_factory=PersistentMap)
 
 
+def collision_key(name: str) -> str:
+    """Return the name with each '.' replaced by '_'. Names with the same key would get the same metric names."""
+    return name.replace(".", "_")
+
+
 @dataclass(frozen=True, slots=True)
 class Bucket:
     """The cluster's claim to a prefix in an object store. A cluster id would not do: a new cluster may be given the same one."""
@@ -269,6 +275,9 @@ class Image:
     copied: PersistentMap[str, str] = field(default_factory=PersistentMap)
     receipts: Receipts = field(default_factory=Receipts, repr=False)
     links: Links = field(default_factory=Links)
+    # These two are derived from `topics`. The second has the names with a '.' by their `collision_key`.
+    replica_index: ReplicaIndex = field(default_factory=ReplicaIndex, compare=False, repr=False)
+    dotted_names: PersistentMap[str, str] = field(default_factory=PersistentMap, compare=False, repr=False)
 
     def mirror_of(self, topic: str, partition: int) -> str | None:
         """Return the name of the mirror that alone may append to this partition, or None if it is not mirrored."""

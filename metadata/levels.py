@@ -52,5 +52,6 @@ OWNED_DEAD_LETTERS = 6  # a group's settings name the user who has chosen its de
 KEPT_TAILS = 6  # each node saves what it truncates after an outage, so two replicas with torn tails need not wait for a third
 SHARD_SNAPSHOTS = 6  # each replica of the coordinators' topics keeps a snapshot in a file
 LINKS = 6  # nodes probe each other, and the metadata has the broken links between them
+DRAINS_IN_PARTS = 6  # a new controller completes a drain that has too many changes for one decision
 SUPPORTED = Levels(FIRST, RECEIPTS)
 OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

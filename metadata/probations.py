@@ -150,7 +150,7 @@ class Probations:
         evidence = draft.image.brokers[node_id].probation
         if may_lead and evidence is not None and evidence.symptom is Symptom.PAUSES:
             return  # the other nodes may share its machine, and be about to report the same
-        for topic, state in draft.partitions():
+        for topic, state in draft.partitions_on(node_id):
             if node_id in state.isr and not (may_lead and state.leader == node_id):
                 yield topic, state
 

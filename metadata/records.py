@@ -93,7 +93,7 @@ class PartitionRecord(Value, frozen=True):
     state: PartitionState
 
 
-class PartitionChange(Value, frozen=True):
+class PartitionChange(Value, frozen=True, gc=False):  # it is in no cycle, and a failover makes thousands
     """A change of a partition's state. Fields that are None stay as they are.
 
     `leader_epoch` is set whenever the leader changes or a replica is removed.

@@ -6,7 +6,7 @@ does not fit means that the log or the code is wrong, and raises CorruptRecord, 
 
 from collections.abc import Iterable
 from dataclasses import fields, replace
-from functools import lru_cache, reduce
+from functools import reduce
 from itertools import groupby
 from operator import attrgetter
 from typing import assert_never, cast
@@ -17,7 +17,7 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord, replay_access
 from .features.mirror import STANDBY_SETTINGS
 from .features.tiering import TIERS
-from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic
+from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic, collision_key
 from .levels import DISASTER_RECOVERY, FIRST, HOSTS, INCARNATIONS, LINKS, PROBATIONS, RECEIPTS, STANDBYS, UNCLEAN_EPOCHS
 from .links.broken import Links, LinksRecord
 from .persistent import PersistentMap
@@ -43,22 +43,30 @@ from .records import (
     TopicRecord,
     UnregisterBroker,
 )
+from .replica_index import IndexUpdate
 
 Nodes = tuple[NodeId, ...]
-OfPartition = PartitionRecord | PartitionChange
 
 _POSITIONS = {field.name: position for position, field in enumerate(fields(Image))}
 _values_of = attrgetter(*_POSITIONS)
+_topic_of_change = attrgetter("topic_id")
+_topic_of_record = attrgetter("state.topic_id")
 
 
 def replay_all(image: Image, records: Iterable[Record], index: int, time_ms: int = 0) -> Image:
     """Return the image after the log entry at `index`, which has these records and the time `time_ms`. Raises CorruptRecord."""
-    for topic_id, run in groupby(records, _topic_of_partition):
-        if topic_id is None:
-            image = reduce(replay, run, image)
+    update = IndexUpdate(image.replica_index)
+    for kind, run in groupby(records, type):
+        if kind is PartitionChange:
+            image = _change_partitions(image, cast(Iterable[PartitionChange], run), update)
+        elif kind is PartitionRecord:
+            image = _add_partitions(image, cast(Iterable[PartitionRecord], run), update)
+        elif kind is RemoveTopic:
+            for record in run:
+                image = _remove_topic(image, cast(RemoveTopic, record), update)
         else:
-            image = _with_partitions(image, topic_id, cast(Iterable[OfPartition], run))
-    return _with(image, index=index, time_ms=time_ms)
+            image = reduce(replay, run, image)
+    return _with(image, index=index, time_ms=time_ms, replica_index=update.result())
 
 
 def replay(image: Image, record: Record) -> Image:
@@ -76,10 +84,8 @@ def replay(image: Image, record: Record) -> Image:
             return replace(image, brokers=image.brokers.set(node_id, broker))
         case TopicRecord():
             return _add_topic(image, record)
-        case RemoveTopic():
-            return _remove_topic(image, record)
-        case PartitionRecord(state=PartitionState(topic_id=topic_id)) | PartitionChange(topic_id=topic_id):
-            return _with_partitions(image, topic_id, [record])
+        case RemoveTopic() | PartitionRecord() | PartitionChange():
+            return replay_all(image, [record], image.index, image.time_ms)
         case ConfigRecord():
             return _change_config(image, record)
         case ProducerIds(next_producer_id=next_producer_id):
@@ -112,10 +118,15 @@ def replay(image: Image, record: Record) -> Image:
 
 def check_partition(state: PartitionState) -> None:
     """Raise CorruptRecord if a partition's state breaks an invariant, for example if the leader is not in the ISR."""
-    if (flaw := _flaw_of_members(state.replicas, state.isr, state.elr, state.adding, state.removing)) is not None:
-        raise CorruptRecord(f"{flaw}: {state}")
-    _demand(state.leader == NO_LEADER or state.leader in state.isr, state, "the leader is not in the isr")
-    _demand(min(state.leader_epoch, state.partition_epoch, state.partition) >= 0, state, "a number is negative")
+    nodes = set(state.replicas)
+    is_usual = not (state.elr or state.adding or state.removing) and len(nodes) == len(state.replicas) > 0
+    if not is_usual or state.isr != tuple(sorted(nodes.intersection(state.isr))):
+        flaw = _flaw_of_members(state.replicas, state.isr, state.elr, state.adding, state.removing)
+        _demand(flaw is None, state, str(flaw))
+    if state.leader not in state.isr and state.leader != NO_LEADER:
+        raise CorruptRecord(f"the leader is not in the isr: {state}")
+    if state.leader_epoch < 0 or state.partition_epoch < 0 or state.partition < 0:
+        raise CorruptRecord(f"a number is negative: {state}")
     if state.torn_tails:
         torn_replicas = [torn_tail.node_id for torn_tail in state.torn_tails]
         _demand(torn_replicas == sorted(set(torn_replicas)), state, "torn tails are not sorted")
@@ -123,15 +134,15 @@ def check_partition(state: PartitionState) -> None:
         _demand(state.leader == NO_LEADER, state, "a torn tail beside a leader")
 
 
-@lru_cache(maxsize=1024)  # thousands of partitions have the same few combinations
 def _flaw_of_members(replicas: Nodes, isr: Nodes, elr: Nodes, adding: Nodes, removing: Nodes) -> str | None:
     """Return a description of the first inconsistency in a partition's lists of nodes, or None."""
-    if not len(set(replicas)) == len(replicas) > 0:
+    nodes = set(replicas)
+    if not len(nodes) == len(replicas) > 0:
         return "replicas are missing or repeated"
     for name, members in (("isr", isr), ("elr", elr), ("adding", adding), ("removing", removing)):
         if members != tuple(sorted(set(members))):
             return f"{name} is not sorted"
-        if not set(replicas).issuperset(members):
+        if not nodes.issuperset(members):
             return f"{name} has members that are no replicas"
     if set(isr) & set(elr):
         return "isr and elr overlap"
@@ -243,6 +254,9 @@ def _add_topic(image: Image, record: TopicRecord) -> Image:
         image,
         topics=image.topics.set(record.name, Topic(record.name, record.topic_id)),
         topic_names=image.topic_names.set(record.topic_id, record.name),
+        dotted_names=image.dotted_names.set(collision_key(record.name), record.name)
+        if "." in record.name
+        else image.dotted_names,
     )
 
 
@@ -253,8 +267,10 @@ def _topic(image: Image, topic_id: UUID) -> Topic:
     return image.topics[name]
 
 
-def _remove_topic(image: Image, record: RemoveTopic) -> Image:
-    name = _topic(image, record.topic_id).name
+def _remove_topic(image: Image, record: RemoveTopic, update: IndexUpdate) -> Image:
+    topic = _topic(image, record.topic_id)
+    name = topic.name
+    update.remove(name, topic.partitions.values())
     return _with(
         image,
         topics=image.topics.delete(name),
@@ -263,6 +279,7 @@ def _remove_topic(image: Image, record: RemoveTopic) -> Image:
         remotes=image.remotes.discard(record.topic_id),
         mirrored=image.mirrored.discard(name),
         lineages=image.lineages.discard(name),
+        dotted_names=image.dotted_names.discard(collision_key(name)),
     )
 
 
@@ -274,47 +291,59 @@ def _change_remote(image: Image, record: RemoteRecord) -> Image:
     return replace(image, remotes=image.remotes.put(record.topic_id, remotes or None))
 
 
-def _topic_of_partition(record: Record) -> UUID | None:
-    """Return the topic id of a record that creates or changes a partition, and None for any other record."""
-    if isinstance(record, PartitionChange):
-        return record.topic_id
-    return record.state.topic_id if isinstance(record, PartitionRecord) else None
-
-
-def _with_partitions(image: Image, topic_id: UUID, records: Iterable[OfPartition]) -> Image:
-    """Apply partition records of one topic, and build a single new image for all of them: a failover has thousands."""
-    topic = _topic(image, topic_id)
-    existing = topic.partitions
-    changed: dict[int, PartitionState] = {}
-    for record in records:
-        if isinstance(record, PartitionRecord):
+def _add_partitions(image: Image, records: Iterable[PartitionRecord], update: IndexUpdate) -> Image:
+    for topic_id, run in groupby(records, _topic_of_record):
+        topic = _topic(image, topic_id)
+        added: dict[int, PartitionState] = {}
+        existing = topic.partitions or ()  # a new topic has none, and a tuple answers sooner
+        for record in run:
             state = record.state
-            _demand(state.partition not in changed and state.partition not in existing, state, "the partition exists")
-        else:
-            state = _changed(changed.get(record.partition) or existing.get(record.partition), record)
-        check_partition(state)
-        changed[state.partition] = state
-    return _with(image, topics=image.topics.set(topic.name, Topic(topic.name, topic_id, existing.update(changed))))
+            _demand(state.partition not in added and state.partition not in existing, state, "the partition exists")
+            check_partition(state)
+            added[state.partition] = state
+        update.add(topic.name, added.values())
+        image = _with(image, topics=image.topics.set(topic.name, Topic(topic.name, topic_id, topic.partitions.update(added))))
+    return image
 
 
-def _changed(old: PartitionState | None, record: PartitionChange) -> PartitionState:
-    """Return a partition's state after a change record. Raises CorruptRecord for an unknown partition or a wrong epoch."""
-    if old is None:
-        raise CorruptRecord(f"unknown partition: {record}")
+def _change_partitions(image: Image, records: Iterable[PartitionChange], update: IndexUpdate) -> Image:
+    """Apply changes of partitions, and build a single new image for all of them: a failover has thousands."""
+    topics: dict[str, Topic] = {}
+    for topic_id, run in groupby(records, _topic_of_change):
+        topic = _topic(image, topic_id)
+        name = topic.name
+        existing = topics.get(name, topic).partitions
+        changed: dict[int, PartitionState] = {}
+        for record in run:
+            number = record.partition
+            old = changed.get(number) or existing.get(number)
+            if old is None:
+                raise CorruptRecord(f"unknown partition: {record}")
+            new = changed[number] = _changed(old, record)
+            check_partition(new)
+            if new.replicas is not old.replicas or new.adding is not old.adding or new.removing is not old.removing:
+                update.remove(name, [old])
+                update.add(name, [new])
+        topics[name] = Topic(name, topic_id, existing.update(changed))
+    return _with(image, topics=image.topics.update(topics))
+
+
+def _changed(old: PartitionState, record: PartitionChange) -> PartitionState:
+    """Return a partition's state after a change record. Raises CorruptRecord for a wrong epoch."""
     leader_epoch = old.leader_epoch if record.leader_epoch is None else record.leader_epoch
-    new = PartitionState(
-        topic_id=old.topic_id,
-        partition=old.partition,
-        replicas=old.replicas if record.replicas is None else record.replicas,
-        isr=old.isr if record.isr is None else record.isr,
-        elr=old.elr if record.elr is None else record.elr,
-        leader=old.leader if record.leader is None else record.leader,
-        leader_epoch=leader_epoch,
-        partition_epoch=record.partition_epoch,
-        adding=old.adding if record.adding is None else record.adding,
-        removing=old.removing if record.removing is None else record.removing,
-        torn_tails=old.torn_tails if record.torn_tails is None else record.torn_tails,
-        unclean_epoch=leader_epoch if record.is_unclean else old.unclean_epoch,
+    new = PartitionState(  # keywords would make a failover slower by a tenth
+        old.topic_id,
+        old.partition,
+        old.replicas if record.replicas is None else record.replicas,
+        old.isr if record.isr is None else record.isr,
+        old.elr if record.elr is None else record.elr,
+        old.leader if record.leader is None else record.leader,
+        leader_epoch,
+        record.partition_epoch,
+        old.adding if record.adding is None else record.adding,
+        old.removing if record.removing is None else record.removing,
+        old.torn_tails if record.torn_tails is None else record.torn_tails,
+        leader_epoch if record.is_unclean else old.unclean_epoch,
     )
     if new.partition_epoch <= old.partition_epoch:
         raise CorruptRecord(f"the record does not raise the partition epoch above {old.partition_epoch}: {record}")

@@ -16,12 +16,11 @@ from .configs.broker import broker_value
 from .configs.growth import check_count, check_growth
 from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
 from .configs.setting import setting_named
-from .configs.tenant import collision_key
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .features.compaction import CLEANUP_POLICY
 from .features.delays import CANCEL_BY_KEY, CANCELLATIONS_BY_KEY, DELAY_ENABLE
-from .image import PartitionState, Topic
+from .image import Image, PartitionState, Topic, collision_key
 from .records import ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
 from .remote_logs import on_topic_settings
 from .replicas.placement import Placer, Replicas
@@ -64,14 +63,16 @@ def check_name(name: str) -> None:
 
 
 class TakenNames:
-    """The set of topic names that are taken, used to detect duplicates and collisions during one request."""
+    """The topic names that are taken, in the image or by one request. It detects duplicates and collisions."""
 
-    def __init__(self, names: Iterable[str]) -> None:
-        self._taken = {collision_key(name): name for name in names}
+    def __init__(self, image: Image) -> None:
+        self._image = image
+        self._taken: dict[str, str] = {}
 
     def check_free(self, name: str) -> None:
         """Raise TOPIC_ALREADY_EXISTS if the name is taken, or INVALID_TOPIC_EXCEPTION if it is except for '.' and '_'."""
-        holder = self._taken.get(collision_key(name))
+        key = collision_key(name)
+        holder = key if key in self._image.topics else self._image.dotted_names.get(key, self._taken.get(key))
         if holder == name:
             raise ClusterError(ErrorCode.topic_already_exists, f"topic {name!r} already exists")
         if holder is not None:
@@ -94,7 +95,7 @@ class Partitions:
         self._placer = Placer(draft.image)
         self._requested = 0  # includes topics that are refused later, because it limits the work of one request
         self._tenant_counts = PartitionCounts(draft.image)
-        self._in_cluster = self._placer.partitions_before  # includes only the accepted partitions of this request
+        self._in_cluster = draft.image.replica_index.partition_count  # of this request, only the accepted partitions count
 
     def count(self, topic: str, count: int) -> None:
         """Count new partitions towards the limit of the request. Only `add` counts them for the tenant and the cluster.
@@ -111,7 +112,8 @@ class Partitions:
         if self._in_cluster + count > config.partitions_max:
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"the cluster has {self._in_cluster} partitions; {count} more would exceed its limit of {config.partitions_max}",
+                f"the cluster has {self._in_cluster} partitions; {count} more would exceed its limit of {config.partitions_max}. "
+                "Delete topics, or raise the setting partitions_max on all voters",
             )
         self._requested += count
 
@@ -186,7 +188,7 @@ def _voter_of_absent_host(draft: Draft) -> str | None:
 def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UUID]) -> CreateTopicsReply:
     """Create the requested topics, and return a result for each. With `validate_only`, only the results are computed."""
     name_counts = Counter(topic.name for topic in request.topics)
-    names = TakenNames(draft.image.topics)
+    names = TakenNames(draft.image)
     partitions = Partitions(draft)
     results = []
     for new in _each_once(request.topics):

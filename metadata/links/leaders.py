@@ -18,9 +18,7 @@ from ..torn_tails import has_torn_tail
 def lead_around_broken_links(draft: Draft) -> bool:
     """Change the leaders and ISRs that broken links affect, up to the limit of changes. Return True if some may be left."""
     ends = {node for link in draft.image.links.broken for node in (link.source, link.target)}
-    affected = (
-        (topic, state) for topic, state in draft.partitions() if state.leader != NO_LEADER and not ends.isdisjoint(state.replicas)
-    )
+    affected = ((topic, state) for topic, state in draft.partitions_on(*ends) if state.leader != NO_LEADER)
     return change_partitions_up_to_limit(draft, affected, partial(_around_broken_links, draft))
 
 

@@ -9,6 +9,8 @@ A dead node is unreachable, too. Its links never count, because it is not heard 
 
 from collections import Counter
 from dataclasses import dataclass, replace
+from itertools import groupby
+from operator import itemgetter
 
 from quorumlog.wire.ids import NodeId
 
@@ -110,7 +112,7 @@ class LinkWatch:
         links = Links(broken, self._arrangement.avoided)
         if links != draft.image.links:
             draft.add(LinksRecord(links))
-        draft.is_partial |= links != self._links  # a sweep ends the reassignments that have waited for a link
+        draft.leftovers.is_anywhere |= links != self._links  # a sweep ends the reassignments that have waited for a link
         self._links = links
         self.move_leaders(draft)
 
@@ -148,8 +150,8 @@ class LinkWatch:
 def _demands(draft: Draft, ends: set[NodeId]) -> Counter[Demand]:
     """Count the partitions on the ends of broken links by what they need to commit. The others work in any arrangement."""
     demands: Counter[Demand] = Counter()
-    for name, topic in draft.image.topics.items():
-        states = [state for state in topic.partitions.values() if not ends.isdisjoint(state.replicas)]
+    for name, partitions in groupby(draft.partitions_on(*ends), itemgetter(0)):
+        states = [state for _, state in partitions]
         examples = {state.replicas: state for state in states}
         for replicas, count in Counter(state.replicas for state in states).items():
             demands[Demand(frozenset(replicas), draft.min_isr(name, examples[replicas]))] += count

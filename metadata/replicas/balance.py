@@ -17,17 +17,23 @@ a step is undone only after the loads have changed by the threshold.
 
 Hosts and racks have priority: two replicas of a partition never share one while another one is free (`failure_domains.py`).
 Replicas that do are separated first, whatever the loads.
+
+The planner pauses after each small piece of work, and counts its *effort*, so its caller decides how long it runs. It reads each
+partition once. After that, a step costs about the same in a cluster of any size: it compares only a sample of a node's
+partitions, and only the pairs of nodes whose loads have changed.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from functools import partial
 from uuid import UUID
 
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.values import Value
 
 from ..configs.balance import GOALS
-from ..configs.maintenance import drained_nodes
+from ..configs.maintenance import decommissioned_nodes, drained_nodes
 from ..image import NO_LEADER, Image, PartitionState
+from ..search import Search
 from .failure_domains import FailureDomains
 from .requests import NodeLoad, PlannedMove
 
@@ -35,8 +41,13 @@ REPLICAS, LEADERS, DISK, TRAFFIC = range(len(GOALS))
 STEP_COST = 0.3  # fixed cost of a step, as a share of an average node's bytes: a few large moves beat a thousand tiny ones
 # For each goal, the average load below which the goal counts less: balancing a few bytes or a little traffic is useless.
 LEAST = (0, 0, 16 << 20, 16 << 10)
+SAMPLE_MAX = 256  # of a node's partitions, for one pair of nodes: the heaviest, and as many that are spread over the others
+READ_AT_ONCE_MAX = 200  # partitions
+SCANS_PER_EFFORT = 20  # so many items of a list are filtered in the time that one move is evaluated
+SEARCH_EFFORT_MAX = 1_000_000  # for one step; then the plan ends. It is enough to try all pairs of 48 nodes
 
 Shares = list[float]
+Pair = tuple[NodeId, NodeId]  # a source and a destination
 
 
 class PartitionLoad(Value, frozen=True):
@@ -47,16 +58,18 @@ class PartitionLoad(Value, frozen=True):
 
 
 NOTHING = PartitionLoad(0, 0)
-Loads = Mapping[tuple[UUID, int], PartitionLoad]
+LoadOf = Callable[[UUID, int], PartitionLoad]  # by topic id and partition
 
 
 class MovablePartition:
     """A partition that the planner may move, with the replicas that it has after the steps planned so far."""
 
+    __slots__ = ("in_sync", "is_movable", "load", "partition", "replicas", "topic")
+
     def __init__(self, topic: str, state: PartitionState, load: PartitionLoad, *, is_movable: bool) -> None:
         self.topic = topic
         self.partition = state.partition
-        self.replicas = state.target
+        self.replicas = state.target if state.removing else state.replicas
         self.in_sync = state.isr
         self.load = load
         self.is_movable = is_movable  # may be moved: it has a leader, is not moving, and all its nodes take part in the plan
@@ -82,25 +95,33 @@ class MovablePartition:
 
 
 class Planner:
-    """A greedy planner of moves that balance the nodes. Each call of `next` returns a step that builds on the previous ones."""
+    """A greedy planner of moves that balance the nodes of one image. Exhaust `read` first, and then take moves from `steps`.
+
+    Both iterators yield None where their caller may pause.
+    """
 
     def __init__(
         self,
         image: Image,
-        loads: Loads,
+        load_of: LoadOf,
         weights: Sequence[float],
         *,
         moves_replicas: bool = True,
         is_preview: bool = True,
     ) -> None:
-        """Compute the load of each node that is live, not stopping and not drained.
+        """Prepare a plan for the nodes that are live, not stopping and not drained.
 
         `weights` are in the order of GOALS. Only a preview plans further steps for a partition that is still being copied.
         """
-        self.evaluated = 0  # a measure of the CPU time, equal on every machine
+        self.effort = 0  # partitions read, and moves and pairs evaluated: a measure of the CPU time, equal on every machine
+        self.has_given_up = False  # `steps` has ended at SEARCH_EFFORT_MAX
+        self.obstacle = ""  # after `read`: the first partition that keeps all replicas from moving now, and why
+        self._image = image
+        self._load_of = load_of
         self._weights = weights
         self._moves_replicas = moves_replicas
         self._is_preview = is_preview
+        self._decommissioned = decommissioned_nodes(image)
         drained = drained_nodes(image).union(image.links.avoided)  # they neither give nor take
         brokers = {
             node: broker
@@ -108,31 +129,44 @@ class Planner:
             if not (broker.fenced or broker.in_shutdown or node in drained)
         }
         self._places = FailureDomains(brokers)
-        self._held: dict[NodeId, dict[MovablePartition, None]] = {node: {} for node in brokers}
+        self._held: dict[NodeId, list[MovablePartition]] = {node: [] for node in brokers}
+        self._unsorted = set(brokers)  # nodes whose partitions are not yet in the order of their weights
         self._totals = {node: [0] * len(GOALS) for node in brokers}
-        for candidate in self._candidates(image, loads):
-            self._add_load(candidate)
-        count = max(1, len(brokers))
-        sums = [sum(totals[goal] for totals in self._totals.values()) for goal in range(len(GOALS))]
-        self._means = [total / count for total in sums]
-        averages = [max(mean, least) for mean, least in zip(self._means, LEAST, strict=True)]
-        self._scales = [1 / average if average else 0.0 for average in averages]  # from amounts to shares of the average node
-        self._crowded = self._all_crowded() if moves_replicas and not self._places.are_equal else []
+        self._crowded: list[MovablePartition] = []  # whose replicas share a host or rack although another one is free
+        self._means = [0.0] * len(GOALS)
+        self._scales = [0.0] * len(GOALS)  # from amounts to shares of the average node
 
-    def _candidates(self, image: Image, loads: Loads) -> Iterator[MovablePartition]:
-        for name, topic in sorted(image.topics.items()):
-            for number, state in sorted(topic.partitions.items()):
-                is_free = not state.is_moving and state.leader != NO_LEADER and self._held.keys() >= set(state.replicas)
-                yield MovablePartition(name, state, loads.get((topic.topic_id, number), NOTHING), is_movable=is_free)
+    # --- reading
+
+    def read(self) -> Iterator[None]:
+        """Compute the load of each node from all partitions, and find the replicas that must be separated."""
+        nodes = frozenset(self._held)
+        may_be_crowded = self._moves_replicas and not self._places.are_equal
+        search = Search(self._image)
+        while not search.is_done:
+            for topic, state in search.next_partitions(self._image, READ_AT_ONCE_MAX):
+                self.obstacle = self.obstacle or obstacle_in(topic, state, self._decommissioned)
+                is_free = not state.is_moving and state.leader != NO_LEADER and nodes.issuperset(state.replicas)
+                candidate = MovablePartition(topic, state, self._load_of(state.topic_id, state.partition), is_movable=is_free)
+                for node in candidate.replicas:
+                    if node in nodes:
+                        self._held[node].append(candidate)
+                self._add_load(candidate)
+                if may_be_crowded and self._crowded_node(candidate) is not None:
+                    self._crowded.append(candidate)
+                self.effort += 1
+            yield
+        count = max(1, len(nodes))
+        self._means = [sum(totals[goal] for totals in self._totals.values()) / count for goal in range(len(GOALS))]
+        averages = [max(mean, least) for mean, least in zip(self._means, LEAST, strict=True)]
+        self._scales = [1 / average if average else 0.0 for average in averages]
 
     def _add_load(self, candidate: MovablePartition) -> None:
         """Add a partition's load to the totals of those of its nodes that take part in the plan."""
         size = candidate.load.size_bytes
         rate = candidate.load.bytes_per_s
         for node in candidate.replicas:
-            if (candidates := self._held.get(node)) is not None:
-                candidates[candidate] = None
-                totals = self._totals[node]
+            if (totals := self._totals.get(node)) is not None:
                 totals[REPLICAS] += 1
                 totals[DISK] += size
                 totals[TRAFFIC] += rate
@@ -146,55 +180,113 @@ class Planner:
 
     # --- choosing
 
-    def next(self, threshold: float) -> PlannedMove | None:
-        """Plan and return the next move, or None if no move gains enough. `threshold` is a share of the average node's load.
+    def steps(self, threshold: float, *, first_threshold: float | None = None) -> Iterator[PlannedMove | None]:
+        """Yield moves, each of which builds on the previous ones, until none gains enough.
 
-        Replicas that share a host or rack are separated first. Then the most unequal pair of nodes that has a useful move gets
-        the one that gains most for the bytes that it copies.
+        `threshold` is a share of the average node's load. With `first_threshold`, the first move must reach that instead.
+        Replicas that share a host or rack are separated first.
         """
+        has_begun = first_threshold is None
         while self._crowded:
-            if (step := self._separated(self._crowded.pop())) is not None:
-                return step
+            step = self._separated(self._crowded.pop())
+            has_begun |= step is not None
+            yield step
+        if first_threshold is not None and not has_begun:
+            has_begun = yield from self._balancing_steps(first_threshold, only_one=True)
+        while has_begun and not self.has_given_up:  # a pair that had no useful move can have one after other moves
+            has_begun = yield from self._balancing_steps(threshold, only_one=False)
+
+    def _balancing_steps(self, threshold: float, *, only_one: bool) -> Generator[PlannedMove | None, None, bool]:
+        """Give the most unequal pair of nodes its best move, until each pair is even or has none. Return whether any had one."""
         shares = {node: self._shares(totals) for node, totals in self._totals.items()}
-        for source, destination in self._pairs(shares, threshold):
-            differences = [
-                source_share - destination_share
-                for source_share, destination_share in zip(shares[source], shares[destination], strict=True)
-            ]
-            best: tuple[float, MovablePartition] | None = None
-            for candidate in self._held[source]:
-                worth = self._worth(candidate, source, destination, differences, threshold)
-                if worth > 0 and (best is None or worth > best[0]):
-                    best = worth, candidate
-            if best is not None:
-                return self._take(best[1], source, destination, self._reason(best[1], source, destination, shares))
-        return None
+        imbalances: dict[Pair, float] = {}  # of the pairs that differ by more than the threshold
+        useless: set[Pair] = set()
+        for source in shares:
+            self._compare([(source, destination) for destination in shares], shares, threshold, imbalances)
+            yield None
+        has_moved = False
+        effort_at_move = self.effort
+        while imbalances and not (only_one and has_moved):
+            if self.effort - effort_at_move > SEARCH_EFFORT_MAX:
+                self.has_given_up = True
+                break
+            highest = max(imbalances.values())
+            pair = min(pair for pair, imbalance in imbalances.items() if imbalance == highest)
+            self.effort += len(imbalances) // SCANS_PER_EFFORT
+            source, destination = pair
+            best = self._best_move(source, destination, shares, threshold)
+            if best is None:
+                useless.add(pair)
+                del imbalances[pair]
+                yield None
+                continue
+            step = self._take(best, source, destination, self._reason(best, source, destination, shares))
+            shares |= {node: self._shares(self._totals[node]) for node in pair}
+            changed = {(node, other) for node in pair for other in shares} | {(other, node) for node in pair for other in shares}
+            self._compare(sorted(changed - useless), shares, threshold, imbalances)
+            has_moved = True
+            effort_at_move = self.effort
+            yield step
+        return has_moved
 
     def _shares(self, amounts: Sequence[int]) -> Shares:
         """Convert an amount for each goal to shares of the average node's load."""
         return [amount * scale for amount, scale in zip(amounts, self._scales, strict=True)]
 
-    def _pairs(self, shares: Mapping[NodeId, Shares], threshold: float) -> list[tuple[NodeId, NodeId]]:
-        """Return the (source, destination) pairs whose loads differ by more than the threshold, the most unequal first."""
-        pairs = []
-        for source, source_shares in shares.items():
-            for destination, destination_shares in shares.items():
-                imbalances = [
-                    weight * max(0.0, high - low) ** 2
-                    for weight, high, low in zip(self._weights, source_shares, destination_shares, strict=True)
-                ]
-                if any(
-                    weight and high - low > threshold
-                    for weight, high, low in zip(self._weights, source_shares, destination_shares, strict=True)
-                ):
-                    pairs.append((-sum(imbalances), source, destination))
-        return [(source, destination) for _, source, destination in sorted(pairs)]
+    def _compare(
+        self, pairs: Sequence[Pair], shares: Mapping[NodeId, Shares], threshold: float, imbalances: dict[Pair, float]
+    ) -> None:
+        """Update `imbalances` for these pairs. It has those whose source exceeds the destination by more than the threshold."""
+        self.effort += len(pairs)
+        for pair in pairs:
+            imbalance = 0.0
+            is_uneven = False
+            for weight, high, low in zip(self._weights, shares[pair[0]], shares[pair[1]], strict=True):
+                if weight and high > low:
+                    imbalance += weight * (high - low) ** 2
+                    is_uneven |= high - low > threshold
+            if is_uneven:
+                imbalances[pair] = imbalance
+            else:
+                imbalances.pop(pair, None)
+
+    def _best_move(
+        self, source: NodeId, destination: NodeId, shares: Mapping[NodeId, Shares], threshold: float
+    ) -> MovablePartition | None:
+        """Return the partition whose move gains most for the bytes that it copies, or None if none gains enough."""
+        differences = [high - low for high, low in zip(shares[source], shares[destination], strict=True)]
+        best = None
+        best_worth = 0.0
+        for candidate in self._candidates(source, destination):
+            worth = self._worth(candidate, source, destination, differences, threshold)
+            if worth > best_worth:
+                best = candidate
+                best_worth = worth
+        return best
+
+    def _candidates(self, source: NodeId, destination: NodeId) -> Sequence[MovablePartition]:
+        """Return the source's partitions, or samples if it has many: of those that can change their leader, and of all."""
+        held = self._held[source]
+        if len(held) <= SAMPLE_MAX:
+            return held
+        if source in self._unsorted:
+            self._unsorted.remove(source)
+            held.sort(key=partial(self._weight_of, source), reverse=True)
+            self.effort += len(held) // 2
+        self.effort += len(held) // SCANS_PER_EFFORT
+        shared = [candidate for candidate in held if destination in candidate.replicas and candidate.replicas[0] == source]
+        return [*_sample(shared), *(_sample(held) if self._moves_replicas else ())]
+
+    def _weight_of(self, node: NodeId, candidate: MovablePartition) -> float:
+        """Return the weighted share of an average node's bytes and traffic that a partition's replica puts on the node."""
+        _, _, size, traffic = candidate.load_on(node)
+        return self._weights[DISK] * self._scales[DISK] * size + self._weights[TRAFFIC] * self._scales[TRAFFIC] * traffic
 
     def _worth(
         self, candidate: MovablePartition, source: NodeId, destination: NodeId, differences: Sequence[float], threshold: float
     ) -> float:
         """Return the gain in balance of a move divided by its cost, or 0 if the move is not allowed or gains too little."""
-        self.evaluated += 1
+        self.effort += 1
         if not self._may_move(candidate, source, destination):
             return 0.0
         moved = self._moved(candidate, source, destination)
@@ -224,17 +316,12 @@ class Planner:
 
     # --- hosts and racks
 
-    def _all_crowded(self) -> list[MovablePartition]:
-        """Return the partitions whose replicas share a host or rack although another one is free."""
-        candidates = dict.fromkeys(candidate for on_node in self._held.values() for candidate in on_node)
-        return [candidate for candidate in candidates if self._crowded_node(candidate) is not None]
-
     def _crowded_node(self, candidate: MovablePartition) -> NodeId | None:
         """Return a replica that shares its host or rack although another one is free, or None.
 
         The last such replica is chosen, so that leaders stay.
         """
-        if not candidate.is_movable:
+        if not candidate.is_movable or self._places.are_all_apart(candidate.replicas):
             return None
         return next((node for node in reversed(candidate.replicas) if not self._keeps_apart(candidate, node, node)), None)
 
@@ -246,6 +333,7 @@ class Planner:
         source = self._crowded_node(candidate)
         if source is None:
             return None
+        self.effort += 2 * len(self._held)
         free = [node for node in self._held if node not in candidate.replicas]
         destination = min(
             (node for node in free if self._keeps_apart(candidate, source, node)),
@@ -291,7 +379,11 @@ class Planner:
             self._totals[node] = [
                 total - amount for total, amount in zip(self._totals[node], candidate.load_on(node), strict=True)
             ]
-            del self._held[node][candidate]
+        if is_copied:
+            self.effort += len(self._held[source]) // SCANS_PER_EFFORT
+            self._held[source].remove(candidate)
+            if self._is_preview:
+                self._held[destination].append(candidate)
         candidate.replicas = candidate.replicas_after_move(source, destination)
         candidate.in_sync = (*candidate.in_sync, destination)
         candidate.is_movable = self._is_preview or not is_copied
@@ -304,3 +396,21 @@ class Planner:
             copied_bytes=candidate.load.size_bytes if is_copied else 0,
             reason=reason,
         )
+
+
+def _sample(heaviest_first: Sequence[MovablePartition]) -> Sequence[MovablePartition]:
+    """Return at most SAMPLE_MAX of the partitions: the first half from the start, and the second from all the rest."""
+    half = SAMPLE_MAX // 2
+    stride = max(1, -(-(len(heaviest_first) - half) // half))
+    return [*heaviest_first[:half], *heaviest_first[half::stride]]
+
+
+def obstacle_in(topic: str, state: PartitionState, decommissioned: frozenset[NodeId]) -> str:
+    """Return why this partition keeps all replicas from being balanced now, or an empty string."""
+    if state.leader == NO_LEADER:
+        return f"{topic}-{state.partition} has no leader"
+    if len(state.isr) < len(state.replicas) and not set(state.original) <= set(state.isr):
+        return f"{topic}-{state.partition} is under-replicated"
+    if not decommissioned.isdisjoint(state.replicas):
+        return f"{topic}-{state.partition} is leaving a decommissioned node"
+    return ""

@@ -1,11 +1,11 @@
-"""Moves leadership away from drained nodes at once, and replicas away from decommissioned nodes a few at a time.
+"""Moves leadership away from drained nodes, and replicas away from decommissioned nodes a few at a time.
 
 All of the state is in the image: the lists of nodes, and the moves in progress. So any controller continues what another one
 has begun. A replica leaves a node when its successor is in sync, as in every move (`reassignment.py`), and so a partition never
 has fewer replicas than before. The exception is a tenant's partition with more replicas than nodes remain.
 """
 
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Mapping
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -19,9 +19,11 @@ from ..elections import move_leaders_off_drained, restore_preferred_leaders
 from ..features.tenants import REPLICAS_MIN
 from ..image import CLUSTER_DEFAULT, NO_LEADER, Image, PartitionState
 from ..records import ConfigRecord, ResourceKind
+from ..search import Search
 from .placement import BrokerLoad, Placer, Replicas
 from .reassignment import move
 
+ATTEMPTS_AT_ONCE_MAX = 200  # to find a node for a replica, in one decision
 ENOUGH_REPLICAS = 3  # a tenant that has chosen more cannot keep the cluster from shrinking
 
 
@@ -48,9 +50,10 @@ def _check_room(draft: Draft) -> None:
     """Raise POLICY_VIOLATION if a decommission would leave fewer nodes than an affected partition needs for its replicas."""
     decommissioned = decommissioned_nodes(draft.image)
     remaining = len(set(draft.image.brokers) - decommissioned)
-    for topic, state in draft.partitions():
+    for topic, state in draft.partitions_on(*decommissioned):
         if (
-            len(state.target) > remaining
+            len(state.replicas) > remaining  # the quickest test first
+            and len(state.target) > remaining
             and not decommissioned.isdisjoint(state.target)
             and not _may_shrink(draft.image, topic, remaining)
         ):
@@ -76,38 +79,58 @@ def _fitting(image: Image, topic: str, replicas: Replicas, decommissioned: froze
     return tuple(node for node in replicas if node not in dropped)
 
 
-def evacuate(draft: Draft, moves_max: int) -> bool:
-    """Begin to move replicas away from decommissioned nodes, so that at most `moves_max` moves are in progress.
+class Evacuation:
+    """The part of the controller that moves replicas away from decommissioned nodes.
 
-    Return whether any move is in progress. Moves that wait for a node that is down do not count, so they delay no others.
+    It goes through their partitions in order, and waits at the next one until a move may begin. So a move costs the same in a
+    cluster of any size. A partition that cannot move yet is visited again in the next pass.
     """
-    decommissioned = decommissioned_nodes(draft.image)
-    affected = _partitions_on(draft.image, decommissioned) if decommissioned else []
-    in_progress = sum(_is_copying(draft, state) for _, state in affected)
-    waiting = [(topic, state) for topic, state in affected if _can_begin(state, decommissioned)]
-    if not waiting or in_progress >= moves_max:
-        return in_progress > 0
-    placer = Placer(draft.image)
-    loads = _loads(draft, {topic for topic, _ in waiting})
-    for topic, state in waiting:
-        target = placer.substitute(loads[topic], _fitting(draft.image, topic, state.target, decommissioned), decommissioned)
-        if target is not None:
-            move(draft, topic, state, target)
-            in_progress += 1
-        if in_progress == moves_max:
-            break
-    return in_progress > 0
 
+    def __init__(self) -> None:
+        self._nodes: frozenset[NodeId] = frozenset()
+        self._search: Search | None = None  # None between two passes
+        self._has_moved = False  # in this pass
+        self._topic_load: tuple[str, BrokerLoad] | None = None  # of the topic that the pass has reached
+        self.is_interrupted = False  # the last call has stopped at its limit of work, and more moves may begin
 
-def _partitions_on(image: Image, nodes: frozenset[NodeId]) -> list[tuple[str, PartitionState]]:
-    """Return the partitions with a replica on one of these nodes, sorted. They are few, so they are filtered before sorting."""
-    partitions = [
-        (name, state)
-        for name, topic in image.topics.items()
-        for state in topic.partitions.values()
-        if not nodes.isdisjoint(state.replicas)
-    ]
-    return sorted(partitions, key=lambda pair: (pair[0], pair[1].partition))
+    def continue_moves(self, draft: Draft) -> bool:
+        """Begin moves, so that at most `evacuation_moves_max` are in progress. Return whether any is, or has been in this pass.
+
+        Moves that wait for a node that is down do not count, so they delay no others.
+        """
+        nodes = decommissioned_nodes(draft.image)
+        if self._search is None or nodes != self._nodes:
+            self._nodes = nodes
+            self._search = Search(draft.image, nodes)
+            self._has_moved = False
+            self._topic_load = None
+        in_progress = sum(
+            not nodes.isdisjoint(state.replicas) and _is_copying(draft, state) for _, state in draft.moving_partitions()
+        )
+        if nodes and in_progress < draft.config.evacuation_moves_max:
+            in_progress += self._begin_moves(draft, self._search, draft.config.evacuation_moves_max - in_progress)
+        if self._search.is_done or not nodes:
+            self._search = None
+        self.is_interrupted = self._search is not None and in_progress < draft.config.evacuation_moves_max
+        return in_progress > 0 or self._has_moved
+
+    def _begin_moves(self, draft: Draft, search: Search, moves_max: int) -> int:
+        """Begin up to `moves_max` moves among the next partitions of the pass, and return their number."""
+        placer = Placer(draft.image)
+        begun = 0
+        for topic, state in search.next_partitions(draft.image, ATTEMPTS_AT_ONCE_MAX):
+            if not _can_begin(state, self._nodes):
+                continue
+            if self._topic_load is None or self._topic_load[0] != topic:
+                self._topic_load = topic, _load_of(draft.image, topic)
+            target = placer.substitute(self._topic_load[1], _fitting(draft.image, topic, state.target, self._nodes), self._nodes)
+            if target is not None:
+                move(draft, topic, state, target)
+                self._has_moved = True
+                begun += 1
+            if begun == moves_max:
+                break
+        return begun
 
 
 def _is_copying(draft: Draft, state: PartitionState) -> bool:
@@ -124,10 +147,10 @@ def _can_begin(state: PartitionState, decommissioned: frozenset[int]) -> bool:
     return is_free and state.leader != NO_LEADER and not decommissioned.isdisjoint(state.target)
 
 
-def _loads(draft: Draft, topics: set[str]) -> dict[str, BrokerLoad]:
-    """Count, for each of these topics, the leaders and replicas that each broker will have after the current moves."""
-    loads: dict[str, BrokerLoad] = defaultdict(BrokerLoad)
-    for topic in sorted(topics):
-        for _, state in draft.partitions(topic):
-            loads[topic].count(state.target)
-    return loads
+def _load_of(image: Image, topic: str) -> BrokerLoad:
+    """Count the leaders and replicas of a topic that each broker will have after the current moves."""
+    states = image.topics[topic].partitions.values()
+    load = BrokerLoad()
+    for replicas, times in Counter(state.target if state.removing else state.replicas for state in states).items():
+        load.count(replicas, times)
+    return load

@@ -32,6 +32,8 @@ class FailureDomains:
         self.are_equal = len(self._racks) <= 1 and len(self._hosts) == len(
             self._by_node
         )  # it does not matter which nodes are chosen
+        self._host_of = {node: domain.host for node, domain in self._by_node.items()}
+        self._rack_of = {node: domain.rack for node, domain in self._by_node.items()}
 
     def __getitem__(self, node: NodeId) -> FailureDomain:
         """Return a node's host and rack. An unknown node, such as an unregistered one, is its own host without a rack."""
@@ -51,6 +53,13 @@ class FailureDomains:
     @property
     def host_count(self) -> int:
         return len(self._hosts)
+
+    def are_all_apart(self, nodes: Collection[NodeId]) -> bool:
+        """Return whether these known nodes share no host, and no rack if there are several. Then `is_apart` holds for each."""
+        count = len(nodes)
+        if len(set(map(self._host_of.get, nodes))) < count:
+            return False
+        return len(self._racks) == 1 or len(set(map(self._rack_of.get, nodes))) == count
 
     def is_apart(self, node: NodeId, chosen: Collection[NodeId]) -> bool:
         """Return whether `node` is as far from the chosen nodes, by host and then by rack, as any known node is."""

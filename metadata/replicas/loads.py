@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ..image import Image
-from .balance import PartitionLoad
+from .balance import NOTHING, PartitionLoad
 from .requests import UNKNOWN, ReportLoads
 
 SAMPLES_MAX = 30  # of traffic that count, some five minutes
@@ -53,12 +53,13 @@ class Loads:
                 self._loads[key] = _Load(size, average, samples, (node_id, number) if rate == 0 else None)
         if not report.has_more:
             self.reports[node_id] = number
-        if report.topics and len(self._loads) > 2 * sum(len(topic.partitions) for topic in image.topics.values()):
+        if report.topics and len(self._loads) > 2 * image.replica_index.partition_count:
             self._loads = {key: load for key, load in self._loads.items() if key[0] in image.topic_names}
 
-    def by_partition(self) -> dict[tuple[UUID, int], PartitionLoad]:
-        """Return the size and average write rate of each reported partition, by topic id and partition number."""
-        return {key: PartitionLoad(load.size, round(self._traffic(load)[0])) for key, load in self._loads.items()}
+    def of_partition(self, topic_id: UUID, partition: int) -> PartitionLoad:
+        """Return the size and average write rate of a partition. Both are 0 if it has not been reported."""
+        load = self._loads.get((topic_id, partition))
+        return NOTHING if load is None else PartitionLoad(load.size, round(self._traffic(load)[0]))
 
     def _traffic(self, load: _Load) -> tuple[float, int]:
         """Return a partition's average write rate and number of samples, counting reports that omitted it as zero traffic."""

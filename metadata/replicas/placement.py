@@ -30,6 +30,7 @@ from quorumlog.wire.ids import NodeId
 
 from ..configs.maintenance import decommissioned_nodes, drained_nodes
 from ..image import Image
+from ..replica_index import ReplicaIndex
 from .failure_domains import FailureDomains
 
 Replicas = tuple[int, ...]
@@ -45,11 +46,7 @@ class Placer:
         self._live = [node for node, broker in usable.items() if not broker.fenced]
         self._drained = drained_nodes(image).union(image.links.avoided)
         self._staying = sorted(set(image.brokers) - decommissioned_nodes(image))
-        self._cluster = BrokerLoad()
-        placed = Counter(state.replicas for topic in image.topics.values() for state in topic.partitions.values())
-        for replicas, times in placed.items():
-            self._cluster.count(replicas, times)
-        self.partitions_before = placed.total()
+        self._cluster = BrokerLoad.of_cluster(image.replica_index)
 
     @property
     def broker_count(self) -> int:
@@ -178,6 +175,19 @@ class BrokerLoad:
         self.replicas: Counter[int] = Counter()
         self.pairs: Counter[Replicas] = Counter()  # (preferred leader, follower)
         self.heirs: Counter[Replicas] = Counter()  # (preferred leader, first follower), if there is one
+
+    @classmethod
+    def of_cluster(cls, index: ReplicaIndex) -> "BrokerLoad":
+        """Return the counts for all partitions. The time depends only on the number of nodes."""
+        load = cls()
+        load.pairs.update(dict(index.pairs.items()))
+        load.heirs.update(dict(index.heirs.items()))
+        for replicas, count in index.heirs.items():
+            load.leaders[replicas[0]] += count
+        load.replicas.update(load.leaders)
+        for (_, follower), count in index.pairs.items():
+            load.replicas[follower] += count
+        return load
 
     def count(self, replicas: Replicas, times: int = 1) -> None:
         """Add `times` partitions with these replicas to the counts."""

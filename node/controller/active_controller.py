@@ -35,6 +35,7 @@ from quorumlog.metadata.links.groups import QuorumMembers
 from quorumlog.metadata.receipts import Origin
 from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import BrokerChange
+from quorumlog.metadata.replicas.requests import DescribeBalance, DescribeBalanceReply
 from quorumlog.metadata.requests import BrokerHeartbeat, Done, Request
 from quorumlog.metadata.subjects import Touch, touched_by_records, touched_by_request
 from quorumlog.raft.driver import QuorumDriver
@@ -46,10 +47,12 @@ from .answers import CommittedReply
 from .cluster_view import ClusterView
 from .held_state import StateRequests
 from .quorum_events import COMMAND_BYTES_MAX
+from .shared_work import SharedWork
 
 logger = logging.getLogger(__name__)
 
 STALL_S, READING_S = 0.05, 0.01  # a timer that fires STALL_S late waits for READING_S more, once
+TICK_PAUSE_S = 0.01  # at least, between two ticks
 IN_FLIGHT_MAX = 1_000
 HANDOVER_PAUSE_S = 10.0  # between two attempts to hand over to a better connected voter; each blocks changes for a second
 NO_USERS = AlterCredentials(())
@@ -93,6 +96,8 @@ class ActiveController:
         self._last: asyncio.Future[int] | None = None  # the newest of them; later replies wait for it
         self._sweep_proposal: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
         self._timer: asyncio.TimerHandle | None = None
+        self._timer_at = NEVER  # when it is due
+        self._description: SharedWork[DescribeBalanceReply] | None = None  # the newest one of the balance
         self._next_handover_at = -NEVER
 
     @property
@@ -121,6 +126,8 @@ class ActiveController:
 
         Raises ClusterError, including NOT_CONTROLLER, and for a request with an `origin` StaleRequest.
         """
+        if isinstance(request, DescribeBalance):
+            return await self._describe_balance()
         features_by_topic: dict[str, set[str] | ClusterError] = {}
         while True:
             controller = self._require_controller()
@@ -135,6 +142,22 @@ class ActiveController:
             else:
                 touches = frozenset(touched_by_records(before, controller.image, decision.records))
                 return await self._commit(decision, touches, is_urgent=not self._note_heartbeat(request))
+
+    async def _describe_balance(self) -> CommittedReply:
+        """Compute the plan of the balancer with pauses. Raises NOT_CONTROLLER.
+
+        One plan is computed at a time. A request that arrives meanwhile waits for it, and shares the next one with others that
+        have waited, because its answer must include all earlier changes.
+        """
+        controller = self._require_controller()
+        if self._description is not None:
+            await self._description.result()
+        if self._controller is controller and (self._description is None or self._description.is_done):
+            self._description = SharedWork(controller.describe_balance())
+        reply = None if self._description is None else await self._description.result()
+        if reply is None or self._controller is not controller:  # its speculative image may never be committed
+            raise ClusterError(ErrorCode.not_controller, "the controller changed while it planned")
+        return await self._commit(ControllerResult((), reply))
 
     def _decide_once(self, controller: Controller, request: Request, origin: Origin | None, known: Known) -> ControllerResult:
         """Return the earlier reply if the request has taken effect, and otherwise decide on it. Raises StaleRequest."""
@@ -203,6 +226,7 @@ class ActiveController:
             command = self._command(decision)
             self._check_size(command)
             self._last = self._propose(command, touches)
+            self._advance_timer()
         last_proposal = self._last
         if not decision.records:
             # Without a commit, nothing proves that this node still leads. After a pause it would confirm sessions that
@@ -272,10 +296,12 @@ class ActiveController:
         """Propose the next part of a large failover, if there is one."""
         if self._controller is not None and (decision := self._controller.continue_sweep()).records:
             self._last = self._sweep_proposal = self._propose(self._command(decision))
+        self._advance_timer()
 
     def _drop(self) -> None:
         """Discard the speculative image, and fail all requests that wait for its proposals."""
         self._controller = None
+        self._description = None
         self._heartbeat_at.clear()
         self._last = None
         if self._timer is not None:
@@ -295,8 +321,17 @@ class ActiveController:
 
     def _arm_timer(self) -> None:
         assert self._controller is not None
-        delay = max(0.01, min(1.0, self._controller.next_deadline() - self._clock.now()))
-        self._timer = asyncio.get_running_loop().call_later(delay, self._on_due, self._clock.now() + delay)
+        if self._timer is not None:
+            self._timer.cancel()
+        delay = max(TICK_PAUSE_S, min(1.0, self._controller.next_deadline() - self._clock.now()))
+        self._timer_at = self._clock.now() + delay
+        self._timer = asyncio.get_running_loop().call_later(delay, self._on_due, self._timer_at)
+
+    def _advance_timer(self) -> None:
+        """Arm the timer again if a decision has made a job due sooner, as when a move has ended and the next one can begin."""
+        earliest_at = self._clock.now() + TICK_PAUSE_S
+        if self._controller is not None and self._timer_at > max(earliest_at, self._controller.next_job_at()):
+            self._arm_timer()
 
     def _on_due(self, due_at: float) -> None:
         """Run the controller's timer, but first pause briefly if this node has stalled.

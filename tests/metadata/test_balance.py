@@ -2,8 +2,9 @@
 
 import random
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from uuid import UUID
 
 import pytest
 
@@ -11,7 +12,7 @@ from quorumlog.metadata.configs.balance import GOALS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import BrokerRecord
-from quorumlog.metadata.replicas.balance import DISK, NOTHING, Loads, PartitionLoad, Planner
+from quorumlog.metadata.replicas.balance import DISK, NOTHING, PartitionLoad, Planner
 from quorumlog.metadata.replicas.placement import Placer
 from quorumlog.metadata.replicas.requests import NodeLoad, PlannedMove
 from tests.sorting import slow_except
@@ -22,6 +23,15 @@ BEGIN, END = 0.2, 0.05
 EVEN = (1.0, 1.0, 1.0, 1.0)
 STEPS_MAX = 2_000
 
+Loads = Mapping[tuple[UUID, int], PartitionLoad]
+
+
+def planner_of(image: Image, loads: Loads, weights: Sequence[float], *, moves_replicas: bool = True) -> Planner:
+    """Return a planner that has read all partitions."""
+    planner = Planner(image, lambda *key: loads.get(key, NOTHING), weights, moves_replicas=moves_replicas)
+    list(planner.read())
+    return planner
+
 
 @dataclass(frozen=True)
 class ClusterWithLoads:
@@ -29,9 +39,9 @@ class ClusterWithLoads:
     loads: Loads
 
     def planned(self, weights: tuple[float, ...], threshold: float) -> tuple["ClusterWithLoads", list[PlannedMove], Planner]:
-        planner = Planner(self.image, self.loads, weights)
+        planner = planner_of(self.image, self.loads, weights)
         moves: list[PlannedMove] = []
-        while (move := planner.next(threshold)) is not None:
+        for move in filter(None, planner.steps(threshold)):
             moves.append(move)
             assert len(moves) < STEPS_MAX
         return ClusterWithLoads(moved(self.image, moves), self.loads), moves, planner
@@ -101,10 +111,10 @@ def test_plans_converge_and_do_not_undo_themselves(seed: int) -> None:
         assert len(set(held.replicas)) == len(before.replicas), "as many replicas as before"
         assert rack_count(after.image, held.replicas) == min(racks, len(held.replicas)), "no two in a rack while another is free"
         assert host_count(after.image, held.replicas) == min(hosts, len(held.replicas)), "nor on a host"
-    fresh = Planner(cluster.image, cluster.loads, weights)
+    fresh = planner_of(cluster.image, cluster.loads, weights)
     if moves and not any(move.reason.startswith(("racks", "hosts")) for move in moves):
         assert unevenness(planner.loads(), weights) < unevenness(fresh.loads(), weights)
-    assert planner.loads() == Planner(after.image, after.loads, weights).loads(), "the plan knows its result"
+    assert planner.loads() == planner_of(after.image, after.loads, weights).loads(), "the plan knows its result"
     assert after.planned(weights, END)[1] == []
     changed = {
         key: PartitionLoad(round(load.size_bytes * rng.uniform(0.98, 1.02)), round(load.bytes_per_s * rng.uniform(0.98, 1.02)))
@@ -131,10 +141,8 @@ def test_a_new_node_fills_up() -> None:
 def test_leadership_moves_without_a_copy() -> None:
     """If one node leads every partition, the planner spreads leadership over in-sync replicas without copying data."""
     held = [state((1, 2, 3), (1, 2) if number == 5 else None, partition=number) for number in range(6)]
-    planner = Planner(image_of([1, 2, 3], held), {}, EVEN, moves_replicas=False)
-    moves = []
-    while (move := planner.next(END)) is not None:
-        moves.append(move)
+    planner = planner_of(image_of([1, 2, 3], held), {}, EVEN, moves_replicas=False)
+    moves = list(filter(None, planner.steps(END)))
     assert Counter(load.leaders for load in planner.loads()) == {2: 3}
     assert {move.copied_bytes for move in moves} == {0}
     assert all(move.target[0] != 3 for move in moves if move.partition == 5)
@@ -146,11 +154,9 @@ def test_nodes_out_of_service_and_moving_partitions_are_left_alone() -> None:
     held = [*(state((1, 2), partition=number) for number in range(8)), moving]
     brokers: list[int | BrokerRecord] = [1, 2, broker_record(3, 3, fenced=True), 4, 5]
     image = image_of(brokers, held, broker_configs={"quorumlog.drained.nodes": "5"})
-    planner = Planner(image, {}, EVEN)
+    planner = planner_of(image, {}, EVEN)
     assert [(load.node_id, load.replicas) for load in planner.loads()] == [(1, 9), (2, 8), (4, 1)]
-    moves = []
-    while (move := planner.next(END)) is not None:
-        moves.append(move)
+    moves = list(filter(None, planner.steps(END)))
     assert moves and all({3, 5}.isdisjoint(move.target) and move.partition != 9 for move in moves)
 
 
@@ -158,7 +164,7 @@ def test_the_reason_names_the_goal() -> None:
     """A move that evens out disk usage gives the disk goal and the two nodes' shares as its reason."""
     held = [state((1 + number // 2,), partition=number) for number in range(4)]
     loads = {(TOPIC_ID, number): PartitionLoad((100 if number < 2 else 1) << 20, 0) for number in range(4)}
-    move = Planner(image_of([1, 2], held), loads, (0, 0, 1, 0)).next(END)
+    move = next(filter(None, planner_of(image_of([1, 2], held), loads, (0, 0, 1, 0)).steps(END)))
     assert move is not None and (move.replicas, move.target, move.copied_bytes) == ((1,), (2,), 100 << 20)
     assert move.reason == "disk: node 1 has 198% of the average, node 2 has 2%"
     assert GOALS[DISK] == "disk" and NOTHING.size_bytes == 0

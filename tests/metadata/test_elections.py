@@ -1,12 +1,22 @@
 """Tests of the controller's preferred and unclean leader elections."""
 
+import random
+from dataclasses import replace
 from itertools import product
 
 import pytest
 
+from quorumlog.metadata.configs.maintenance import DRAINED_NODES
 from quorumlog.metadata.draft import ControllerConfig, Draft
-from quorumlog.metadata.elections import change_partition, remove_from_isrs, without_isr_member
+from quorumlog.metadata.elections import (
+    change_partition,
+    failovers,
+    remove_from_isrs,
+    without_isr_member,
+    without_offline_members,
+)
 from quorumlog.metadata.image import NO_LEADER, Image
+from quorumlog.metadata.links.broken import Links
 from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, ResourceKind, TopicRecord
 from quorumlog.metadata.requests import ElectLeaders, ElectLeadersReply, TopicPartitions
 from quorumlog.wire.errors import ErrorCode
@@ -100,3 +110,30 @@ def test_a_bulk_failover_equals_a_failover_of_each_partition(gone: int) -> None:
         change_partition(singly, topic, old, without_isr_member(old, gone, singly.min_isr(topic, old)))
     assert together.records == singly.records != varied(gone).records
     assert together.image == singly.image
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_the_shortcuts_of_a_failover_agree_with_the_general_rule(seed: int) -> None:
+    """Whatever is fenced, drained, avoided or moving, `failovers` gives what `change_partition` gives for each partition."""
+    rng = random.Random(seed)
+    nodes = range(1, 7)
+    states = []
+    for number in range(80):
+        replicas = tuple(rng.sample(nodes, rng.randint(1, 5)))
+        isr = tuple(sorted(rng.sample(replicas, rng.choice((len(replicas), rng.randint(1, len(replicas)))))))
+        elr = tuple(node for node in sorted(replicas) if node not in isr and rng.random() < 0.2)
+        drawn = state(replicas, isr, leader=rng.choice((*isr, *isr, NO_LEADER)), elr=elr, partition=number, leader_epoch=number)
+        is_moving = len(replicas) > 2 and rng.random() < 0.2
+        states.append(replace(drawn, adding=replicas[:1], removing=replicas[-1:]) if is_moving else drawn)
+    image = image_of(
+        [broker_record(node, node, fenced=rng.random() < 0.3) for node in nodes],
+        states,
+        min_isr=rng.randint(1, 3),
+        topic_configs={"unclean.leader.election.enable": rng.choice(("true", "false"))},
+        broker_configs={DRAINED_NODES: str(rng.choice(nodes))} if seed % 2 else {},
+    )
+    image = replace(image, links=Links(avoided=(rng.choice(nodes),) if seed % 3 == 0 else ()))
+    together, singly = Draft(image, ControllerConfig()), Draft(image, ControllerConfig())
+    for topic, old in singly.partitions():
+        change_partition(singly, topic, old, without_offline_members(singly, topic, old))
+    assert list(failovers(together, together.partitions())) == singly.records

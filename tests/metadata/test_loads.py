@@ -20,7 +20,7 @@ def test_a_report_that_leaves_a_partition_out_counts_as_one_without_traffic(peri
         whole.note(ReportLoads(1, 1, topics), IMAGE)
         short.note(ReportLoads(1, 1, () if rate == last == 0 else topics, only_changes=last is not None), IMAGE)
         last = rate
-        one, other = (loads.by_partition()[TOPIC_ID, 0].bytes_per_s for loads in (whole, short))
+        one, other = (loads.of_partition(TOPIC_ID, 0).bytes_per_s for loads in (whole, short))
         assert abs(one - other) <= 1
 
 

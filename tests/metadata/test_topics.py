@@ -163,6 +163,7 @@ def test_partitions_are_limited_per_request_and_per_cluster(controller_of: Contr
     assert [topic.error_code for topic in reply] == [ErrorCode.policy_violation, ErrorCode.none]
     grown = controller.decide(CreatePartitions((NewPartitions("e", 6),)), 0.1).reply
     assert isinstance(grown, CreatePartitionsReply) and grown.topics[0].error_code is ErrorCode.policy_violation
+    assert "raise the setting partitions_max" in str(grown.topics[0].error_message)
 
 
 def test_a_refused_topic_takes_no_room_in_the_cluster(controller_of: ControllerOf) -> None:

@@ -54,7 +54,7 @@ class Controller:
 
     def elect_preferred(self) -> None:
         draft = Draft(self._image(), _CONFIG)
-        move_to_preferred(draft, 1)
+        move_to_preferred(draft, draft.partitions(), 1)
         self._publish(draft.image)
 
     def receive(self, sender: NodeId, message: Request | Silence) -> None:

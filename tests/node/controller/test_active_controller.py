@@ -7,9 +7,11 @@ from uuid import UUID
 
 import pytest
 
+from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES
 from quorumlog.metadata.controller import ControllerConfig, ControllerResult
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.requests import AllocateProducerIds, BrokerHeartbeat, CreateTopics, CreateTopicsReply, NewTopic
+from quorumlog.metadata.replicas.requests import DescribeBalance
+from quorumlog.metadata.requests import AllocateProducerIds, BrokerHeartbeat, CreateTopics, CreateTopicsReply, NewTopic, Request
 from quorumlog.node.controller import active_controller
 from quorumlog.node.controller.active_controller import ActiveController
 from quorumlog.node.controller.answers import CommittedReply
@@ -19,6 +21,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import LoopClock, run, turns
 from tests.metadata.given import image_of, wide
 from tests.metadata.held import NoLeaders
+from tests.metadata.large import cluster, isr_change, moving_states, setting
 from tests.node.controller.fake_quorum import FakeQuorum
 
 SESSION_TIMEOUT_S = 2.0
@@ -353,3 +356,53 @@ def test_heartbeats_that_arrived_during_a_short_stall_are_read_before_sessions_e
         assert [stage.cluster.image.is_live(one) for one in (1, 2, 3)] == [True, True, False]
 
     run_scenario(play)
+
+
+def test_a_description_of_the_balance_lets_other_requests_pass_and_is_shared() -> None:
+    async def play(stage: ControllerHarness) -> None:
+        first = asyncio.create_task(stage.controller.submit(DescribeBalance()))
+        await turns()
+        creation = stage.submit("a")
+        await turns()
+        stage.quorum.commit()
+        later = [asyncio.create_task(stage.controller.submit(DescribeBalance())) for _ in range(2)]
+        await turns()
+        assert creation.done() and not first.done()
+        replies = [answer.reply for answer in await asyncio.gather(first, *later)]
+        assert [sum(load.replicas for load in reply.before) for reply in replies] == [3000, 3001, 3001]
+        assert replies[1] is replies[2]
+
+    run_scenario(play, cluster(3, (1000, (1, 2, 3))))
+
+
+def test_a_description_fails_if_the_controller_is_dropped_meanwhile() -> None:
+    async def play(stage: ControllerHarness) -> None:
+        description = asyncio.create_task(stage.controller.submit(DescribeBalance()))
+        await turns()
+        stage.controller.deactivate()
+        stage.controller.activate(5)
+        with pytest.raises(ClusterError) as refused:
+            await description
+        assert refused.value.code is ErrorCode.not_controller
+
+    run_scenario(play, cluster(3, (1000, (1, 2, 3))))
+
+
+def test_the_end_of_a_move_advances_the_timer() -> None:
+    async def play(stage: ControllerHarness) -> None:
+        async def commit(request: Request) -> None:
+            task = asyncio.create_task(stage.controller.submit(request))
+            await turns()
+            await asyncio.sleep(2 * active_controller.TICK_PAUSE_S)
+            while stage.quorum.proposed:
+                stage.quorum.commit()
+            await task
+
+        await asyncio.sleep(0.1)
+        await commit(setting(DECOMMISSIONED_NODES, "1"))
+        first, *_ = begun = moving_states(stage.cluster.image)
+        await commit(isr_change(stage.cluster.image, first, first.replicas))
+        assert len(begun) == len(moving_states(stage.cluster.image)) == 10
+        assert first not in moving_states(stage.cluster.image)
+
+    run_scenario(play, cluster(4, (20, (1, 2, 3))))
