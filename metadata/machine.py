@@ -37,8 +37,11 @@ from .records import (
     TopicRecord,
 )
 from .replay import replay_all
+from .snapshot_parts import split_snapshot
+from .steps import Steps, finish
 
 NOBODY = -1
+RECORDS_AT_ONCE_MAX = 1_000  # of a snapshot that is being loaded
 
 OnImage = Callable[[Image, tuple[Record, ...] | None], None]
 
@@ -82,11 +85,15 @@ class MetadataMachine:
 
     def dump(self) -> Iterator[bytes]:
         """Serialize the current image as a snapshot, lazily, with one piece per record. Later entries do not affect it."""
-        return _pieces_of(self.image)
+        return pieces_of(self.image)
 
     def restore(self, index: int, data: bytes) -> None:
         """Replace the image with a snapshot of the state after entry `index`. Raises CorruptRecord."""
-        image = load_image(data, self._supported)
+        finish(self.restore_in_steps(index, data))
+
+    def restore_in_steps(self, index: int, data: bytes, records_at_once_max: int = RECORDS_AT_ONCE_MAX) -> Steps[None]:
+        """Do what `restore` does, with pauses. The image changes only in the last step, and nothing may be applied meanwhile."""
+        image = yield from _loading(data, self._supported, records_at_once_max)
         if image.cluster_id != self.image.cluster_id:
             raise CorruptRecord(
                 f"the snapshot belongs to cluster {image.cluster_id!r}, but this is cluster {self.image.cluster_id!r}"
@@ -114,10 +121,10 @@ def pseudonym_key_of(image: Image) -> bytes:
 
 def dump_image(image: Image) -> bytes:
     """Serialize an image as a snapshot."""
-    return b"".join(_pieces_of(image))
+    return b"".join(pieces_of(image))
 
 
-def _pieces_of(image: Image) -> Iterator[bytes]:
+def pieces_of(image: Image) -> Iterator[bytes]:
     """Yield the snapshot of an image as a series of small Protobuf messages.
 
     Protobuf reads concatenated messages as one. The fields are in the order of their numbers, as in a single message.
@@ -135,15 +142,24 @@ def _piece(**fields: Any) -> bytes:
 
 def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
     """Parse a snapshot into an image. Raises CorruptRecord or UnsupportedLevel."""
+    return finish(_loading(data, supported, RECORDS_AT_ONCE_MAX))
+
+
+def _loading(data: bytes, supported: Levels, records_at_once_max: int) -> Steps[Image]:
+    """Parse and replay a snapshot in parts. Even on a thread, one call of Protobuf for all of it would stop the event loop."""
     try:
-        snapshot = parse(metadata_pb2.Snapshot, data)
+        own_fields, parts = yield from split_snapshot(data, records_at_once_max)
+        snapshot = parse(metadata_pb2.Snapshot, own_fields)
         if snapshot.format not in supported:  # before its records, which can be of unknown kinds
             raise UnsupportedLevel(snapshot.format, supported)
-        records = records_of(snapshot.records)
+        receipts = Receipts(complete_from=snapshot.receipts_complete_from)
+        image = Image(cluster_id=snapshot.cluster_id, index=snapshot.index, level=snapshot.format, receipts=receipts)
+        for number, part in enumerate(parts):
+            if number:
+                yield
+            image = replay_all(image, records_of(parse(metadata_pb2.Snapshot, data[part]).records), snapshot.index)
     except ValueError as error:
         raise CorruptRecord(f"cannot decode a metadata snapshot of {len(data)} bytes: {error}") from error
-    receipts = Receipts(complete_from=snapshot.receipts_complete_from)
-    image = replay_all(Image(cluster_id=snapshot.cluster_id, level=snapshot.format, receipts=receipts), records, snapshot.index)
     return replace(
         image,
         next_broker_epoch=snapshot.next_broker_epoch,
@@ -162,10 +178,11 @@ def records_that_make(image: Image) -> Iterator[Record]:
     # Sort by epoch: replay requires rising broker epochs.
     for broker in sorted(image.brokers.values(), key=lambda broker: broker.broker_epoch):
         yield BrokerRecord(**{name: getattr(broker, name) for name in broker.__slots__})
-    for name, topic in sorted(image.topics.items()):
+    for name in sorted(image.topics):
+        topic = image.topics[name]
         yield TopicRecord(name, topic.topic_id)
-        for _, state in sorted(topic.partitions.items()):
-            yield PartitionRecord(state)
+        for number in sorted(topic.partitions):
+            yield PartitionRecord(topic.partitions[number])
         for partition, remote in sorted(image.remotes.get(topic.topic_id, {}).items()):
             yield RemoteRecord(topic.topic_id, partition, remote)
         if name in image.mirrored:

@@ -268,7 +268,9 @@ class Node:
             is_restarting=lambda: not self.replicas.is_registered,
         )
         self.controller_server = ControllerServer(controller, self.cluster, self.peers, self.failure_detector)
-        self.publisher = MetadataPublisher(self.cluster, self.peers, self.addresses)
+        self.publisher = MetadataPublisher(
+            self.cluster, self.peers, self.addresses, part_size=config.partitions_handled_at_once_max
+        )
         return controller
 
     def _controller_config(self) -> ControllerConfig:
@@ -611,7 +613,8 @@ class Node:
             )
             self._tasks.spawn(remove_expired_tokens(self.controller, self.cluster, self.agreed_clock.expiry_ms), "expired tokens")
         else:
-            self.observer = MetadataObserver(self.machine, self.addresses, self.peers, self._tasks)
+            part_size = self.config.partitions_handled_at_once_max
+            self.observer = MetadataObserver(self.machine, self.addresses, self.peers, self._tasks, part_size=part_size)
             self.observer.start()
             self.addresses.notify_of_voters(self.controller_client.on_voters)
         self.session.start()

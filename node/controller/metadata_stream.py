@@ -2,6 +2,8 @@
 
 A voter sends only what it has applied, and that is committed. An observer keeps the image in memory. After a restart it begins
 with a snapshot again. If it only changes to another voter, it gets the changes that it has missed.
+
+Both sides handle a snapshot in parts, so that their event loops go on. The changes that are committed meanwhile wait behind it.
 """
 
 import asyncio
@@ -10,13 +12,15 @@ from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import islice
 
 from quorumlog.host.ports import PeerGone, Peers, PeerStream
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import ONLY_CHANGES
-from quorumlog.metadata.machine import MetadataMachine, dump_image
+from quorumlog.metadata.machine import RECORDS_AT_ONCE_MAX, MetadataMachine, pieces_of
 from quorumlog.metadata.records import Record
+from quorumlog.metadata.steps import Steps
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.ids import NodeId
 
@@ -24,6 +28,7 @@ from ..peers.parsing import parsed
 from ..retry import retry_while_peer_gone
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .cluster_view import ClusterView
+from .shared_work import SharedWork
 from .voter_addresses import VoterAddresses, addresses_message, read_addresses, voter_after
 
 logger = logging.getLogger(__name__)
@@ -53,17 +58,40 @@ class _Change:
         return pb.MetadataUpdate(index=self.index, records=encode_records(self.records, time_ms=self.time_ms)).SerializeToString()
 
 
+class _Snapshot(SharedWork[bytes]):
+    """The message with the snapshot of one image. It is serialized when the first observer needs it."""
+
+    def __init__(self, image: Image, records_at_once_max: int) -> None:
+        super().__init__(_serializing(image, records_at_once_max))
+        self.index = image.index
+
+
+def _serializing(image: Image, records_at_once_max: int) -> Steps[bytes]:
+    pieces = pieces_of(image)
+    parts = [b"".join(islice(pieces, records_at_once_max))]
+    for first in pieces:
+        yield
+        parts.append(b"".join((first, *islice(pieces, records_at_once_max - 1))))
+    return pb.MetadataUpdate(index=image.index, snapshot=b"".join(parts)).SerializeToString()
+
+
+Update = bytes | _Snapshot
+
+
 class MetadataPublisher:
     """The server, on every voter, that streams committed metadata to observers."""
 
-    def __init__(self, cluster: ClusterView, peers: Peers, addresses: VoterAddresses) -> None:
+    def __init__(
+        self, cluster: ClusterView, peers: Peers, addresses: VoterAddresses, *, part_size: int = RECORDS_AT_ONCE_MAX
+    ) -> None:
+        self._part_size = part_size
         self._cluster = cluster
         self._peers = peers
         self._addresses = addresses
-        self._queues: dict[int, tuple[deque[bytes], asyncio.Event]] = {}
+        self._queues: dict[int, tuple[deque[Update], asyncio.Event]] = {}
         self._recent: deque[_Change] = deque()  # the newest changes without a gap, for observers that resume
         self._recent_records = 0
-        self._snapshot: bytes | None = None  # of the present image, for observers that start together
+        self._snapshot: _Snapshot | None = None  # of the present image, or still unfinished; for observers that start together
 
     def start(self) -> None:
         self._cluster.subscribe(self._on_image)
@@ -72,7 +100,9 @@ class MetadataPublisher:
         self._peers.serve_stream(RESUME, self._resume)
 
     def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        self._snapshot = None
+        is_awaited = self._snapshot is not None and not self._snapshot.is_done and bool(self._queues)
+        if not is_awaited or image.level != old.level:
+            self._snapshot = None
         if records is None:
             self._recent = deque()
             self._recent_records = 0
@@ -80,14 +110,14 @@ class MetadataPublisher:
             self._recent.append(_Change(old.index, image.index, image.time_ms, records))
             self._recent_records += len(records)
         if self._queues:
-            self._send_all(_snapshot(image) if records is None else self._recent[-1].message)
+            self._send_all(self._new_snapshot() if records is None else self._recent[-1].message)
         while self._recent_records > RECENT_RECORDS_MAX:
             self._recent_records -= len(self._recent.popleft().records)
 
     def _on_voters(self) -> None:
         self._send_all(_voters(self._addresses))
 
-    def _send_all(self, message: bytes) -> None:
+    def _send_all(self, message: Update) -> None:
         """Queue a message for each observer. Drop an observer whose queue is full, even if a send to it is still blocked."""
         for queue, wake in list(self._queues.values()):
             queue.append(message)
@@ -96,16 +126,31 @@ class MetadataPublisher:
                 del self._queues[id(queue)]
                 queue.clear()
 
-    def _updates_after(self, index: int) -> list[bytes]:
+    def _updates_after(self, index: int) -> list[Update]:
         """Return the messages that update an observer from `index`: the missed changes if they are kept, else a snapshot."""
         image = self._cluster.image
         if index >= image.index:
             return [pb.MetadataUpdate(index=image.index, snapshot=b"").SerializeToString()]
+        if (missed := self._changes_after(index)) is not None:
+            return missed
+        snapshot = self._snapshot
+        if snapshot is not None and snapshot.index == image.index:
+            return [snapshot]
+        # Each node that starts changes the image, so those of one machine can only share a snapshot that is a little older.
+        if snapshot is not None and not snapshot.is_done and (missed := self._changes_after(snapshot.index)) is not None:
+            return [snapshot, *missed]
+        return [self._new_snapshot()]
+
+    def _changes_after(self, index: int) -> list[Update] | None:
+        """Return the messages of the changes after `index`, or None if there are none, too many, or not all are kept."""
         missed = [change for change in self._recent if change.index > index]
         if 0 < len(missed) < QUEUED_CHANGES_MAX // 2 and missed[0].after_index <= index:
             return [change.message for change in missed]
-        self._snapshot = self._snapshot or _snapshot(image)
-        return [self._snapshot]
+        return None
+
+    def _new_snapshot(self) -> _Snapshot:
+        self._snapshot = _Snapshot(self._cluster.image, self._part_size)
+        return self._snapshot
 
     async def _resume(self, stream: PeerStream) -> None:
         with suppress(PeerGone):
@@ -121,7 +166,8 @@ class MetadataPublisher:
         try:
             while id(queue) in self._queues:
                 if queue:
-                    await stream.send([queue.popleft()])
+                    update = queue.popleft()
+                    await stream.send([update if isinstance(update, bytes) else await update.result()])
                     continue
                 wake.clear()
                 await wait_at_most(wake, PING_S)
@@ -139,7 +185,16 @@ class MetadataPublisher:
 class MetadataObserver:
     """The task that keeps the image of a broker that is not a voter up to date, from the stream of a voter."""
 
-    def __init__(self, machine: MetadataMachine, addresses: VoterAddresses, peers: Peers, tasks: Tasks) -> None:
+    def __init__(
+        self,
+        machine: MetadataMachine,
+        addresses: VoterAddresses,
+        peers: Peers,
+        tasks: Tasks,
+        *,
+        part_size: int = RECORDS_AT_ONCE_MAX,
+    ) -> None:
+        self._part_size = part_size
         self._tasks = tasks
         self._attempt = self._answered_attempt = -1  # numbers of the last connection attempt, and of the last with a message
         self._machine = machine
@@ -196,7 +251,7 @@ class MetadataObserver:
                     message = await stream.receive()
                 self._answered_attempt = self._attempt
                 was_slow = self._machine.image.is_on_probation(stream.node_id)
-                self._apply(message)
+                await self._apply(message)
                 if self._machine.image.is_on_probation(stream.node_id) and not was_slow:
                     await self.avoid(stream.node_id)
         except (PeerGone, TimeoutError) as error:
@@ -205,12 +260,12 @@ class MetadataObserver:
             self._stream = None
             await stream.close()
 
-    def _apply(self, message: bytes) -> None:
+    async def _apply(self, message: bytes) -> None:
         update = parsed(pb.MetadataUpdate, message)
         own_index = self._machine.image.index
         match update.WhichOneof("content"):
             case "snapshot" if update.index > own_index:
-                self._machine.restore(update.index, update.snapshot)
+                await SharedWork(self._machine.restore_in_steps(update.index, update.snapshot, self._part_size)).result()
             case "snapshot" if update.index < own_index:  # a voter that is behind must not set this node back
                 raise PeerGone(f"the voter is at {update.index}, behind our {own_index}")
             case "records" if update.index > own_index:
@@ -233,7 +288,3 @@ class MetadataObserver:
 def _voters(addresses: VoterAddresses) -> bytes:
     voter_addresses = {voter: address for voter in addresses.voters if (address := addresses.of(voter)) is not None}
     return pb.MetadataUpdate(voters=addresses_message(voter_addresses)).SerializeToString()
-
-
-def _snapshot(image: Image) -> bytes:
-    return pb.MetadataUpdate(index=image.index, snapshot=dump_image(image)).SerializeToString()

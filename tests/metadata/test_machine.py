@@ -1,6 +1,7 @@
 """Tests of how the metadata state machine applies log entries, and dumps and restores snapshots."""
 
 import pytest
+from google.protobuf.message import DecodeError
 
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.image import Image
@@ -95,3 +96,26 @@ def test_the_pieces_of_a_snapshot_are_one_message_of_the_image_at_its_beginning(
     data = b"".join(pieces)
     assert load_image(data) == before
     assert Snapshot.FromString(data).SerializeToString(deterministic=True) == data
+
+
+@pytest.mark.parametrize("part_size", [1, 2, 7, 1000])
+def test_a_snapshot_is_loaded_in_parts_and_replaces_the_image_at_the_end(part_size: int) -> None:
+    image = image_of(partitions=[state((1, 2, 3), partition=number) for number in range(30)], min_isr=2)
+    data = dump_image(image)
+    unknown_fields = bytes([15 << 3 | 1, *bytes(8), 14 << 3 | 5, *bytes(4)])
+    machine, heard = machine_with_listener("test")
+    pauses = [not heard for _ in machine.restore_in_steps(1, data + unknown_fields, part_size)]
+    assert all(pauses) and len(pauses) >= len(Snapshot.FromString(data).records) // part_size
+    assert heard == [(image, None)]
+
+
+def test_a_truncated_snapshot_is_refused_whenever_protobuf_refuses_it() -> None:
+    data = dump_image(image_of(partitions=[state((1, 2, 3))], broker_configs={"long": "x" * 200}))
+    for length in range(2, len(data)):
+        try:
+            Snapshot.FromString(data[:length])
+        except DecodeError:
+            with pytest.raises(CorruptRecord):
+                load_image(data[:length])
+        else:
+            load_image(data[:length])

@@ -8,7 +8,7 @@ import pytest
 from quorumlog.host.ports import PeerGone, PeerStream
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.levels import ONLY_CHANGES, SERVICES
-from quorumlog.metadata.machine import MetadataMachine
+from quorumlog.metadata.machine import MetadataMachine, pieces_of
 from quorumlog.metadata.records import LevelRecord, ProducerIds, Record
 from quorumlog.node.config.address import Address
 from quorumlog.node.controller import metadata_stream
@@ -27,13 +27,13 @@ VOTERS = {1: Address("h", 1), 2: Address("h", 2)}
 class Voter:
     """A stub voter that applies metadata records and publishes them to its observers."""
 
-    def __init__(self, network: SimNetwork, node_id: int) -> None:
+    def __init__(self, network: SimNetwork, node_id: int, part_size: int = 1000) -> None:
         self.cluster = ClusterView("test")
         self.machine = MetadataMachine("test", self.cluster.publish)
         peers = network.peers(node_id)
         self.addresses = VoterAddresses(node_id, Address("h", 1), VOTERS, peers)
         self.addresses.start()
-        self._publisher = MetadataPublisher(self.cluster, peers, self.addresses)
+        self._publisher = MetadataPublisher(self.cluster, peers, self.addresses, part_size=part_size)
         self._publisher.start()
 
     def apply(self, *records: Record) -> None:
@@ -91,6 +91,36 @@ def test_an_observer_gets_a_snapshot_and_then_each_change() -> None:
         await turns()
         assert (stage.images, stage.is_same) == ([2, 3, 4, 5], True)
         assert not stage.fatal
+
+    run_scenario(script)
+
+
+def test_observers_share_a_snapshot_that_is_made_in_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Changes are committed during the serializing and the loading, and the observer that came first leaves half way."""
+    dumped = []
+    monkeypatch.setattr(metadata_stream, "pieces_of", lambda image: dumped.append(image.index) or pieces_of(image))
+
+    async def script(stage: MetadataStreamHarness) -> None:
+        voter = Voter(stage.network, 3, part_size=1)
+        voter.apply(*(broker_record(node, node) for node in range(1, 31)))
+        machines, observers = [], []
+        for node in (11, 12, 13):
+            peers = stage.network.peers(node)
+            addresses = VoterAddresses(node, Address("h", node), {3: Address("h", 3)}, peers)
+            machines.append(MetadataMachine("test", lambda _image, _records: None))
+            observers.append(MetadataObserver(machines[-1], addresses, peers, Tasks(stage.fatal.append), part_size=1))
+            observers[-1].start()
+            await asyncio.sleep(0.005)
+            voter.apply(broker_record(100 + node, 100 + node))
+        await observers[0].close()
+        await asyncio.sleep(0.03)
+        voter.apply(ProducerIds(1000, 1))
+        assert [machine.image.index for machine in machines] == [0, 0, 0]
+        await asyncio.sleep(0.1)
+        assert dumped == [1] and not stage.fatal
+        assert machines[1].image == machines[2].image == voter.machine.image
+        for observer in observers:
+            await observer.close()
 
     run_scenario(script)
 

@@ -66,7 +66,7 @@ TENANTS: tuple[Mutant, ...] = (
         name="snapshot-drops-the-pseudonym-key",
         breaks="The key of the pseudonyms is the same in each image that has tenants.",
         needs="A node that starts from a snapshot.",
-        edits=(edit("quorumlog.metadata.machine:_pieces_of", (", pseudonym_key=image.pseudonym_key", "")),),
+        edits=(edit("quorumlog.metadata.machine:pieces_of", (", pseudonym_key=image.pseudonym_key", "")),),
         seeds=40,
         judge="tenants",
     ),
