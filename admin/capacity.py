@@ -9,6 +9,7 @@ MB, MIB = 10**6, 2**20
 SEGMENT_BYTES, SEGMENT_S = 2**30, 7 * 86_400  # defaults of segment.bytes and segment.ms
 BUFFER_BYTES = 2 * 512 * MIB  # defaults of request_bytes_total_max and response_bytes_total_max
 OBJECT_BYTES, UPLOAD_INTERVAL_S = 8 * MIB, 60  # defaults of remote_object_bytes and remote_upload_interval_ms
+PARTITIONS_MAX = 100_000  # default of partitions_max
 PUTS_PER_UPLOAD = 2  # the object and its manifest
 MEASURED_REPLICAS = 3
 

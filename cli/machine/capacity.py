@@ -11,6 +11,7 @@ from quorumlog.admin.capacity import (
     BUSY_SHARE,
     MIB,
     NODE_MIB,
+    PARTITIONS_MAX,
     PUTS_PER_UPLOAD,
     REPLICA_KIB,
     REPLICAS_MAX,
@@ -78,7 +79,13 @@ def needs(load: Workload) -> list[ResourceNeed]:
             "written per machine", written(load), f"{size_text(written(load))}/s", "bytes that its disks must write and sync"
         ),
         *(_needs_of_store(load) if load.local_retention_s else ()),
+        *([_need_of_setting(load)] if load.partitions > PARTITIONS_MAX else ()),
     ]
+
+
+def _need_of_setting(load: Workload) -> ResourceNeed:
+    """Return the row for a load with more partitions than a cluster accepts by default."""
+    return ResourceNeed("partitions_max", load.partitions, str(load.partitions), f"at least; the default is {PARTITIONS_MAX:,}")
 
 
 def _needs_of_store(load: Workload) -> list[ResourceNeed]:
@@ -163,3 +170,9 @@ def capacity(hosts: int | None, output: str, **given: Any) -> None:
     all_needs = needs(load)
     rows = [{"what": need.what, "needed": need.text, "because": need.because} for need in all_needs]
     print_rows(rows, output, ("what", "needed", "because"), data={need.what.replace(" ", "_"): need.amount for need in all_needs})
+    if load.partitions > PARTITIONS_MAX:
+        click.echo(
+            f"Warning: a cluster refuses more than {PARTITIONS_MAX:,} partitions, internal topics included, unless you raise the "
+            "setting partitions_max on all voters. Larger clusters are untested, so prefer several smaller ones.",
+            err=True,
+        )

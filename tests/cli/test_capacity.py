@@ -9,8 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.admin.capacity import BUSY_SHARE, REPLICAS_MAX, Workload, node_count, processor_ms, stored_bytes
+from quorumlog.admin.capacity import BUSY_SHARE, PARTITIONS_MAX, REPLICAS_MAX, Workload, node_count, processor_ms, stored_bytes
 from quorumlog.cli.machine.capacity import needs
+from quorumlog.metadata.draft import ControllerConfig
+from quorumlog.node.config.node_config import NodeConfig
 from tests.cli.conftest import Run
 from tools.bench.published.data import Data
 from tools.bench.published.pages import DATA, ROOT
@@ -94,3 +96,13 @@ def test_invalid_options_are_explained(run: Run, words: tuple[object, ...], comp
 def test_json_output_has_plain_numbers(run: Run) -> None:
     found = json.loads(run("capacity", "--rate", "1MB/s", "--partitions", 10, "--output", "json").output)
     assert found["nodes"] == 3 and found["written_per_machine"] == 10**6
+
+
+def test_a_plan_with_more_partitions_than_a_cluster_accepts_says_so(run: Run) -> None:
+    assert PARTITIONS_MAX == ControllerConfig().partitions_max == NodeConfig.__dataclass_fields__["partitions_max"].default
+    within, beyond = (
+        run("capacity", "--rate", "1GB/s", "--partitions", count, "--output", "json") for count in (PARTITIONS_MAX, 300_000)
+    )
+    assert "partitions_max" not in within.output
+    assert beyond.exit_code == 0 and json.loads(beyond.stdout)["partitions_max"] == 300_000
+    assert "refuses more than 100,000 partitions" in beyond.stderr and "partitions_max" in beyond.stderr
