@@ -1,7 +1,9 @@
 """The invariants of the metadata image and the controller."""
 
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.replica_index import ReplicaIndex
 from quorumlog.wire.ids import TopicIdPartition
+from tests.metadata.searched import searched_index
 
 from .model import ClusterModel
 from .sight import ClusterChanges, Invariant, NodeIncarnation
@@ -23,6 +25,22 @@ class ImagesAgree(Invariant):
             if expected is not image and expected != image:
                 fields = [name for name in Image.__slots__ if getattr(expected, name) != getattr(image, name)]
                 raise self.broken(f"{life} and {first} differ at index {image.index} in {', '.join(fields)}")
+
+
+class IndexEqualsSearch(Invariant):
+    """Checks that the index of partitions by node, in each image of each node, equals a search of all partitions."""
+
+    name = "index-equals-search"
+
+    def __init__(self, model: ClusterModel) -> None:
+        self._searched: dict[int, ReplicaIndex] = {}  # by the index of the image, which `images-agree` makes enough
+
+    def look(self, news: ClusterChanges) -> None:
+        for life, _, image in news.images:
+            if image.index not in self._searched:
+                self._searched[image.index] = searched_index(image)
+            if image.replica_index != (expected := self._searched[image.index]):
+                raise self.broken(f"{life} has {image.replica_index} at index {image.index}, and a search finds {expected}")
 
 
 class ImagesGoForward(Invariant):

@@ -11,6 +11,7 @@ from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.node import Node
 from quorumlog.partitions.partition import Partition
 from quorumlog.raft.quorum import Quorum
+from tests.metadata.searched import searched_index
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import TOPIC_ID, TP, Host, batch_of, joined, state_of
 from tests.partitions.trio import NODES, Trio
@@ -31,7 +32,7 @@ def image_of(index: int, *states: PartitionState, unclean: bool = False, storage
         node: Broker(node, node, UUID(int=node), UUID(int=storage_id), NOWHERE, NOWHERE, None, False, False)
         for node, storage_id in (storage or {}).items()
     }
-    return Image(
+    image = Image(
         cluster_id="c",
         index=index,
         topics=PersistentMap({TP.topic: topic} if states else {}),
@@ -39,6 +40,7 @@ def image_of(index: int, *states: PartitionState, unclean: bool = False, storage
         topic_configs=configs if states else PersistentMap(),
         brokers=PersistentMap(brokers),
     )
+    return replace(image, replica_index=searched_index(image))
 
 
 def node_of(image: Image, partition: Partition | None = None, *, quorum: Quorum | None = None) -> Any:

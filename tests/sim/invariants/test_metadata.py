@@ -1,8 +1,11 @@
 """Tests of the simulator's invariants of the metadata image and the controller."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
+
+from quorumlog.metadata.replica_index import ReplicaIndex
 
 from .sight import Violation
 from .stage import ReplicaSetHarness, WatchedNodes, WatchedVoters, image_of, node_of
@@ -31,6 +34,13 @@ def test_nodes_may_apply_metadata_at_different_speeds() -> None:
     scene.show(scene.image(), 2)
     scene.look()
     scene.finish()
+
+
+def test_an_index_that_lacks_a_partition_is_a_violation() -> None:
+    scene = ReplicaSetHarness()
+    scene.decide()
+    scene.show(replace(scene.image(), replica_index=ReplicaIndex()), 2)
+    expect_violation("index-equals-search", scene)
 
 
 def test_different_images_at_one_index_are_a_violation() -> None:

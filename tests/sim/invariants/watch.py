@@ -23,7 +23,7 @@ from .events import EventsOnce
 from .in_sync import InSyncIsComplete, InSyncIsValid, LeaderCountsAll
 from .leaders import HighWatermarkRises, LeaderIsComplete, OneLeaderPerEpoch
 from .logs import CommittedStays, DamageHasACause, MaxTimestampIsValid, SequencesAreContiguous, StoredIsSound
-from .metadata import EpochsRise, ImagesAgree, ImagesGoForward, OneControllerPerTerm, ReplicasStay
+from .metadata import EpochsRise, ImagesAgree, ImagesGoForward, IndexEqualsSearch, OneControllerPerTerm, ReplicasStay
 from .model import ClusterModel
 from .quorum import CommittedEntriesStay, OneLeaderPerTerm, RaftStateSurvivesRestart
 from .sight import ClusterChanges, ClusterObservation, Invariant
@@ -35,6 +35,7 @@ ALL: tuple[Callable[[ClusterModel], Invariant], ...] = (
     RaftStateSurvivesRestart,
     OneControllerPerTerm,
     ImagesAgree,
+    IndexEqualsSearch,
     ImagesGoForward,
     EpochsRise,
     ReplicasStay,

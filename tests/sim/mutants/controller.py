@@ -4,6 +4,7 @@ from .mutant import Mutant, edit
 
 BROKERS = "quorumlog.metadata.brokers"
 ELECTIONS = "quorumlog.metadata.elections"
+REPLAY = "quorumlog.metadata.replay"
 PLANNER = "quorumlog.metadata.replicas.balance:Planner"
 
 CONTROLLER: tuple[Mutant, ...] = (
@@ -59,14 +60,74 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="registers-before-the-last-part",
         breaks="A new process is registered only when all partitions of the old one are released.",
         needs="Small parts, and a leader of several partitions that is back before it is fenced.",
-        edits=(edit(f"{BROKERS}:_replace_process", ("if trial.is_partial:", "if False:")),),
+        edits=(edit(f"{BROKERS}:_replace_process", ("if trial.leftovers.failing:", "if False:")),),
         seeds=40,
     ),
     Mutant(
         name="forgets-the-failover",
         breaks="A new controller completes the failover that the last one has begun.",
         needs="A controller that goes between two parts of a failover.",
-        edits=(edit("quorumlog.metadata.controller:Controller.__init__", ("self._sweep.begin(Draft(image, config))", "pass")),),
+        edits=(
+            edit(
+                "quorumlog.metadata.controller:Controller.__init__",
+                ("self._sweep.begin(image, Leftovers(is_anywhere=True))", "pass"),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="index-keeps-deleted-topics",
+        breaks="The index of partitions by node equals a search of all partitions.",
+        needs="A topic that is deleted.",
+        edits=(edit(f"{REPLAY}:_remove_topic", ("update.remove(name, topic.partitions.values())", "pass")),),
+        seeds=40,
+    ),
+    Mutant(
+        name="index-misses-moves",
+        breaks="The index of partitions by node follows a reassignment.",
+        needs="A replica that moves.",
+        edits=(edit(f"{REPLAY}:_change_partitions", ("update.add(name, [new])", "update.add(name, [old])")),),
+        seeds=10,
+        judge="balance",
+    ),
+    Mutant(
+        name="sweep-forgets-earlier-nodes",
+        breaks="A failover is completed, also if another one begins meanwhile.",
+        needs="Two nodes with different partitions, of which the second fails between two parts of the first one's failover.",
+        edits=(
+            edit(
+                "quorumlog.metadata.sweep:Sweep.begin",
+                ("self._failing |= leftovers.failing", "self._failing = leftovers.failing"),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="plain-failover-ignores-the-minimum",
+        breaks="A replica that leaves an ISR which is then too small stays eligible.",
+        needs="A node that fails while another replica is out of sync.",
+        edits=(edit(f"{ELECTIONS}:failovers", ("len(isr) >= min_isr[topic]", "isr")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="balances-by-an-outdated-plan",
+        breaks="No replica begins to move while a partition is under-replicated.",
+        needs="A follower that falls behind during a round of the balancer.",
+        edits=(
+            edit("quorumlog.metadata.replicas.balancing:Balancer.on_decision", ("self._round = self._leaders = None", "pass")),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="shared-snapshot-lacks-changes",
+        breaks="An observer that shares an older snapshot gets the changes since then.",
+        needs="Two observers that connect while a snapshot is serialized, and a change between them.",
+        edits=(
+            edit(
+                "quorumlog.node.controller.metadata_stream:MetadataPublisher._updates_after",
+                ("return [snapshot, *missed]", "return [snapshot]"),
+            ),
+        ),
         judge="unit",
     ),
     Mutant(

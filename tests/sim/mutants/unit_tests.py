@@ -202,6 +202,16 @@ UNIT_TESTS = {
     "overtakes-a-wide-request": "node/kafka/test_connection.py::test_a_wide_request_is_alone_and_its_frame_is_counted",
     "takes-an-old-proposal": "metadata/test_isr.py::test_an_invalid_isr_proposal_fails_only_its_partition",
     "forgets-the-failover": "metadata/test_sweep.py::test_the_next_controller_completes_a_fail_over",
+    "sweep-forgets-earlier-nodes": "metadata/test_large_clusters.py::test_a_second_failover_does_not_end_the_first",
+    "plain-failover-ignores-the-minimum": (
+        "metadata/test_elections.py::test_a_bulk_failover_equals_a_failover_of_each_partition[1]"
+    ),
+    "balances-by-an-outdated-plan": (
+        "metadata/test_large_clusters.py::test_a_round_stops_when_any_partition_loses_an_in_sync_replica"
+    ),
+    "shared-snapshot-lacks-changes": (
+        "node/controller/test_metadata_stream.py::test_observers_share_a_snapshot_that_is_made_in_parts"
+    ),
     "forgets-the-evacuation": "metadata/test_evacuation.py::test_replicas_leave_a_decommissioned_node_a_few_at_a_time",
     "raft-counts-any-disk": "raft/test_learners.py::test_a_replaced_disk_cannot_help_elect_a_stale_voter",
     "raft-begins-with-a-majority": "raft/test_learners.py::test_two_replaced_disks_begin_no_new_cluster",
