@@ -6,7 +6,8 @@ rack is always another host, too. If the settings of a host's nodes differ, the 
 A node without the setting `host` is a host of its own. So are the nodes of versions that do not have the setting.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import chain
 
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.values import Value
@@ -72,6 +73,21 @@ class FailureDomains:
         if domain.rack not in racks or self._racks <= racks:
             return True
         return not any(candidate.rack not in racks and (shares_host or candidate.host not in hosts) for candidate in self._all)
+
+    def ring(self, nodes: Iterable[NodeId]) -> list[NodeId]:
+        """Return the nodes in an order in which racks and hosts take turns, so that each node has the same surroundings.
+
+        There is one only if all racks have as many hosts, and all hosts as many nodes, at least two. Otherwise it is empty.
+        """
+        racks: dict[str | None, dict[str | NodeId, list[NodeId]]] = {}
+        for node in sorted(nodes):
+            racks.setdefault(self[node].rack, {}).setdefault(self[node].host, []).append(node)
+        if len({len(hosts) for hosts in racks.values()}) != 1:
+            return []
+        hosts_in_turn = list(chain.from_iterable(zip(*(hosts.values() for hosts in racks.values()), strict=True)))
+        if len({len(host) for host in hosts_in_turn}) > 1 or len(hosts_in_turn[0]) < 2 or len(hosts_in_turn) < 2:
+            return []
+        return list(chain.from_iterable(zip(*hosts_in_turn, strict=True)))
 
     def _used(self, nodes: Collection[NodeId]) -> tuple[set[str | NodeId], set[str | None]]:
         """Return the hosts and the racks of these nodes."""

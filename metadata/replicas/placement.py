@@ -6,6 +6,8 @@ The rules for each topic:
 - The replicas of a partition are on as many hosts and racks as possible (`failure_domains.py`).
 - Replicas are spread evenly: without racks and hosts, the counts differ by at most two. Ties go to the broker that shares the
   fewest partitions with the leader, and then to the one with the fewest replicas in the cluster.
+- If all hosts have the same number of nodes, at least two, a leader has few followers: each is one of the two nearest candidates
+  behind it in `FailureDomains.ring`. A round of replication costs a message and a sync for each follower, whatever it contains.
 - The first follower, the *heir*, takes over when the leader fails. It is the follower that is this leader's heir least often, so
   that a failure does not move all of a broker's leaderships to one other broker.
 
@@ -24,6 +26,7 @@ lasting effect on the placement. A broker that is avoided because of broken link
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 from itertools import cycle, islice, permutations
 
 from quorumlog.wire.ids import NodeId
@@ -35,17 +38,22 @@ from .failure_domains import FailureDomains
 
 Replicas = tuple[int, ...]
 
+NEAREST_MAX = 2  # candidates for each follower: with three replicas, a leader has four followers in all
+
 
 class Placer:
     """The chooser of brokers for new replicas during one request. Each choice takes the earlier ones into account."""
 
-    def __init__(self, image: Image) -> None:
+    def __init__(self, image: Image, *, nearest_max: int = NEAREST_MAX) -> None:
         usable = {node: broker for node, broker in sorted(image.brokers.items()) if broker.fenced or not broker.in_shutdown}
         self._usable = list(usable)
         self._places = FailureDomains(image.brokers)
         self._live = [node for node, broker in usable.items() if not broker.fenced]
         self._drained = drained_nodes(image).union(image.links.avoided)
         self._staying = sorted(set(image.brokers) - decommissioned_nodes(image))
+        self._ring = {node: position for position, node in enumerate(self._places.ring(self._staying))}
+        self._nearest_max = nearest_max
+        self._candidates: dict[Replicas, Sequence[NodeId]] = {}  # for the next follower, by the replicas so far
         self._cluster = BrokerLoad.of_cluster(image.replica_index)
 
     @property
@@ -125,7 +133,11 @@ class Placer:
         replicas = [min(self._undrained(self._live), key=lambda node: self._leader_cost(topic, node))]
         while len(replicas) < replication_factor:
             leader = replicas[0]
-            replicas.append(min(self._followers(replicas), key=lambda node: self._follower_cost(topic, leader, node)))
+            chosen = tuple(replicas)
+            if chosen not in self._candidates:
+                self._candidates[chosen] = self._nearest(leader, self._followers(replicas))
+            cost = self._neighbour_cost if self._ring else self._follower_cost
+            replicas.append(min(self._candidates[chosen], key=partial(cost, topic, leader)))
         leader, *followers = replicas
         return (leader, *sorted(followers, key=lambda node: self._heir_cost(topic, leader, node)))
 
@@ -139,6 +151,14 @@ class Placer:
         farthest = self._places.farthest_from(with_drained, chosen)
         return best if best[0] in farthest else farthest
 
+    def _nearest(self, leader: NodeId, candidates: Sequence[NodeId]) -> Sequence[NodeId]:
+        """Return the candidates that come first behind the leader in the ring, or all if there is no ring. Live ones go first."""
+        ring = self._ring
+        if leader not in ring or not all(map(ring.__contains__, candidates)):
+            return candidates
+        available = [node for node in candidates if node in self._live] or candidates
+        return sorted(available, key=lambda node: (ring[node] - ring[leader]) % len(ring))[: self._nearest_max]
+
     def _undrained(self, nodes: Sequence[NodeId]) -> Sequence[int]:
         """Return the nodes that are not drained, or all of them if every one is drained."""
         return [node for node in nodes if node not in self._drained] or nodes
@@ -146,6 +166,8 @@ class Placer:
     def _leader_cost(self, topic: "BrokerLoad", node: NodeId) -> tuple[int, ...]:
         """Return the sort key of a node as a partition's leader. The lowest key wins."""
         cluster = self._cluster
+        if self._ring:  # a topic's replicas gather in some parts of the ring, and the other parts would lead ever more
+            return topic.leaders[node], cluster.leaders[node], topic.replicas[node], cluster.replicas[node], node
         return topic.leaders[node], topic.replicas[node], cluster.leaders[node], cluster.replicas[node], node
 
     def _follower_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
@@ -161,6 +183,11 @@ class Placer:
             cluster.replicas[node],
             node,
         )
+
+    def _neighbour_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
+        """Return what `_follower_cost` does, for a ring. That is even if each leader uses its few followers in turn."""
+        pair = leader, node
+        return node not in self._live, topic.pairs[pair], self._cluster.pairs[pair], *self._follower_cost(topic, leader, node)
 
     def _heir_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
         """Return the sort key of a follower as the successor of `leader`. The lowest key comes first in the replica list."""

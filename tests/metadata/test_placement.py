@@ -183,3 +183,41 @@ def test_a_decommissioned_host_gets_nothing() -> None:
     placer = Placer(three_hosts({DECOMMISSIONED_NODES: "301,302"}))
     assert placer.substitute(BrokerLoad(), (101, 201, 301), {301, 302}) == (101, 201, 102)
     assert max(holders_of(placer.place((), 12, 3))) == 201
+
+
+def on_hosts(sizes: list[int], racks: int = 1, down: int = 0) -> Image:
+    """Build an image with so many nodes on each host. The first hosts are in the first rack, and so on."""
+    nodes = [(100 * host + number, host) for host, size in enumerate(sizes, start=1) for number in range(1, size + 1)]
+    return image_of(
+        broker_record(node, node, host=f"h{host}", rack=f"r{(host - 1) * racks // len(sizes)}", fenced=node == down)
+        for node, host in nodes
+    )
+
+
+@pytest.mark.parametrize(("hosts", "per_host", "racks"), [(3, 16, 1), (3, 4, 3), (4, 5, 1), (12, 2, 3), (6, 3, 2), (2, 6, 1)])
+@pytest.mark.parametrize("per_topic", [1, 7, 50, 192])
+def test_on_equal_hosts_a_leader_has_few_followers_and_the_load_is_even(
+    hosts: int, per_host: int, racks: int, per_topic: int
+) -> None:
+    image = on_hosts([per_host] * hosts, racks)
+    placer = Placer(image)
+    placed = [replicas for _ in range(24 * len(image.brokers) // per_topic) for replicas in placer.place((), per_topic, 3)]
+    for replicas in placed:
+        assert len({image.brokers[node].host for node in replicas}) == min(3, hosts)
+        assert len({image.brokers[node].rack for node in replicas}) == min(3, racks)
+    followers = Counter(leader for leader, _ in {(replicas[0], node) for replicas in placed for node in replicas[1:]})
+    assert max(followers.values()) <= 4
+    held = Counter(node for replicas in placed for node in replicas)
+    assert max(held.values()) - min(held[node] for node in image.brokers) <= 4
+    heirs = Counter(replicas[:2] for replicas in placed)
+    assert max(heirs.values()) <= 0.6 * len(placed) / len(image.brokers)
+
+
+def test_on_unequal_hosts_followers_are_spread_over_all_nodes() -> None:
+    image = on_hosts([8, 8, 2])
+    assert Placer(image).place((), 180, 3) == Placer(image, nearest_max=1000).place((), 180, 3)
+
+
+def test_a_near_node_that_is_down_gets_no_replica() -> None:
+    placed = Placer(on_hosts([4, 4, 4], down=202)).place((), 110, 3)
+    assert not any(202 in replicas for replicas in placed)
