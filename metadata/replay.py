@@ -6,7 +6,7 @@ does not fit means that the log or the code is wrong, and raises CorruptRecord, 
 
 from collections.abc import Iterable
 from dataclasses import fields, replace
-from functools import reduce
+from functools import lru_cache, reduce
 from itertools import groupby
 from operator import attrgetter
 from typing import assert_never, cast
@@ -118,9 +118,7 @@ def replay(image: Image, record: Record) -> Image:
 
 def check_partition(state: PartitionState) -> None:
     """Raise CorruptRecord if a partition's state breaks an invariant, for example if the leader is not in the ISR."""
-    nodes = set(state.replicas)
-    is_usual = not (state.elr or state.adding or state.removing) and len(nodes) == len(state.replicas) > 0
-    if not is_usual or state.isr != tuple(sorted(nodes.intersection(state.isr))):
+    if state.elr or state.adding or state.removing or not _is_valid_isr(state.isr, state.replicas):
         flaw = _flaw_of_members(state.replicas, state.isr, state.elr, state.adding, state.removing)
         _demand(flaw is None, state, str(flaw))
     if state.leader not in state.isr and state.leader != NO_LEADER:
@@ -132,6 +130,13 @@ def check_partition(state: PartitionState) -> None:
         _demand(torn_replicas == sorted(set(torn_replicas)), state, "torn tails are not sorted")
         _demand({*state.isr, *state.elr}.issuperset(torn_replicas), state, "a torn tail of a replica that is not complete anyway")
         _demand(state.leader == NO_LEADER, state, "a torn tail beside a leader")
+
+
+@lru_cache(maxsize=1024)  # thousands of partitions have the same few combinations
+def _is_valid_isr(isr: Nodes, replicas: Nodes) -> bool:
+    """Return whether `_flaw_of_members` accepts these two lists alone, in a third of its time."""
+    nodes = set(replicas)
+    return len(nodes) == len(replicas) > 0 and isr == tuple(sorted(nodes.intersection(isr)))
 
 
 def _flaw_of_members(replicas: Nodes, isr: Nodes, elr: Nodes, adding: Nodes, removing: Nodes) -> str | None:

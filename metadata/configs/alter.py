@@ -378,8 +378,10 @@ def _end_elrs(draft: Draft, before: Image, of_topic: str | None) -> None:
     committed there, and only the ELR says which replicas are complete.
     """
     for topic, state in draft.partitions(of_topic):
+        if not (state.elr and state.isr):
+            continue
         count = len(state.original)
         changed = effective_min_isr(before, topic, count, draft.config.broker_defaults) != draft.min_isr(topic, state)
-        change = change_between(state, replace(state, elr=())) if changed and state.isr else None
+        change = change_between(state, replace(state, elr=())) if changed else None
         if change is not None:
             draft.add(change)

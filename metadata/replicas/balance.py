@@ -44,7 +44,7 @@ LEAST = (0, 0, 16 << 20, 16 << 10)
 SAMPLE_MAX = 256  # of a node's partitions, for one pair of nodes: the heaviest, and as many that are spread over the others
 READ_AT_ONCE_MAX = 200  # partitions
 SCANS_PER_EFFORT = 20  # so many items of a list are filtered in the time that one move is evaluated
-SEARCH_EFFORT_MAX = 1_000_000  # for one step; then the plan ends. It is enough to try all pairs of 48 nodes
+SEARCH_EFFORT_MAX = 1_000_000  # for one step, which is over a thousand pairs of nodes without a move; then the plan ends
 
 Shares = list[float]
 Pair = tuple[NodeId, NodeId]  # a source and a destination

@@ -149,13 +149,13 @@ class ActiveController:
         One plan is computed at a time. A request that arrives meanwhile waits for it, and shares the next one with others that
         have waited, because its answer must include all earlier changes.
         """
-        controller = self._require_controller()
         if self._description is not None:
             await self._description.result()
-        if self._controller is controller and (self._description is None or self._description.is_done):
+        controller = self._require_controller()
+        if self._description is None or self._description.is_done:
             self._description = SharedWork(controller.describe_balance())
-        reply = None if self._description is None else await self._description.result()
-        if reply is None or self._controller is not controller:  # its speculative image may never be committed
+        reply = await self._description.result()
+        if self._controller is not controller:  # its speculative image may never be committed
             raise ClusterError(ErrorCode.not_controller, "the controller changed while it planned")
         return await self._commit(ControllerResult((), reply))
 

@@ -1,6 +1,9 @@
 """Names the test that fails without each recheck (see `rechecks.py`), or the reason why it needs none."""
 
 RECHECK_TESTS = {
+    "ActiveController._describe_balance: self._controller is not controller": (
+        "node/controller/test_active_controller.py::test_a_description_fails_if_the_controller_is_dropped_meanwhile"
+    ),
     "Appends.inspect_and_append: partition is not inspected_for": (
         "node/handlers/test_produce_races.py::test_a_batch_is_refused_after_a_change_during_its_inspection[by-name]"
     ),
