@@ -33,7 +33,10 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="keeps-the-eligible",
         breaks="Eligible replicas are no longer eligible once the ISR is large enough to commit without them (KIP-966).",
         needs="A node that is away while the two others commit; then those two go and it comes back.",
-        edits=(edit(f"{ELECTIONS}:with_isr", ("set() if len(isr) >= min_isr else ", "")),),
+        edits=(
+            edit(f"{ELECTIONS}:with_isr", ("set() if len(isr) >= min_isr else ", "")),
+            edit(f"{ELECTIONS}:failovers", ("len(isr) >= min_isr[topic]", "False")),  # this shortcut has the rule, too
+        ),
         seeds=40,
     ),
     Mutant(
