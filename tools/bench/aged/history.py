@@ -22,7 +22,7 @@ from tests.cluster.raw import RawConnection, address_of, create, framed, request
 SEGMENTS, EVENTS, PRODUCERS = "segments", "events", "producers"  # topics
 PARTITIONS = 100
 EVENT_PARTITIONS, BATCH_EVENTS = 50, 2_000
-COMMIT_BYTES = 5_500  # of a commit for all partitions, in the log
+COMMIT_BYTES = 5_760  # of a commit for all partitions, in the log
 COMMITS_AT_ONCE = 50
 TIMEOUT_S = 120.0
 DAY_MS = 86_400_000
@@ -32,7 +32,7 @@ ROUND_MARK = b"#ROUND##"  # in each event id
 @dataclass(frozen=True)
 class Age:
     segments: int = 10_000
-    commit_bytes: int = 100 << 20  # of one group on each node: a full segment
+    commit_bytes: int = 98 << 20  # of one group on each node: just below the size at which the segment is rolled and compacted
     event_ids: int = 10_000_000
     producers: int = 100_000
 
