@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from ..access.quotas import CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
 from ..features.tenants import CONNECTIONS_MAX, GROUPS_MAX, REPLICAS_MIN, SCHEMAS_MAX, TRANSACTIONAL_IDS_MAX
-from ..image import Image
+from ..image import Image, collision_key
 from ..persistent import PersistentMap
 from .setting import (
     INT_MAX,
@@ -120,11 +120,6 @@ class TenantIndex:
             if (tenant := self._by_key.get(collision_key(name[:length]))) is not None:
                 return tenant
         return None
-
-
-def collision_key(name: str) -> str:
-    """Return the name with each '.' replaced by '_'. Names with the same key would get the same metric names."""
-    return name.replace(".", "_")
 
 
 def tenants_of(image: Image) -> TenantIndex:
