@@ -27,7 +27,6 @@ from .configs.tenant import (
     TENANTS_MAX,
     TOPIC_DEFAULT,
     TenantConfig,
-    collision_key,
     parse_tenant,
     tenants_of,
 )
@@ -39,7 +38,7 @@ from .features.declaration import TopicView
 from .features.delays import DELAY_ENABLE, DELAY_MAX
 from .features.schemas import RECORD_NAME
 from .features.tenants import GROUPS_MAX, LATER_LIMITS, OF_STREAMS, REPLICAS_MIN, STREAMS_EXEMPTION, TENANT_LIMITS, TENANTS
-from .image import Image
+from .image import Image, collision_key
 from .persistent import PersistentMap
 from .records import ConfigRecord, ResourceKind
 

@@ -19,13 +19,13 @@ class Client:
     host: str  # its address, without a port
     listener: str = ""  # name of the listener to which it is connected
     principal: Principal = ANONYMOUS
-    tenant: str = ""  # the tenant of its user when it authenticated, whose share of the memory it uses; "" for none
     token_id: str | None = None  # of the delegation token with which it authenticated
     throttled_until: float = 0.0  # end of the throttling by a quota, in event loop time; 0: not throttled
     in_burst_until: float = 0.0  # until then it counts as using a quota's burst reserve, in event loop time; 0: it never did
     used_rates: set[str] = field(default_factory=set)  # the byte rate quotas under which it has produced or fetched
     sasl: SaslSession | None = None  # None: the listener does not use SASL
     software: tuple[str, str] = ("", "")  # name and version, as the client reports them (KIP-511)
+    tenant: str = ""  # the tenant of its user when it authenticated, whose share of the memory it uses; "" for none
     # No other request may start before the response to the present one; the connection resets it.
     is_pipelining_paused: bool = False
     received_at: float = 0.0  # arrival time of the request that is being dispatched, by the node's clock

@@ -293,7 +293,7 @@ def test_the_rack_is_the_label_of_the_machine_or_the_zone_of_the_pod(start, labe
 
 
 def test_the_buffers_of_a_node_fit_into_a_small_container(start):
-    assert start(1, memory_bytes=1 << 30)["QUORUMLOG_REQUEST_BYTES_TOTAL_MAX"] == str(1 << 27)
+    assert load_config(environment=start(1, memory_bytes=1 << 30)).request_bytes_total_max == 1 << 27
 
 
 def test_the_programs_log_in_over_tls_with_the_ca_of_the_release(tmp_path, start):

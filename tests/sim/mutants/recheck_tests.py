@@ -226,7 +226,6 @@ EXEMPT = {
     "CutStep._shorten: copied.source.object(last).end_offset == end": "No recheck: the await changes neither value.",
     "DigestServer._caught_up: partition.damage is not None": "No recheck: it is the first look at the replica.",
     "DueComparisons._search: partition.role is ReplicaRole.LEADER": "No recheck: it is the first look at each partition.",
-    "LinkMonitor._on_message: self._session.is_fresh": "No recheck: nothing before the await assumes a fresh session.",
     "Node._hand_over: self.controller.is_active": (
         "No recheck: nothing before the await assumes that this node is the controller."
     ),

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import count, islice
+from typing import Any
 
 from crc32c import crc32c
 
@@ -129,7 +130,7 @@ def produce_rounds(cluster: LocalCluster, topic: str, rounds: Iterable[Mapping[i
                 assert codes == {ErrorCode.none}, f"{topic}: {codes}"
 
 
-def _batch(**producer: int) -> bytes:
+def _batch(**producer: Any) -> bytes:
     return build_batch([Record(0, int(time.time() * 1000), None, b"x")], **producer)
 
 
