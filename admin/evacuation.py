@@ -1,13 +1,15 @@
 """The removal of a node or a host from the cluster: its leaderships move, then its replicas, and then it is unregistered."""
 
+import operator
 import time
 from collections.abc import Callable
+from functools import partial
 
 from .client import Admin
 from .diagnosis.state import PartitionState, State, read_state
 from .errors import AdminError, if_permitted
 from .moves import final_replicas
-from .nodes import Host, Service, argument_of, ids_of, name_of
+from .nodes import Host, NodeGroup, Service, argument_of, ids_of, name_of
 from .observer import SILENT, Observer
 from .retry import poll
 from .waiting import BLOCKED_S, Stalled
@@ -29,9 +31,22 @@ def drain(admin: Admin, subject: int | Host) -> int:
     """
     read_state(admin).nodes_of(subject)
     admin.nodes.drain(subject)
-    return poll(
-        lambda: leads_of(read_state(admin), subject), lambda leads: not leads, timeout_s=HANDED_OVER_WITHIN_S, pause_s=CHECK_S
-    )
+    return wait_for_handover(admin, subject)
+
+
+def wait_for_handover(admin: Admin, subject: int | Host) -> int:
+    """Wait while a drained node or host loses leaderships, which a large one does in parts. Return the number that it keeps."""
+
+    def read_leads() -> int:
+        return leads_of(read_state(admin), subject)
+
+    leads = read_leads()
+    while leads:
+        later = poll(read_leads, partial(operator.gt, leads), timeout_s=HANDED_OVER_WITHIN_S, pause_s=CHECK_S)
+        if later >= leads:
+            return later
+        leads = later
+    return 0
 
 
 def leads_of(state: State, subject: int | Host) -> int:
@@ -39,7 +54,7 @@ def leads_of(state: State, subject: int | Host) -> int:
     return sum(node.leads for node in state.nodes_of(subject))
 
 
-def replicas_of(state: State, subject: int | Host) -> int:
+def replicas_of(state: State, subject: int | Host | NodeGroup) -> int:
     """Return the number of replicas on a node or a host. Raises NotFound."""
     return sum(node.replicas for node in state.nodes_of(subject))
 
@@ -98,7 +113,7 @@ def remove(admin: Admin, subject: int | Host, *, validate_only: bool = False) ->
             admin.nodes.unregister(node.id)
 
 
-def read_evacuation(admin: Admin, subject: int | Host) -> State:
+def read_evacuation(admin: Admin, subject: int | Host | NodeGroup) -> State:
     """Read the state of the cluster during the decommission of a node or a host.
 
     Raises AdminError if a node was returned to service before it was empty.
@@ -114,7 +129,12 @@ def read_evacuation(admin: Admin, subject: int | Host) -> State:
 
 
 def wait_until_empty(
-    read: Callable[[], State], subject: int | Host, held: int, observer: Observer = SILENT, *, is_patient: bool = False
+    read: Callable[[], State],
+    subject: int | Host | NodeGroup,
+    held: int,
+    observer: Observer = SILENT,
+    *,
+    is_patient: bool = False,
 ) -> None:
     """Wait until a decommissioned node or host has no replicas left, and report the progress.
 
@@ -136,9 +156,10 @@ def wait_until_empty(
             elif reason is None:
                 copying_at = now
             if not is_patient and (now - copying_at > BLOCKED_S or now - progress_at > SLOW_S):
+                argument = "ID" if isinstance(subject, NodeGroup) else argument_of(subject)
                 raise Stalled(
                     f"{name_of(subject)} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
-                    f"can, and a throttle stays. `quorumlog nodes undrain {argument_of(subject)}` ends the decommission"
+                    f"can, and a throttle stays. `quorumlog nodes undrain {argument}` ends the decommission"
                 )
             is_hint_due = now - progress_at > HINT_AFTER_S or now - copying_at > OBSTACLE_HINT_AFTER_S
             if is_hint_due and last_hint != (reason or SLOW):
@@ -147,7 +168,7 @@ def wait_until_empty(
             time.sleep(CHECK_S)
 
 
-def obstacle(state: State, subject: int | Host) -> str | None:
+def obstacle(state: State, subject: int | Host | NodeGroup) -> str | None:
     """Return the reason why no replica of a node or a host is being copied, or None if one is."""
     degraded = _degraded_on(state, subject)  # a replica that is being copied is not in sync, so its partition is among these
     targets = [set(move.adding) for entry in degraded if entry.leader is not None and (move := state.moves.get(entry.partition))]
@@ -160,7 +181,7 @@ def obstacle(state: State, subject: int | Host) -> str | None:
     return "no other node that is up and in service can take them; start or add one"
 
 
-def without_leader(state: State, subject: int | Host) -> str | None:
+def without_leader(state: State, subject: int | Host | NodeGroup) -> str | None:
     """Return a sentence about the partitions of a node or a host that have no leader and so cannot be copied, or None."""
     partitions = [entry.partition for entry in _degraded_on(state, subject) if entry.leader is None]
     if not partitions:
@@ -171,6 +192,6 @@ def without_leader(state: State, subject: int | Host) -> str | None:
     )
 
 
-def _degraded_on(state: State, subject: int | Host) -> list[PartitionState]:
+def _degraded_on(state: State, subject: int | Host | NodeGroup) -> list[PartitionState]:
     nodes = set(ids_of(subject))
     return [entry for entry in state.summary.not_whole if nodes.intersection(entry.replicas)]

@@ -57,14 +57,24 @@ class Host:
         return f"host {self.name}"
 
 
-def ids_of(subject: int | Host) -> tuple[int, ...]:
-    """Return the id of a node, or the ids of all nodes of a host."""
-    return subject.nodes if isinstance(subject, Host) else (subject,)
+@dataclass(frozen=True, slots=True)
+class NodeGroup:
+    """Several nodes, of any hosts, that are watched together."""
+
+    nodes: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"the group of nodes {', '.join(map(str, self.nodes))}"
 
 
-def name_of(subject: int | Host) -> str:
+def ids_of(subject: int | Host | NodeGroup) -> tuple[int, ...]:
+    """Return the id of a node, or the ids of all nodes of a host or a group."""
+    return subject.nodes if isinstance(subject, Host | NodeGroup) else (subject,)
+
+
+def name_of(subject: int | Host | NodeGroup) -> str:
     """Name a node or a host in a message: "node 2", or "host a"."""
-    return str(subject) if isinstance(subject, Host) else f"node {subject}"
+    return str(subject) if isinstance(subject, Host | NodeGroup) else f"node {subject}"
 
 
 def argument_of(subject: int | Host) -> str:

@@ -1,5 +1,6 @@
 """An unfinished decision of the controller: the records so far, and the image that results from them."""
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -37,6 +38,10 @@ class ControllerConfig:
     partitions_per_request_max: int = 10_000
     partitions_max: int = 100_000  # in the cluster
     broker_defaults: Mapping[str, str] = field(default_factory=dict)  # static settings under Kafka's names
+
+    @property
+    def rebalances_leaders(self) -> bool:
+        return 0 < self.leader_rebalance_interval_s < math.inf
 
     @property
     def visits_at_once_max(self) -> int:

@@ -369,7 +369,8 @@ def move_leaders_off_drained(draft: Draft) -> None:
 def restore_preferred_leaders(draft: Draft, node_ids: Collection[NodeId]) -> None:
     """Make nodes that are no longer drained the leaders of the partitions whose preferred replicas they are, if they can lead."""
     changes = returns_to_preferred(draft, draft.partitions_on(*node_ids), node_ids)
-    if draft.image.level < DRAINS_IN_PARTS:
+    # A new controller does not know whose drain has ended. Only its regular rebalance returns what the last one has left.
+    if draft.image.level < DRAINS_IN_PARTS or not draft.config.rebalances_leaders:
         draft.add_all(list(changes))
     elif add_up_to_limit(draft, changes):
         draft.leftovers.returning.update(node_ids)

@@ -9,7 +9,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import NotFound
 from quorumlog.admin.metadata import Broker, Metadata, Partition, Topic
 from quorumlog.admin.moves import Move
-from quorumlog.admin.nodes import Host, ids_of
+from quorumlog.admin.nodes import Host, NodeGroup, ids_of
 from quorumlog.admin.quorum import members_of
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import ids_text
@@ -88,7 +88,7 @@ class State:
                 return node
         raise NotFound(f"there is no node {node_id}; there are {ids_text(node.id for node in self.summary.nodes)}")
 
-    def nodes_of(self, subject: int | Host) -> list[NodeState]:
+    def nodes_of(self, subject: int | Host | NodeGroup) -> list[NodeState]:
         """Return the state of a node, or of each node of a host. Raises NotFound for a node that is not registered."""
         return [self.node(node_id) for node_id in ids_of(subject)]
 

@@ -8,6 +8,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Change, Operation
 from quorumlog.admin.diagnosis.departure import find_verdict, verdict_of_jobs
 from quorumlog.admin.diagnosis.state import read_state
+from quorumlog.admin.evacuation import wait_for_handover
 from quorumlog.admin.nodes import DRAINED, Host, ids_of, name_of
 from quorumlog.host.files import try_lock
 
@@ -118,6 +119,8 @@ def reasons_to_wait(admin: Admin, subject: int | Host) -> list[str]:
     if isinstance(subject, Host):  # a node that has never started cannot be drained
         subject = Host(subject.name, tuple(node.id for node in registered))
     admin.nodes.drain(subject)
+    if any(node.leads for node in registered):
+        wait_for_handover(admin, subject)  # a leader keeps delivering new jobs
     summary = state.summary
     is_whole = len(state.up) == len(summary.nodes) and not summary.not_whole and not summary.uncounted_voters
     # If a whole cluster needs the node, a topic has too few replicas, and no wait changes that.

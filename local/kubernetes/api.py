@@ -40,6 +40,7 @@ class StatefulSet:
     updated: int  # the pods that have the newest template
     maintenance: bool
     nodes_per_pod: int
+    supports_hosts: bool  # False if a chart without `nodesPerPod` has made it
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +144,7 @@ class Kubernetes:
             updated=status.get("updatedReplicas", 0),
             maintenance=MAINTENANCE in annotations,
             nodes_per_pod=int(annotations.get("quorumlog/nodes-per-pod", 1)),
+            supports_hosts="quorumlog/nodes-per-pod" in annotations,
         )
 
     def pod(self, node: int) -> PodStatus | None:

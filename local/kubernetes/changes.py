@@ -16,6 +16,8 @@ def check(kubernetes: Kubernetes, release: Release, goal: DesiredState) -> None:
     spent = spent_values(kubernetes, release)
     if nodes := kubernetes.stateful_set():
         _check_fixed_values(nodes, goal)
+        if release.nodes_per_pod > 1 and not nodes.supports_hosts:
+            raise ChartError("the running pods do not know `nodesPerPod`: upgrade the chart first, and raise it afterwards")
         if release.maintenance or nodes.maintenance:
             _check_maintenance(nodes, release, goal, spent)
         elif "template" in applied and applied["template"] != goal.template:

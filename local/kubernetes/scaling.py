@@ -7,7 +7,7 @@ from functools import partial
 from quorumlog.admin import Admin, evacuation
 from quorumlog.admin.configs import ALL_BROKERS
 from quorumlog.admin.diagnosis.state import read_state
-from quorumlog.admin.nodes import DECOMMISSIONED
+from quorumlog.admin.nodes import DECOMMISSIONED, NodeGroup
 from quorumlog.admin.observer import Observer
 from quorumlog.admin.wording import counted, join_limited
 
@@ -38,10 +38,12 @@ def vacate(admin: Admin, replicas: int, nodes_per_pod: int = 1) -> list[int]:
     if leaving and (shrinking := evacuation.shrinking_topics(admin, state, leaving[0])):
         logger.warning("these topics of tenants lose replicas, because too few nodes remain: %s", join_limited(shrinking))
     for node in leaving:
-        replica_count = state.node(node).replicas
-        logger.info("node %d has %s to move", node, counted(replica_count, "replica"))
-        read = partial(evacuation.read_evacuation, admin, node)
-        evacuation.wait_until_empty(partial(retry_step, read, OUTAGE_S), node, replica_count, LOG)
+        logger.info("node %d has %s to move", node, counted(state.node(node).replicas, "replica"))
+    if leaving:
+        # The controller chooses the order of the moves, so one node can wait long while the others make progress.
+        subject = leaving[0] if len(leaving) == 1 else NodeGroup(tuple(leaving))
+        read = partial(evacuation.read_evacuation, admin, subject)
+        evacuation.wait_until_empty(partial(retry_step, read, OUTAGE_S), subject, evacuation.replicas_of(state, subject), LOG)
     while (node_id := next_voter_change(voters := admin.quorum.voters(), replicas)) is not None:
         logger.info("node %d %s", node_id, "loses its vote" if node_id in voters else "gets a vote")
         (admin.quorum.remove if node_id in voters else admin.quorum.add)(node_id)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from quorumlog.admin.diagnosis.departure import Verdict
 from quorumlog.admin.diagnosis.state import NodeState
-from quorumlog.admin.nodes import Host
+from quorumlog.admin.nodes import Host, NodeGroup
 from quorumlog.local.kubernetes import agent, changes, hooks, scaling
 from quorumlog.local.kubernetes.api import Kubernetes
 from quorumlog.local.kubernetes.pod import Pod, initialize
@@ -105,6 +105,8 @@ def test_nodes_leave_their_pods_only_after_they_were_vacated(monkeypatch):
     monkeypatch.setattr(scaling, "vacate", vacate)
     hooks.prepare(kubernetes, release, goal, pytest.fail)
     server.install(3)
+    with refused("upgrade the chart first"):
+        changes.check(kubernetes, release, goal)
     server.annotations["quorumlog/nodes-per-pod"] = "3"
     changes.record(kubernetes, replace(release, nodes_per_pod=3), goal)
     hooks.prepare(kubernetes, release, goal, lambda _user: admin)
@@ -124,3 +126,26 @@ def test_a_scale_down_keeps_a_pod_for_each_replica(monkeypatch):
     with refused("more replicas than the 3 pods that would be left: wide"):
         scaling.vacate(admin, 3, 2)
     assert not admin.configs.alter.called
+
+
+def test_a_scale_down_watches_all_leaving_nodes_together(monkeypatch):
+    admin, wait = fake_admin(), Mock()
+    admin.quorum.voters.return_value = [1, 2, 3]
+    nodes = [NodeState(node, "", "up", replicas=5) for pod in range(1, 4) for node in nodes_of_pod(pod, 2)]
+    monkeypatch.setattr(scaling, "read_state", lambda _admin: state_of(*nodes))
+    monkeypatch.setattr(scaling.evacuation, "shrinking_topics", lambda *_: [])
+    monkeypatch.setattr(scaling.evacuation, "wait_until_empty", wait)
+    leaving = scaling.vacate(admin, 3, 1)
+    assert [call.args[1:3] for call in wait.call_args_list] == [(NodeGroup(tuple(leaving)), 15)]
+
+
+def test_the_agent_asks_for_jobs_only_after_the_last_part_of_a_drain(monkeypatch):
+    leads = [3000, 2000, 1000, 0]
+
+    def read_state(_admin):
+        return state_of(NodeState(2, "", "up", leads=leads.pop(0)))
+
+    monkeypatch.setattr(agent, "read_state", read_state)
+    monkeypatch.setattr(scaling.evacuation, "read_state", read_state)
+    monkeypatch.setattr(agent, "verdict_of_jobs", lambda *_: Verdict(["too early"] if leads else [], []))
+    assert agent.reasons_to_wait(fake_admin(), 2) == []

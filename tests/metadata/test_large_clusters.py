@@ -112,6 +112,12 @@ def test_a_drain_and_its_end_have_parts_if_each_controller_would_complete_them(l
     assert [held.leader for held in all_states(controller.image)] == [held.leader for held in all_states(image)]
 
 
+def test_the_end_of_a_drain_is_one_decision_if_no_rebalance_would_complete_it() -> None:
+    controller = settled(cluster(4, (100, SOME)), changes_at_once_max=SMALL_PARTS, leader_rebalance_interval_s=0)
+    part_sizes(controller, "1,2")
+    assert part_sizes(controller, None) == [50]
+
+
 def test_the_next_controller_completes_a_drain() -> None:
     first = settled(cluster(4, (100, SOME)), changes_at_once_max=SMALL_PARTS)
     first.decide(setting(DRAINED_NODES, "1,2"), 0.1)

@@ -2,7 +2,7 @@
 
 import asyncio
 from dataclasses import replace
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -126,5 +126,30 @@ def test_a_shard_that_is_dropped_meanwhile_gets_no_part_of_the_snapshot():
         with change_during(node.shard_snapshots, "read", led.close), counted_replays() as replay:
             await led.load()
         assert not replay.called
+
+    scenario()
+
+
+def test_a_snapshot_that_is_written_after_its_replica_has_gone_is_deleted():
+    @on_nodes(2, **SETTINGS)
+    async def scenario(cluster):
+        await age(cluster, 30)
+        node = cluster[2].node
+        run = node.shard_snapshots._writer.run
+        late_writes = []
+
+        async def write_after_the_removal(work):
+            if getattr(work, "func", None) == node.shard_snapshots._write_file:
+                await cluster.elect(OFFSETS_TOPIC, [1])
+                await asyncio.sleep(1)
+                late_writes.append(work)
+            return await run(work)
+
+        with patch.object(node.shard_snapshots, "_writer", Mock(run=write_after_the_removal)):
+            for offset in range(30):
+                await commit(cluster[1], "kept", offset)
+            await asyncio.sleep(3 * CHECK_S + 10)
+        assert late_writes
+        assert not node.host.disk.exists(PATH)
 
     scenario()

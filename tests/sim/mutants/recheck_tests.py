@@ -191,6 +191,9 @@ RECHECK_TESTS = {
     "SegmentPatcher.patch: surveyed.check_current #2": (
         "node/repair/test_repair_races.py::test_nothing_is_fetched_for_a_segment_that_was_restored_since_its_survey"
     ),
+    "ShardSnapshots._renew: self._growths.get(partition) is not growth": (
+        "node/coordination/test_snapshots.py::test_a_snapshot_that_is_written_after_its_replica_has_gone_is_deleted"
+    ),
     "SharePartition._load: self.dropped is None": (
         "node/features/test_races.py::test_a_share_partition_that_is_dropped_during_its_load_never_serves"
     ),
