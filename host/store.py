@@ -135,11 +135,11 @@ class RocksStore:
         mark_holes(path)
         self._check_logs(path)
         try:
-            return rocksdict.Rdict(path, _options())
+            return _open_for_writing(path)
         except Exception as error:
             if "Corruption" not in str(error) or not self._witness.truncate_torn_manifest():
                 raise
-        return rocksdict.Rdict(path, _options())
+        return _open_for_writing(path)
 
     def _check_logs(self, path: str) -> None:
         """Raise StoreDamaged if the write-ahead logs have lost synced writes, without changing them.
@@ -251,6 +251,12 @@ def peek(path: str, key: bytes) -> bytes | None:
     except Exception as error:
         raise _classify(error)(f"cannot read the store {path}: {error}") from error
     return value
+
+
+def _open_for_writing(path: str) -> rocksdict.Rdict:
+    """Open or create the store. Unless the column family is named, an existing one loses its cache size and Bloom filter."""
+    options = _options()
+    return rocksdict.Rdict(path, options, column_families={"default": options})
 
 
 def _options() -> rocksdict.Options:

@@ -483,3 +483,9 @@ def read_once(store: Path) -> list[tuple[bytes, bytes]]:
         return content(opened)
     finally:
         opened.close()
+
+
+def test_a_reopened_store_keeps_its_bloom_filter(tmp_path: Path) -> None:
+    for _ in range(2):
+        RocksStore(str(tmp_path)).close()
+    assert "filter_policy=bloomfilter" in max(tmp_path.glob("OPTIONS-*")).read_text()
