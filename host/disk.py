@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 
 from quorumlog.host import page_cache
-from quorumlog.host.file_system import FileSystem, begin_writing, dirty_bytes
+from quorumlog.host.file_system import FileSystem, SyncNumbers, begin_writing, dirty_bytes
 from quorumlog.host.files import sync_data, sync_directory, sync_file, try_lock
 from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume
 from quorumlog.host.reclaimer import Reclaimer
@@ -52,6 +52,7 @@ class RealDisk:
         with suppress(OSError):  # a volume may belong to another user; new files in it are private anyway
             os.chmod(self.root, os.stat(self.root).st_mode & ~0o077)  # also protects files that an earlier version wrote
         self._file_system = FileSystem(self.root)
+        self._device_syncs = SyncNumbers()
         self._syncs = _Syncs(self.root, self._note_failed_sync)
         self._reclaimer = Reclaimer()
         self._has_page_cache = page_cache.is_used_for(os.path.join(self.root, LOCK_NAME))
@@ -95,6 +96,7 @@ class RealDisk:
             close=self._reclaimer.close_file,
             has_page_cache=self._has_page_cache,
             sync_device=self._sync_device,
+            device_syncs=self._device_syncs,
         )
 
     def open_in_place(self, path: str) -> InPlaceFile:
@@ -227,7 +229,8 @@ class RealDisk:
         return self._sync_file_system if self.can_sync_together and device == self._file_system.device else None
 
     def _sync_file_system(self) -> None:
-        self._syncs.run(self._file_system.sync)
+        with self._device_syncs.numbered():
+            self._syncs.run(self._file_system.sync)
 
     def _discard_old_error(self, path: str) -> None:
         """Sync a file and ignore the result, so that later descriptors report only new write errors."""
@@ -271,12 +274,14 @@ class RealFile:
         close: Callable[[int], None] = os.close,
         has_page_cache: bool = True,
         sync_device: Callable[[int], Callable[[], None] | None] = lambda device: None,
+        device_syncs: SyncNumbers | None = None,
     ) -> None:
         self.path = path
         self._close = close
         self._has_page_cache = has_page_cache
         self._syncs = _Syncs(path, on_failed_sync)
         self._sync_device = sync_device
+        self._device_syncs = device_syncs or SyncNumbers()
         self._full_path = full_path
         self._flags = flags
         self._descriptor_lock = threading.Lock()  # held by a thread that uses the descriptor, so that it is not suspended
@@ -284,6 +289,7 @@ class RealFile:
         self.write_count = 0
         self._synced_count = 0  # so many of the writes are durable
         self._closed_count = 0  # so many of them went through descriptors that are closed
+        self._closed_after = 0  # the number of the last sync of the device that had begun by then
         self._fd: int = -1
         self._size: int = 0
         self.device: int = 0
@@ -293,7 +299,7 @@ class RealFile:
     @property
     def has_closed_writes(self) -> bool:
         """Whether the file was suspended with writes that are not synced yet."""
-        return self._closed_count > self._synced_count
+        return self._closed_count > self._synced_count and self._device_syncs.succeeded <= self._closed_after
 
     def size(self) -> int:
         return self._size
@@ -357,7 +363,9 @@ class RealFile:
             if self.write_count > self._synced_count and self._sync_device(self.device) is None:
                 self._syncs.run(sync_data, self._fd)
                 self.on_synced(self.write_count)
-            self._closed_count = self.write_count
+            if self.write_count > self._closed_count:
+                self._closed_after = self._device_syncs.begun
+                self._closed_count = self.write_count
             self.close()
             self._is_suspended = True
         except StorageError:  # the file's own next sync or check reports it

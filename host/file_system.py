@@ -8,7 +8,9 @@ data directory should have a file system of its own.
 import ctypes
 import os
 import re
-from contextlib import suppress
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
 
 # On these file systems syncfs makes the data durable, and reports failed writes (Linux 5.8, `errseq_t` of the super block). On
@@ -80,3 +82,22 @@ def _type_of(fd: int) -> int | None:
     if os.uname().sysname != "Linux" or _libc().fstatfs(fd, status) != 0:
         return None
     return int(status[0])
+
+
+class SyncNumbers:
+    """Numbers the syncs of a whole file system, so that a file can tell whether one has covered its writes. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.begun = 0
+        self.succeeded = 0  # the highest number of a sync that has ended without an error
+        self._lock = threading.Lock()
+
+    @contextmanager
+    def numbered(self) -> Iterator[None]:
+        """Count the sync that runs inside this block."""
+        with self._lock:
+            self.begun += 1
+            number = self.begun
+        yield
+        with self._lock:
+            self.succeeded = max(self.succeeded, number)

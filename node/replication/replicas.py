@@ -26,7 +26,7 @@ from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, delete_directory, parse_directory_name
 from quorumlog.partitions.log.unsaved import PendingSyncs
 from quorumlog.partitions.partition import Partition, PartitionSettings, begin_deletion
-from quorumlog.partitions.pausable import Pausable, run_to_end
+from quorumlog.partitions.pausable import Pausable
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition, TopicPartition
 
@@ -517,7 +517,7 @@ class Replicas:
         await self._deletions.close()
         await self.effects.close()
         if self._idle:
-            run_to_end(self._begin_deletion(self._idle))
+            await self._deletions.delete_directories(self._begin_deletion(self._idle))
         for partition in self.by_id.values():
             partition.close()
 

@@ -102,12 +102,7 @@ class Location(Value, frozen=True):
     def truncate_files(self, segment: Segment, position: int, offset: Offset) -> None:
         """Truncate `segment` at `position`, where `offset` begins, and delete all later segments. Durable on return."""
         self.delete_above(segment.base_offset)
-        file = segment.file
-        if file.size() > position:
-            file.truncate(position)
-            file.sync()
-        segment.size = position
-        segment.next_offset = offset
+        segment.truncate(position, offset)
 
 
 def delete_directory(disk: Disk, directory: str) -> Pausable[None]:

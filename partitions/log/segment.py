@@ -167,6 +167,8 @@ class Segment:
         """Append one batch without writing it yet. Raises StorageError if the file cannot be opened."""
         if not self._unwritten:
             self.open()
+            if self._is_replaced:
+                raise self._replaced_error()
             self.unwritten_from = self.next_offset
             self.written_size = self.size
         self._unwritten.append(batch)
@@ -188,6 +190,16 @@ class Segment:
                 raise
             self._unwritten, self._unwritten_ends = [], []
             self.unwritten_from = None
+
+    def truncate(self, position: int, offset: Offset) -> None:
+        """Remove the batches from `position` on, where `offset` begins. Durable on return. Raises StorageError."""
+        file = self.file
+        if file.size() > position:
+            file.truncate(position)
+            file.sync()
+        self.size = position
+        self.next_offset = offset
+        self._is_replaced &= file.size() != position
 
     def read_unwritten(self, offset: Offset, limit: Offset, max_bytes: int) -> tuple[list[Buffer], int, Offset]:
         """Return the unwritten batches from the one that contains `offset` up to `limit`, their size, and the offset after them.
@@ -260,6 +272,10 @@ class Segment:
 
     def _append_to_file(self, buffers: Sequence[Buffer]) -> None:
         file = self._usable_file()
-        if self._is_replaced:  # the batches would be acknowledged, but not be at their positions
-            raise StorageError(f"cannot append to {self.path}: somebody has removed or changed it")
+        if self._is_replaced:
+            raise self._replaced_error()
         file.append(buffers)
+
+    def _replaced_error(self) -> StorageError:
+        """Return the error for an append whose batches would be acknowledged, but not be at their positions."""
+        return StorageError(f"cannot append to {self.path}: somebody has removed or changed it")

@@ -387,6 +387,23 @@ def test_writes_through_a_closed_descriptor_are_synced_by_a_call_that_reports_th
         assert (events, file.read(0, 9)) == (expected, b"123")
 
 
+def test_one_sync_of_the_file_system_covers_all_files_that_were_suspended_before_it(disk, monkeypatch):
+    sync = Mock()
+    monkeypatch.setattr(disk._file_system, "can_sync", True)
+    monkeypatch.setattr(disk._file_system, "sync", sync)
+    *early, late = files = [disk.open(name) for name in "abc"]
+    for file in files:
+        file.append([b"1"])
+    assert all(file.suspend() for file in early)
+    sync.side_effect = lambda: (late.append([b"2"]), late.suspend())
+    for file in early:
+        file.sync()
+    assert sync.call_count == 1
+    sync.side_effect = None
+    late.sync()
+    assert sync.call_count == 2
+
+
 def test_a_sync_that_fails_before_a_suspension_fails_the_next_one_too(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(disk._file_system, "can_sync", False)
     monkeypatch.setattr("quorumlog.host.disk.sync_data", Mock(side_effect=[OSError(errno.EIO, "broken"), None]))
