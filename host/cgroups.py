@@ -24,13 +24,20 @@ def read_core_limit(process: Path = PROCESS) -> int:
 
 def read_memory_limit(process: Path = PROCESS) -> int:
     """Return the bytes of memory that the machine and the cgroups allow."""
-    limits: list[int] = [psutil.virtual_memory().total]
+    limits = [_machine_memory()]
     for group in _groups(process, "memory"):
         # With cgroups v1, memory.stat adds the limit of ancestors that a container cannot see.
         inherited = re.findall(r"^hierarchical_memory_limit ([0-9]+)$", _text(group / "memory.stat"), re.MULTILINE)
         limits += _numbers(group, *MEMORY_LIMITS)
         limits += map(int, inherited)
     return min(limits)
+
+
+def _machine_memory() -> int:
+    try:
+        return int(psutil.virtual_memory().total)
+    except OSError:  # /proc/meminfo is hidden, as by systemd's ProcSubset=pid
+        return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 
 
 def _groups(process: Path, controller: str) -> Iterator[Path]:

@@ -1,5 +1,6 @@
 """The limit on open files. Its default is 1,024 on Linux and 256 on macOS, and a process may raise it up to a hard limit."""
 
+import sys
 from contextlib import suppress
 
 from quorumlog.host.support import optional_module
@@ -29,7 +30,8 @@ def allow_all_open_files() -> int:
     if resource is None:
         return 0
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for wanted in (OPEN_FILES_MAX, OPEN_FILES):
+    # Recent versions of macOS may accept a higher limit than they grant.
+    for wanted in (OPEN_FILES,) if sys.platform == "darwin" else (OPEN_FILES_MAX, OPEN_FILES):
         allowed = min(wanted, hard) if hard >= 0 else wanted
         if 0 <= soft < allowed:
             with suppress(ValueError, OSError):

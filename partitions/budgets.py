@@ -110,8 +110,11 @@ class MemoryShare(Share):
         unable_count = 0
         while self.used > self.limit and unable_count < len(self._sizes):
             holder = next(iter(self._sizes))
-            self._sizes.move_to_end(holder)
-            unable_count = 0 if self._shrink(holder) else unable_count + 1
+            if self._shrink(holder):  # it stays first, so that no search passes all the small holders again
+                unable_count = 0
+            else:
+                self._sizes.move_to_end(holder)
+                unable_count += 1
 
     def _shrink(self, holder: MemoryHolder) -> bool:
         return self._sizes.get(holder, 0) * len(self._sizes) > self.limit and holder.shrink()

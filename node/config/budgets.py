@@ -41,7 +41,10 @@ def with_shares(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection
 
 
 def _shares_of_files(open_files: int, config: NodeConfig, chosen: Collection[str]) -> dict[str, int]:
-    """Divide the files between connections and segments. Each gets what the other one does not need."""
+    """Divide the files between connections and segments. Each gets what the other one does not need.
+
+    A chosen `connections_max` that the files could not serve anyway says nothing about the need, so segments get their part.
+    """
     available = open_files - max(OTHER_FILES_MIN, open_files // 10)
     if "connections_max" in chosen:
         connections = config.connections_max
@@ -49,4 +52,5 @@ def _shares_of_files(open_files: int, config: NodeConfig, chosen: Collection[str
         connections = available - config.segment_files_open_max
     else:
         connections = min(config.connections_max, available - available // SEGMENT_FILES_DIVISOR)
-    return {"connections_max": max(FILES_MIN, connections), "segment_files_open_max": max(FILES_MIN, available - connections)}
+    segments = available - connections if connections < available else available // SEGMENT_FILES_DIVISOR
+    return {"connections_max": max(FILES_MIN, connections), "segment_files_open_max": max(FILES_MIN, segments)}

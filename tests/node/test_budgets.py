@@ -54,3 +54,7 @@ def test_health_names_a_share_that_clients_have_noticed():
                 assert produce(node, topic, build_batch(records)).error_code == 0
         (warning,) = check_health(admin).warnings
         assert warning.startswith("node 1 has used up event_id_bytes_total_max (0), so deduplication reads from the disk")
+
+
+def test_a_limit_on_connections_that_cannot_be_reached_leaves_the_segments_their_share():
+    assert config_with(ProcessLimits(0, 1024), connections_max=10_000).segment_files_open_max == 256

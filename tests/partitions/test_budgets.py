@@ -125,6 +125,20 @@ def test_nothing_is_appended_to_a_file_that_was_removed_while_it_was_suspended()
     assert send(others[0], [b"b"]) == 1
 
 
+def test_a_removed_file_refuses_small_batches_too_until_its_segment_is_truncated() -> None:
+    host = SharedHost(segment_files_open_max=8)
+    for log in (logs := host.start(20)):
+        send(log, [b"a"])
+    segment = logs[0].log.active
+    host.disk.delete(segment.path)
+    assert segment.read(0, 10) == b""
+    with pytest.raises(StorageError, match="removed or changed"):
+        segment.append_in_memory(b"batch", 2, 0)
+    segment.truncate(0, 0)
+    segment.append([b"batch"], size=5, next_offset=1, max_timestamp=0)
+    assert segment.read(0, 10) == b"batch"
+
+
 # --- producers
 
 
