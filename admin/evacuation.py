@@ -42,7 +42,7 @@ def wait_for_handover(admin: Admin, subject: int | Host) -> int:
 
     leads = read_leads()
     while leads:
-        later = poll(read_leads, partial(operator.gt, leads), timeout_s=HANDED_OVER_WITHIN_S, pause_s=CHECK_S)
+        later: int = poll(read_leads, partial(operator.gt, leads), timeout_s=HANDED_OVER_WITHIN_S, pause_s=CHECK_S)
         if later >= leads:
             return later
         leads = later
