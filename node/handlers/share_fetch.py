@@ -35,6 +35,7 @@ from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_fie
 
 WAIT_MAX_S = 300.0
 SHORT_WAIT_S = 0.02
+MEMORY_WAIT_S = 1.0  # even for a member that never waits for records, or it would never have its turn
 LOAD_WAIT_S = 0.5
 COLD_ROUNDS_MAX = 8  # the most prefetches from disk after `max_wait_ms` has passed
 RECORDS_MAX = 100_000  # in one response
@@ -247,7 +248,12 @@ class ShareFetch:
             await self._await_loads()
         if not self._is_done:
             await self._wait()
-        await all_stored([*self._acknowledged.values(), *(stored for _, stored in self._taken.values())])
+        taken_bytes = sum(taken.size for taken, _ in self._taken.values())
+        self._services.responses.reserve(taken_bytes)
+        try:
+            await all_stored([*self._acknowledged.values(), *(stored for _, stored in self._taken.values())])
+        finally:
+            self._services.responses.reserve(-taken_bytes)
         return self._response()
 
     async def _await_loads(self) -> None:
@@ -266,6 +272,7 @@ class ShareFetch:
         progress = asyncio.Event()
         late_rounds = 0
         deadline = now() + min(self._wait_max_s(), self._call.message.max_wait_ms / 1000)
+        memory_deadline = max(deadline, now() + MEMORY_WAIT_S)
         tps = [share.partition.tp for share in self._shares.values()]
         self._services.replicas.reads.add(tps, progress.set)
         self._session.wakes.append(progress.set)
@@ -276,10 +283,12 @@ class ShareFetch:
                     late_rounds += now() >= deadline
                     if not await self._services.cold_reads.prefetch(self._cache_misses, self._prefetched):
                         return
+                elif self._lacks_memory and now() < memory_deadline:
+                    self._has_turn = await self._services.responses.wait_for_turn(
+                        self._call.client.tenant, memory_deadline - now()
+                    )
                 elif now() >= deadline:
                     return
-                elif self._lacks_memory:
-                    self._has_turn = await self._services.responses.wait_for_turn(self._call.client.tenant, deadline - now())
                 elif self._is_interrupted:
                     await sleep(0)
                 elif self._services.shares.summons.take_early_response(self._session):

@@ -14,9 +14,10 @@ from typing import Any
 
 from quorumlog.host.renewal import ReloadedValue
 from quorumlog.host.sleep import sleep
+from quorumlog.host.tcp_state import silent_s
 
 from ..tasks import Tasks, cancel_and_wait
-from .connections import CONNECTIONS_MAX, STALLED_S, try_close_stalled
+from .connections import CONNECTIONS_MAX, PROGRESS_BYTES, STALLED_S, try_close_stalled
 
 logger = logging.getLogger(__name__)
 
@@ -65,6 +66,10 @@ class HttpPort:
                 logger.warning("cannot accept a client of HTTP: %s", error)
                 await sleep(ACCEPT_PAUSE_S)
                 continue
+            if len(self._beginning) + len(self._connections) >= CONNECTIONS_MAX and _has_stalled_in_backlog(accepted):
+                accepted.close()
+                await sleep(0)
+                continue
             task = self._tasks.spawn(self._begin(accepted), "begin an HTTP connection")
             self._beginning[task] = asyncio.get_running_loop().time()
             task.add_done_callback(self._beginning.pop)
@@ -92,6 +97,17 @@ class HttpPort:
                 owned.pop_all()
                 context = None if tls is None else tls.value
                 await asyncio.get_running_loop().connect_accepted_socket(self._make_protocol, accepted, ssl=context)
+
+
+def _has_stalled_in_backlog(accepted: socket.socket) -> bool:
+    """Return whether a client has long been silent without having sent the head of a request, or the start of a handshake."""
+    if silent_s(accepted) <= STALLED_S:
+        return False
+    try:
+        sent = accepted.recv(PROGRESS_BYTES, socket.MSG_PEEK)
+    except OSError:  # nothing has arrived, or the client has gone
+        return True
+    return len(sent) < PROGRESS_BYTES and not sent.startswith(TLS_HANDSHAKE) and b"\n\n" not in sent.replace(b"\r", b"")
 
 
 async def _first_byte(accepted: socket.socket) -> bytes:

@@ -22,6 +22,7 @@ from functools import partial
 from typing import cast
 
 from quorumlog.host.ports import Buffer, StorageError
+from quorumlog.host.tcp_state import unacknowledged_bytes
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.wire.catalogue import PRODUCE
@@ -116,6 +117,7 @@ class KafkaConnection(asyncio.Protocol):
         self._alone_bytes = 0  # of a request that is served alone, which keeps its frame until the response
         self._is_alone_without_acks = False  # that request is a Produce with acks=0
         self._quick_apis: set[int] = set()  # whose last request from this client took little time
+        self._last_api_key: int | None = None
         self._uses_tls = listener.protocol.uses_tls
         self._writable = True  # False while the transport's write buffer is full
         self._reading = True
@@ -139,9 +141,19 @@ class KafkaConnection(asyncio.Protocol):
 
     @property
     def is_held_up(self) -> bool:
-        """Whether its requests wait for the node: for a commit, a quota, or the handling of a large request."""
-        awaits_commit = bool(self._slots) and self._slots[0].api_key == PRODUCE
-        return self._writable and (awaits_commit or self.client.throttled_until > 0 or self.client.is_pipelining_paused)
+        """Whether its requests wait for the node: for an earlier request, a quota, or their turn."""
+        awaits_node = bool(self._slots) or self._pump_is_due or self.client.is_pipelining_paused
+        return self._writable and (awaits_node or self.client.throttled_until > 0)
+
+    @property
+    def is_light(self) -> bool:
+        """Whether its last request suggests that the next one is small, as with consumers and group members."""
+        return self._last_api_key not in (None, PRODUCE)
+
+    @property
+    def bytes_in_kernel(self) -> int:
+        """The bytes of responses that the kernel has taken, but the client has not."""
+        return 0 if self._transport is None else unacknowledged_bytes(self._transport.get_extra_info("socket"))
 
     # --- asyncio.Protocol
 
@@ -172,6 +184,8 @@ class KafkaConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self._transport is None or self._gone:
             return
+        if not self._reading:  # uvloop ignores a pause during `connection_made`
+            self._transport.pause_reading()
         self.received_at = self._loop.time()
         try:
             frames = self._reader.receive(data)
@@ -306,6 +320,7 @@ class KafkaConnection(asyncio.Protocol):
         """Dispatch a request, and give it a slot."""
         dispatched = self._now()
         self.client.received_at = received
+        self._last_api_key = api_key
         result = self._dispatcher.dispatch(frame, self.client)
         slot = ResponseSlot(api_key, received, dispatched, self._now())
         (self._quick_apis.add if slot.returned - dispatched < QUICK_S else self._quick_apis.discard)(api_key)

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import socket
 import ssl
 import urllib.error
 import urllib.request
@@ -91,6 +92,30 @@ def test_idle_connections_do_not_block_the_health_check() -> None:
         for _, one in [*silent, (reader, writer)]:
             one.close()
         await listener.close()
+
+    run(main())
+
+
+def test_a_client_that_has_stalled_in_the_backlog_takes_no_turn(monkeypatch) -> None:
+    """At the limit, a client that has been silent for long is closed at once. One that has sent its request is served."""
+    monkeypatch.setattr("quorumlog.node.http.port.STALLED_S", 100.0)
+    monkeypatch.setattr("quorumlog.node.http.connections.STALLED_S", 100.0)
+
+    async def main() -> None:
+        listener = HttpListener(Tasks(lambda _: None), not_ready=lambda: None, render_metrics=no_metrics)
+        await listener.start(Address("127.0.0.1", 0))
+        clients = [socket.create_connection(("127.0.0.1", listener.port), timeout=60) for _ in range(CONNECTIONS_MAX + 2)]
+        stalled, patient = clients[-2:]
+        patient.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
+        silences_s = {stalled.getsockname(): 200.0, patient.getsockname(): 200.0}
+        monkeypatch.setattr("quorumlog.node.http.port.silent_s", lambda accepted: silences_s.get(accepted.getpeername(), 0.0))
+        try:
+            assert await asyncio.to_thread(stalled.recv, 15) == b""
+            assert await asyncio.to_thread(patient.recv, 15) == b"HTTP/1.1 200 OK"
+        finally:
+            for client in clients:
+                client.close()
+            await listener.close()
 
     run(main())
 

@@ -22,6 +22,7 @@ from .waiting_line import NO_TENANT, TENANT_DIVISOR, WaitingLine
 SMALL_BYTES = 16 << 10  # such a response normally goes to the kernel at once
 REFRESH_S = 0.02  # least time between two sums of what all clients have read
 STALLED_REFRESHES = 150  # in a row without progress, while consumers wait
+KERNEL_REFRESHES = 50  # without progress, between two looks at a socket
 STALLED = "consumers wait for memory (response_bytes_total_max), and this client is not reading its responses"
 
 
@@ -29,6 +30,10 @@ class Reader(Protocol):
     """A connection whose responses are counted."""
 
     client: Client
+
+    @property
+    def bytes_in_kernel(self) -> int:
+        """The bytes of responses that the kernel has taken, but the client has not."""
 
     def account_answers(self) -> None:
         """Report the unsent bytes to `ResponseMemory.hold`."""
@@ -41,6 +46,7 @@ class _Holding:
     tenant: str
     size: int
     idle_refreshes: int = 0
+    bytes_in_kernel: int | None = None  # at the last look since its last progress
 
 
 class ResponseMemory:
@@ -68,6 +74,7 @@ class ResponseMemory:
         if size < holding.size:
             del self._holdings[reader]
             holding.idle_refreshes = 0
+            holding.bytes_in_kernel = None
         holding.size = size
         if size:
             self._holdings[reader] = holding
@@ -141,9 +148,19 @@ class ResponseMemory:
         self._refresh()
         for reader, holding in list(self._holdings.items()):
             holding.idle_refreshes += 1
+            if holding.idle_refreshes % KERNEL_REFRESHES == 0:
+                self._look_for_slow_progress(reader, holding)
             if holding.idle_refreshes > STALLED_REFRESHES and self._line and self._left_bytes(holding.tenant) <= 0:
                 reader.refuse(STALLED)
         self._wake_next()
+
+    def _look_for_slow_progress(self, reader: Reader, holding: _Holding) -> None:
+        """Note progress if the client has read from the kernel's buffer, which takes more only after about a megabyte."""
+        bytes_in_kernel = reader.bytes_in_kernel
+        if holding.bytes_in_kernel not in (None, bytes_in_kernel):
+            holding.idle_refreshes = 0
+            self._holdings[reader] = self._holdings.pop(reader)
+        holding.bytes_in_kernel = bytes_in_kernel
 
     def _wake_next(self) -> None:
         """Wake one waiter in each turn of the loop, so that the responses of the earlier ones count."""

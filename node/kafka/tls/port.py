@@ -108,7 +108,7 @@ class Handshake(asyncio.Protocol):
     It implements `ClientConnection`, so that the node counts and limits it.
     """
 
-    is_waiting = is_held_up = False
+    is_waiting = is_held_up = is_light = False
 
     def __init__(self, port: TlsPort, accepted: socket.socket, host: str) -> None:
         self.client = Client(host)

@@ -7,12 +7,13 @@ import struct
 import pytest
 
 from quorumlog.node.kafka.dispatch import EncodedResponse
-from quorumlog.node.kafka.memory.requests import STALLED_CHECKS, STALLED_CHECKS_OF_NODE
+from quorumlog.node.kafka.memory.requests import BLOCKING_CHECKS, STALLED_CHECKS, STALLED_CHECKS_OF_NODE
 from quorumlog.wire.catalogue import PRODUCE
 from tests.fakes import virtual_time
 from tests.node.kafka.listener_harness import ListenerHarness, request
 
 LIMIT = 4 << 20
+JOIN_GROUP, HEARTBEAT = 11, 12
 CHUNK = 64 << 10
 HALF_A_REQUEST = struct.pack(">i", 900_000) + bytes(CHUNK)
 
@@ -127,5 +128,59 @@ def test_a_tenant_leaves_half_of_the_memory_to_the_others():
         assert other.transport.answers
         for task in tasks:
             task.cancel()
+
+    virtual_time.run(main())
+
+
+def test_a_slow_request_beyond_the_limit_delays_only_others_of_its_size_and_not_for_long():
+    async def main():
+        scene = ListenerHarness(accept, request_bytes_total_max=LIMIT)
+        slow, ordinary, large = Sender(scene, "a"), Sender(scene, "b"), Sender(scene, "b")
+        oversize = request(PRODUCE, bytes(2 * LIMIT))
+        await slow.send(oversize[:LIMIT])
+        sending = asyncio.create_task(slow.send(oversize[LIMIT:], pause_s=1, chunk=20_000))
+        async with asyncio.timeout(0.1):
+            await ordinary.send(request(PRODUCE, bytes(900_000)))
+        await asyncio.sleep(2 * BLOCKING_CHECKS)
+        assert not slow.transport.closed
+        async with asyncio.timeout(BLOCKING_CHECKS + 3):
+            await large.send(oversize)
+        assert (slow.transport.closed, len(ordinary.transport.answers), len(large.transport.answers)) == (True, 1, 1)
+        sending.cancel()
+
+    virtual_time.run(main())
+
+
+async def close_the_pool(scene):
+    """Let producers queue requests behind one that waits, until a new connection may not read. Return that one."""
+    while (sender := Sender(scene)).transport.reading:
+        await sender.send(request(JOIN_GROUP) + request(PRODUCE, bytes(50_000)))
+    return sender
+
+
+def waits_in_joins(frame):
+    return asyncio.get_running_loop().create_future() if frame[1] == JOIN_GROUP else accept(frame)
+
+
+def test_heartbeats_go_on_while_producers_wait_and_requests_behind_a_join_are_kept():
+    async def main():
+        scene = ListenerHarness(waits_in_joins, request_bytes_total_max=LIMIT)
+        member, producer = Sender(scene), Sender(scene)
+        await member.send(request(HEARTBEAT))
+        await producer.send(request(PRODUCE))
+        await close_the_pool(scene)
+        assert (member.transport.reading, producer.transport.reading) == (True, False)
+        await asyncio.sleep(2 * STALLED_CHECKS)
+        assert not scene.clients.refused
+
+    virtual_time.run(main())
+
+
+def test_a_pause_that_the_transport_has_ignored_is_repeated():
+    async def main():
+        latecomer = await close_the_pool(ListenerHarness(waits_in_joins, request_bytes_total_max=LIMIT))
+        latecomer.transport.reading = True
+        await latecomer.send(request(JOIN_GROUP) + request(PRODUCE, bytes(50_000)))
+        assert not latecomer.transport.reading
 
     virtual_time.run(main())

@@ -64,3 +64,15 @@ def test_a_tenant_at_its_limit_affects_no_other():
         assert (other.closed, readers[0].closed) == (False, True)
 
     virtual_time.run(main())
+
+
+def test_a_reader_is_not_stalled_while_only_the_buffer_of_the_kernel_shrinks(monkeypatch):
+    async def main():
+        now = asyncio.get_running_loop().time
+        monkeypatch.setattr("quorumlog.node.kafka.connection.unacknowledged_bytes", lambda _socket: 4_000_000 - int(now()))
+        scene = listener()
+        readers = [unread_response(scene) for _ in range(4)]
+        assert not await scene.clients.responses.wait_for_turn("", 20)
+        assert not any(reader.closed for reader in readers)
+
+    virtual_time.run(main())
