@@ -71,7 +71,7 @@ class ClientConnections:
         self._super_users = config.access_policy.super_users
         self._of_users = UserConnections()
         self.connections: dict[ClientConnection, None] = {}  # no set: its order would differ from run to run
-        self.requests = RequestMemory(config.request_bytes_total_max, lambda: self.connections)
+        self.requests = RequestMemory(config.request_bytes_total_max)
         self.responses = ResponseMemory(config.response_bytes_total_max)
         self._held: set[ClientConnection] = set()  # until they are refused
         self.connections_refused = 0

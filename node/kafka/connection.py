@@ -117,7 +117,6 @@ class KafkaConnection(asyncio.Protocol):
         self._alone_bytes = 0  # of a request that is served alone, which keeps its frame until the response
         self._is_alone_without_acks = False  # that request is a Produce with acks=0
         self._quick_apis: set[int] = set()  # whose last request from this client took little time
-        self._last_api_key: int | None = None
         self._uses_tls = listener.protocol.uses_tls
         self._writable = True  # False while the transport's write buffer is full
         self._reading = True
@@ -146,11 +145,6 @@ class KafkaConnection(asyncio.Protocol):
         return self._writable and (awaits_node or self.client.throttled_until > 0)
 
     @property
-    def is_light(self) -> bool:
-        """Whether its last request suggests that the next one is small, as with consumers and group members."""
-        return self._last_api_key not in (None, PRODUCE)
-
-    @property
     def bytes_in_kernel(self) -> int:
         """The bytes of responses that the kernel has taken, but the client has not."""
         return 0 if self._transport is None else unacknowledged_bytes(self._transport.get_extra_info("socket"))
@@ -164,7 +158,6 @@ class KafkaConnection(asyncio.Protocol):
         self._clients.enter(self)
         if self.client.sasl is None:
             self._clients.on_identified(self)
-        self.update_reading()
 
     def connection_lost(self, error: Exception | None) -> None:
         if not self._gone and not self._is_closed_by_node and self._try_continue_without_client():
@@ -320,7 +313,6 @@ class KafkaConnection(asyncio.Protocol):
         """Dispatch a request, and give it a slot."""
         dispatched = self._now()
         self.client.received_at = received
-        self._last_api_key = api_key
         result = self._dispatcher.dispatch(frame, self.client)
         slot = ResponseSlot(api_key, received, dispatched, self._now())
         (self._quick_apis.add if slot.returned - dispatched < QUICK_S else self._quick_apis.discard)(api_key)

@@ -16,6 +16,7 @@ from ..tasks import Tasks
 from .authentication import Authenticator
 from .clients import ClientConnections
 from .connection import KafkaConnection
+from .delivery import Delivery, receive_buffer
 from .dispatch import Dispatcher
 from .gate import Gate
 from .tls.port import TlsPort
@@ -61,7 +62,10 @@ class KafkaListeners:
         if tls is not None:
             return self._start_tls(listener, tls, make)
         loop = asyncio.get_running_loop()
-        server = await loop.create_server(make, listener.listen.host, listener.listen.port, backlog=BACKLOG)
+        buffer = receive_buffer()
+        server = await loop.create_server(
+            lambda: Delivery(make(), self._clients.requests, buffer), listener.listen.host, listener.listen.port, backlog=BACKLOG
+        )
         self._servers.append(server)
         port: int = server.sockets[0].getsockname()[1]
         return port

@@ -21,6 +21,7 @@ from quorumlog.security.principal_mapping import MappingRule
 from ...tasks import Tasks, cancel_and_wait
 from ..clients import ClientConnections
 from ..connection import KafkaConnection
+from ..delivery import Delivery, receive_buffer
 from .contexts import failure_of, proven_principal
 
 logger = logging.getLogger(__name__)
@@ -31,7 +32,6 @@ SHUTDOWN_TIMEOUT_S = 5.0
 ALERT_TIMEOUT_S = 1.0  # for a refused client to read the alert and close the connection
 HANDSHAKES_MAX = 500
 HANDSHAKE_INTERVAL_S = 0.001  # the first response of a handshake takes 0.4 ms
-RECEIVED_BYTES = 272 << 10  # uvloop decrypts up to 256 KiB at once, and what was left of a TLS record before
 ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example because this process has too many open files
 
 
@@ -57,7 +57,7 @@ class TlsPort:
         self.clients = clients
         self.make_connection = make_connection
         self.report = report
-        self.received = memoryview(bytearray(RECEIVED_BYTES))
+        self.received = receive_buffer()
         self._socket = bound
         self._tasks = tasks
         self._handshakes: dict[Handshake, None] = {}  # the oldest first
@@ -108,7 +108,7 @@ class Handshake(asyncio.Protocol):
     It implements `ClientConnection`, so that the node counts and limits it.
     """
 
-    is_waiting = is_held_up = is_light = False
+    is_waiting = is_held_up = False
 
     def __init__(self, port: TlsPort, accepted: socket.socket, host: str) -> None:
         self.client = Client(host)
@@ -180,7 +180,7 @@ class Handshake(asyncio.Protocol):
         self._port.clients.replace(self, connection)
         # While the connection pauses reading, the loop would read ahead, and discard those requests at the end of the stream.
         transport.set_read_buffer_limits(high=1, low=0)  # type: ignore[attr-defined]  # only TLS transports have it
-        transport.set_protocol(PlaintextDelivery(connection, self._port.received))
+        transport.set_protocol(Delivery(connection, self._port.clients.requests, self._port.received))
         connection.connection_made(transport)
         if principal != ANONYMOUS:
             self._port.report(connection.client, MECHANISM, principal.name, None)
@@ -223,30 +223,3 @@ async def _wait_readable(accepted: socket.socket) -> None:
         await is_readable.wait()
     finally:
         loop.remove_reader(accepted)
-
-
-class PlaintextDelivery(asyncio.BufferedProtocol):
-    """Hands decrypted bytes to a connection.
-
-    Without it, the event loop allocates 256 KiB for each TLS record, which has at most 16. The buffer is that of the port: it is
-    filled and read in one step, so that all connections can share it.
-    """
-
-    def __init__(self, connection: KafkaConnection, buffer: memoryview) -> None:
-        self._connection = connection
-        self._buffer = buffer
-
-    def connection_lost(self, error: Exception | None) -> None:
-        self._connection.connection_lost(error)
-
-    def pause_writing(self) -> None:
-        self._connection.pause_writing()
-
-    def resume_writing(self) -> None:
-        self._connection.resume_writing()
-
-    def get_buffer(self, sizehint: int) -> memoryview:
-        return self._buffer
-
-    def buffer_updated(self, nbytes: int) -> None:
-        self._connection.data_received(bytes(self._buffer[:nbytes]))

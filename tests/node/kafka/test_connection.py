@@ -14,9 +14,9 @@ from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.api import BadRequest
 from quorumlog.node.kafka.connection import REQUESTS_PER_TURN
 from quorumlog.node.kafka.connection_limits import ConnectionLimits
+from quorumlog.node.kafka.delivery import Delivery
 from quorumlog.node.kafka.dispatch import EncodedResponse
 from quorumlog.node.kafka.large_requests import PAUSE_S
-from quorumlog.node.kafka.tls.port import PlaintextDelivery
 from quorumlog.wire.catalogue import FETCH, PRODUCE
 from tests.cluster.raw import framed, request_frame
 from tests.fakes import virtual_time
@@ -579,18 +579,19 @@ class SlowHandlers:
         assert (list(clients.connections), clients.requests.bytes, clients.responses.bytes) == ([], 0, 0)
 
 
-@pytest.mark.parametrize("uses_tls", [False, True])
-def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed(uses_tls):
+@pytest.mark.parametrize("is_on_a_socket", [False, True])
+def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed(is_on_a_socket):
     """All acks=0 requests are handled even if the producer closes its connection right after writing them."""
 
     async def scenario():
         served = []
-        connection, transport = ListenerHarness(recording(served)).connect()
+        scene = ListenerHarness(recording(served))
+        connection, transport = scene.connect()
         frames = [produce_request(number) for number in range(5 * REQUESTS_PER_TURN)]
         bodies = [frame[12:] for frame in frames]  # after the size, API key, version and correlation id
         connection.data_received(b"".join(frames))
         assert transport.reading
-        protocol = PlaintextDelivery(connection, memoryview(bytearray(1))) if uses_tls else connection
+        protocol = Delivery(connection, scene.clients.requests, memoryview(bytearray(1))) if is_on_a_socket else connection
         if not protocol.eof_received():
             transport.close()
         await turns()

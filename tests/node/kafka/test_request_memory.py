@@ -6,8 +6,9 @@ import struct
 
 import pytest
 
+from quorumlog.node.kafka.delivery import Delivery
 from quorumlog.node.kafka.dispatch import EncodedResponse
-from quorumlog.node.kafka.memory.requests import BLOCKING_CHECKS, STALLED_CHECKS, STALLED_CHECKS_OF_NODE
+from quorumlog.node.kafka.memory.requests import BLOCKING_CHECKS, FREE_BYTES, STALLED_CHECKS, STALLED_CHECKS_OF_NODE
 from quorumlog.wire.catalogue import PRODUCE
 from tests.fakes import virtual_time
 from tests.node.kafka.listener_harness import ListenerHarness, request
@@ -29,13 +30,20 @@ class Sender:
         self.connection, self.transport = scene.connect()
         self.connection.client.tenant = tenant
         self.requests = scene.clients.requests
+        self.delivery = Delivery(self.connection, self.requests, memoryview(bytearray(CHUNK)))
         self.peak_bytes = 0
 
     async def send(self, data, pause_s=0.001, chunk=CHUNK):
-        for position in range(0, len(data), chunk):
-            while not self.transport.reading and not self.transport.closed:  # noqa: ASYNC110
+        rest = memoryview(data)
+        while rest and not self.transport.closed:
+            if not self.transport.reading:
                 await asyncio.sleep(0.01)
-            self.connection.data_received(data[position : position + chunk])
+                continue
+            buffer = self.delivery.get_buffer(-1)
+            size = min(len(buffer), len(rest), chunk)
+            buffer[:size] = rest[:size]
+            rest = rest[size:]
+            self.delivery.buffer_updated(size)
             self.peak_bytes = max(self.peak_bytes, self.requests.bytes)
             await asyncio.sleep(pause_s)
 
@@ -51,7 +59,7 @@ def test_a_burst_of_producers_waits_within_the_limit(seed):
             await asyncio.gather(*map(Sender.send, senders, streams))
         assert [len(sender.transport.answers) for sender in senders] == [2] * 100
         assert all(sender.transport.reading and not sender.transport.closed for sender in senders)
-        assert max(sender.peak_bytes for sender in senders) <= LIMIT + CHUNK
+        assert max(sender.peak_bytes for sender in senders) <= LIMIT + 100 * FREE_BYTES
         assert (scene.clients.requests.bytes, scene.clients.requests.is_scarce) == (0, False)
 
     virtual_time.run(main())
@@ -111,7 +119,7 @@ def test_producers_outlast_a_stall_of_the_commits():
         await asyncio.gather(*(sender.send(request(PRODUCE, bytes(300_000)) * 6) for sender in senders))
         await asyncio.sleep(STALLED_CHECKS_OF_NODE)
         assert [len(sender.transport.answers) for sender in senders] == [6] * 20
-        assert max(sender.peak_bytes for sender in senders) <= LIMIT + 4 * CHUNK  # the last read of a grant may exceed it
+        assert max(sender.peak_bytes for sender in senders) <= LIMIT + 20 * FREE_BYTES
 
     virtual_time.run(main())
 
@@ -151,11 +159,23 @@ def test_a_slow_request_beyond_the_limit_delays_only_others_of_its_size_and_not_
     virtual_time.run(main())
 
 
-async def close_the_pool(scene):
-    """Let producers queue requests behind one that waits, until a new connection may not read. Return that one."""
-    while (sender := Sender(scene)).transport.reading:
-        await sender.send(request(JOIN_GROUP) + request(PRODUCE, bytes(50_000)))
-    return sender
+def test_producers_that_never_pause_take_turns_with_new_ones():
+    async def main():
+        scene = ListenerHarness(accept, request_bytes_total_max=LIMIT)
+        stream = request(PRODUCE, bytes(100_001)) * 300
+        crowd = [Sender(scene) for _ in range(200)]
+        tasks = [asyncio.create_task(sender.send(stream, pause_s=0.01)) for sender in crowd]
+        await asyncio.sleep(1)
+        assert all(sender.transport.answers for sender in crowd)
+        latecomer = Sender(scene)
+        async with asyncio.timeout(1):
+            await latecomer.send(request() + request(PRODUCE, bytes(900_000)))
+        assert len(latecomer.transport.answers) == 2
+        assert not any(task.done() for task in tasks)
+        for task in tasks:
+            task.cancel()
+
+    virtual_time.run(main())
 
 
 def waits_in_joins(frame):
@@ -165,22 +185,18 @@ def waits_in_joins(frame):
 def test_heartbeats_go_on_while_producers_wait_and_requests_behind_a_join_are_kept():
     async def main():
         scene = ListenerHarness(waits_in_joins, request_bytes_total_max=LIMIT)
-        member, producer = Sender(scene), Sender(scene)
-        await member.send(request(HEARTBEAT))
-        await producer.send(request(PRODUCE))
-        await close_the_pool(scene)
-        assert (member.transport.reading, producer.transport.reading) == (True, False)
+        producers = [Sender(scene) for _ in range(100)]
+        tasks = [
+            asyncio.create_task(producer.send(request(JOIN_GROUP) + request(PRODUCE, bytes(500_000)))) for producer in producers
+        ]
         await asyncio.sleep(2 * STALLED_CHECKS)
+        member = Sender(scene)
+        async with asyncio.timeout(1):
+            await member.send(request(HEARTBEAT, bytes(100)) * 100)
+        assert len(member.transport.answers) == 100
+        assert not all(task.done() for task in tasks)
         assert not scene.clients.refused
-
-    virtual_time.run(main())
-
-
-def test_a_pause_that_the_transport_has_ignored_is_repeated():
-    async def main():
-        latecomer = await close_the_pool(ListenerHarness(waits_in_joins, request_bytes_total_max=LIMIT))
-        latecomer.transport.reading = True
-        await latecomer.send(request(JOIN_GROUP) + request(PRODUCE, bytes(50_000)))
-        assert not latecomer.transport.reading
+        for task in tasks:
+            task.cancel()
 
     virtual_time.run(main())
