@@ -41,6 +41,14 @@ def test_the_smallest_cgroup_or_machine_limit_applies(tmp_path, monkeypatch, mou
     assert read_resources(tmp_path) == Resources(cores, memory_gib * GIB)
 
 
+def test_the_memory_is_known_although_meminfo_is_hidden(tmp_path, monkeypatch):
+    def hidden():
+        raise FileNotFoundError("/proc/meminfo")
+
+    monkeypatch.setattr(psutil, "virtual_memory", hidden)
+    assert read_resources(tmp_path).memory_bytes == os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+
+
 @pytest.mark.parametrize(
     ("cores", "memory_gib", "nodes"), [(1, 8, 1), (2, 8, 1), (8, 32, 7), (8, 4, 3), (8, 1, 1), (192, 768, 99)]
 )
