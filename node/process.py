@@ -67,12 +67,6 @@ def run_node(config: NodeConfig) -> int:
         logger.warning("%s", warning)
     _warn_without_bytecode()
     tune_malloc(config.memory_bytes)
-    logger.info(
-        "this node has %d MiB of memory, and files for %d connections and %d open segments",
-        config.memory_bytes >> 20,
-        config.connections_max,
-        config.segment_files_open_max,
-    )
     return run_loop(_run(config, started))
 
 
@@ -84,6 +78,15 @@ def _warn_without_bytecode() -> None:
         logger.warning(
             "each start compiles all modules, because the installation has no bytecode. As its owner, run: %s", command
         )
+
+
+def _log_budgets(config: NodeConfig) -> None:
+    logger.info(
+        "this node has %d MiB of memory, and files for %d connections and %d open segments",
+        config.memory_bytes >> 20,
+        config.connections_max,
+        config.segment_files_open_max,
+    )
 
 
 async def _run(config: NodeConfig, started: float) -> int:
@@ -165,6 +168,7 @@ async def _serve(
             await peers.start(peer_listen.host, peer_listen.port)
         await http.start(*config.http_addresses.values())
         logger.info("node %d of cluster %s is up after %.2f s", config.node_id, config.cluster_id, time.monotonic() - started)
+        _log_budgets(config)
         # Clients may connect when the image is current. With an empty image they would learn that their topics are gone.
         refusal = None
         async with background_task(second_node.watch(_exit_refused), "check the node id"):
