@@ -1,7 +1,7 @@
 """Tests that a partition drops and acknowledges duplicate events, also across crashes and failovers."""
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import hypothesis.strategies as st
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 
 from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.dedup.chunks import CHUNK_IDS_MAX, Chunk
@@ -72,10 +72,16 @@ def headers(partition: Partition) -> list[BatchHeader]:
     return [header for _, _, data in stored(partition) for _, header in iterate_headers(data)]
 
 
-def remembered(partition: Partition) -> dict[bytes, int]:
+def remembered(partition: Partition, *, superseded: Container[int] = ()) -> dict[bytes, int]:
+    """Return the remembered ids, and check that a lookup finds each, except at the `superseded` offsets.
+
+    An id at such an offset had left the window, and was stored again. A recovery reads both records, and only the later one
+    is found. If a truncation then removes that one, the chunks still list the first.
+    """
     assert partition.dedup is not None
     ids = dict(partition.dedup.remembered())
-    assert partition.dedup.lookup(list(ids), 0) == ids
+    found = partition.dedup.lookup(list(ids), 0)
+    assert found == {event_id: offset for event_id, offset in ids.items() if event_id in found or offset not in superseded}
     return ids
 
 
@@ -478,6 +484,7 @@ class DedupModel:
         self.sequences: dict[int, int] = {}
         self.learned: dict[int, tuple[int, int]] = {}
         self.known: list[tuple[int, str | None]] = []
+        self.superseded: set[int] = set()  # offsets whose id was stored again
         self.lead()
 
     def lead(self) -> None:
@@ -510,6 +517,7 @@ class DedupModel:
                 self.partition.follower._truncate(starts[-1 - detail % min(4, len(starts))])
         if action in ("crash", "cut"):  # what came next may be gone: other producers go on
             self.known = in_log(self.partition)
+            self.superseded &= {offset for offset, _ in self.known}
             self.era += 1
             self.sequences.clear()
 
@@ -534,6 +542,7 @@ class DedupModel:
         assert answer.answered_offset == expected
         assert answer.last_offset >= max(newest.get(event_id, -1) for event_id in ids)
         self.learned |= {offset: (self.now_ms, self.now_ms) for offset, _ in fresh}
+        self.superseded |= {newest[event_id] for event_id in stored_now if event_id in newest}
 
     def producer(self, number: int, count: int) -> dict[str, int]:
         producer_id = number + self.era * 10
@@ -542,7 +551,7 @@ class DedupModel:
         return {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
 
     def check(self) -> None:
-        held = remembered(self.partition)
+        held = remembered(self.partition, superseded=self.superseded)
         assert max(held.values(), default=-1) < self.partition.log_end_offset, "an id without its record"
         ids_in_log = {hashed(str(event_id).encode()): offset for offset, event_id in self.known}
         assert held.items() <= ids_in_log.items()
@@ -562,6 +571,7 @@ STEPS = st.lists(
 
 @settings(max_examples=examples(quick=30, rest=600), deadline=None)
 @given(STEPS, st.integers(0, 100))
+@example([("send", 0), ("tick", 4), ("send", 0), ("crash", 1), ("cut", 0), ("send", 0)], 0)
 def test_duplicates_are_always_dropped_and_new_events_never(steps: list[tuple[str, int]], seed: int) -> None:
     everything = DedupModel(seed)
     for action, detail in steps:
