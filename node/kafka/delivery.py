@@ -20,26 +20,26 @@ class Delivery(asyncio.BufferedProtocol):
     """
 
     def __init__(self, connection: KafkaConnection, requests: RequestMemory, buffer: memoryview) -> None:
-        self._connection = connection
+        self.connection = connection
         self._requests = requests
         self._buffer = buffer
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._connection.connection_made(transport)
+        self.connection.connection_made(transport)
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._connection.connection_lost(error)
+        self.connection.connection_lost(error)
 
     def pause_writing(self) -> None:
-        self._connection.pause_writing()
+        self.connection.pause_writing()
 
     def resume_writing(self) -> None:
-        self._connection.resume_writing()
+        self.connection.resume_writing()
 
     def get_buffer(self, sizehint: int) -> memoryview:
         if self._requests.is_scarce:
-            return self._buffer[: self._requests.read_bytes_max(self._connection)]
+            return self._buffer[: self._requests.read_bytes_max(self.connection)]
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._connection.data_received(bytes(self._buffer[:nbytes]))
+        self.connection.data_received(bytes(self._buffer[:nbytes]))

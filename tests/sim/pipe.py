@@ -196,6 +196,10 @@ class Pipe:
             self._room_is_due = True
             self._loop.call_later(self._link.draw_delay(), self._make_room, context=self.sender_context)
 
+    def put_back(self, unread: bytes) -> None:
+        """Keep bytes that the receiver has not taken for the next delivery."""
+        self._on_the_way.appendleft((self._loop.now, unread))
+
     def wake(self, *, healed: bool = False) -> None:
         """Resume a blocked delivery, because the receiver reads again or the link is `healed`."""
         if self._is_stuck and not self.is_over:

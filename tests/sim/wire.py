@@ -406,7 +406,7 @@ class SimTransport(asyncio.Transport):
         self._protocol = self._server.factory()
         self._protocol.connection_made(self)
         if (name := self.get_extra_info("peername")[0]).startswith(CERTIFIED):
-            self._protocol.client.principal = Principal(name)
+            self._protocol.connection.client.principal = Principal(name)
 
     # --- asyncio.Transport
 
@@ -469,13 +469,28 @@ class SimTransport(asyncio.Transport):
     # --- Receiver
 
     def on_data(self, data: bytes) -> None:
-        self._incoming.consumed(len(data))
-        if not self._is_closing:
-            try:
+        if self._is_closing:
+            self._incoming.consumed(len(data))
+            return
+        try:
+            if isinstance(self._protocol, asyncio.BufferedProtocol):
+                self._fill_buffer(data)
+            else:
+                self._incoming.consumed(len(data))
                 self._protocol.data_received(data)
-            except Exception as error:  # as asyncio does: a protocol that fails loses its connection
-                self._end_at_once(error)
-                raise
+        except Exception as error:  # as asyncio does: a protocol that fails loses its connection
+            self._end_at_once(error)
+            raise
+
+    def _fill_buffer(self, data: bytes) -> None:
+        """Give the protocol as many bytes as its buffer takes, and leave the rest in the pipe."""
+        buffer = self._protocol.get_buffer(-1)
+        size = min(len(buffer), len(data))
+        buffer[:size] = data[:size]
+        self._incoming.consumed(size)
+        if size < len(data):
+            self._incoming.put_back(data[size:])
+        self._protocol.buffer_updated(size)
 
     def on_sign(self, sign: Sign) -> None:
         if sign is Sign.RESET:
