@@ -76,7 +76,10 @@ class KafkaListeners:
         sockets = listening_sockets("kafka_listen", listener.listen, backlog=BACKLOG, beside=beside)
         for bound in sockets:
             report = self._authenticator.report
-            self._tls_ports.append(TlsPort(bound, tls, self._config.principal_rules, self._clients, self._tasks, make, report))
+            rules = self._config.principal_rules
+            self._tls_ports.append(
+                TlsPort(bound, tls, rules, self._clients, self._tasks, make, report, self._config.memory_bytes)
+            )
         port: int = sockets[0].getsockname()[1]
         return port
 

@@ -6,6 +6,7 @@ own loop accepts, so that each handshake uses the present certificate, and each 
 
 import asyncio
 import logging
+import math
 import socket
 from collections.abc import Callable, Sequence
 from ssl import SSLContext, SSLError
@@ -33,6 +34,10 @@ ALERT_TIMEOUT_S = 1.0  # for a refused client to read the alert and close the co
 HANDSHAKES_MAX = 500
 HANDSHAKE_INTERVAL_S = 0.001  # the first response of a handshake takes 0.4 ms
 ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example because this process has too many open files
+# The event loop keeps two buffers for each TLS connection, which grow with its largest read, to 512 KiB together. Only the
+# socket's receive buffer limits that read, so it is made small on a node that has many connections for its memory.
+MEMORY_PER_FULL_CONNECTION_BYTES = 4 << 20
+SMALL_RECEIVE_BYTES = 32 << 10  # Linux doubles it
 
 
 class TlsPort:
@@ -50,8 +55,9 @@ class TlsPort:
         tasks: Tasks,
         make_connection: Callable[[], KafkaConnection],
         report: Callable[[Client, str, str, str | None], None],
+        memory_bytes: int,
     ) -> None:
-        """Start to accept clients on `bound`. `report` is `Authenticator.report`."""
+        """Start to accept clients on `bound`. `report` is `Authenticator.report`. `memory_bytes` is the node's; 0 if unknown."""
         self.context = context
         self.rules = rules
         self.clients = clients
@@ -59,6 +65,7 @@ class TlsPort:
         self.report = report
         self.received = receive_buffer()
         self._socket = bound
+        self._full_connections_max = memory_bytes // MEMORY_PER_FULL_CONNECTION_BYTES or math.inf
         self._tasks = tasks
         self._handshakes: dict[Handshake, None] = {}  # the oldest first
         self._turn_at = 0.0  # when the last handshake began, or will begin
@@ -93,6 +100,11 @@ class TlsPort:
         task = self._tasks.spawn(handshake.run(), f"TLS handshake with {host}")
         handshake.task = task
         task.add_done_callback(lambda _task: self._handshakes.pop(handshake, None))
+
+    def limit_reads(self, accepted: socket.socket) -> None:
+        """Give a new client a small receive buffer if the node has many connections for its memory."""
+        if len(self.clients.connections) > self._full_connections_max:
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, SMALL_RECEIVE_BYTES)
 
     async def wait_for_handshake_slot(self) -> None:
         """Wait until the handshake of one more client may begin. Hundreds at once would block the event loop."""
@@ -150,6 +162,7 @@ class Handshake(asyncio.Protocol):
                 await self._port.wait_for_handshake_slot()
         except TimeoutError:
             raise ConnectionAbortedError from None
+        self._port.limit_reads(self._accepted)
         accepted, self._accepted = self._accepted, None
         on_alert.set(self._on_alert)
         await loop.connect_accepted_socket(

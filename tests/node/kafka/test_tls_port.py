@@ -244,3 +244,22 @@ def test_acks_0_requests_are_handled_if_their_client_closes_while_reading_is_pau
 
     TlsListenerHarness(tmp_path).play(scene)
     assert served == [frame[4:]] * 10
+
+
+def test_clients_beyond_those_that_the_memory_allows_get_a_small_receive_buffer(tmp_path, monkeypatch):
+    monkeypatch.setattr(tls_port, "MEMORY_PER_FULL_CONNECTION_BYTES", 128 << 20)
+
+    async def scene(stage):
+        streams = []
+        for _ in range(3):
+            reader, writer = await asyncio.open_connection("127.0.0.1", stage.port, ssl=stage.client_context())
+            writer.write(FRAME)
+            assert await answer_in(reader) == b"User:ANONYMOUS"
+            streams.append(writer)
+        sockets = [connection._transport.get_extra_info("socket") for connection in stage.clients.connections]
+        sizes = [accepted.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) for accepted in sockets]
+        assert [size <= 2 * tls_port.SMALL_RECEIVE_BYTES for size in sizes] == [False, False, True]
+        for writer in streams:
+            writer.transport.abort()
+
+    TlsListenerHarness(tmp_path, memory_bytes=str(256 << 20)).play(scene)
