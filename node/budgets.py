@@ -22,6 +22,7 @@ from .leading.reports import Reporter
 from .replication.waits import ReadWaits
 
 EXHAUSTED_FOR_S = 60.0  # after a client has last noticed the limit
+MEMORY_WARNING_FRACTION = 0.8  # of `memory_bytes`
 
 
 class Share(NamedTuple):
@@ -44,6 +45,7 @@ class Budgets:
         last: LastFetches,
         share_sessions: ShareSessions,
         storage: StorageBudgets,
+        used_memory_bytes: Callable[[], int],
     ) -> None:
         self._config = config
         self._clients = clients
@@ -51,6 +53,7 @@ class Budgets:
         self._last_fetches = last
         self._share_sessions = share_sessions
         self._storage = storage
+        self._used_memory_bytes = used_memory_bytes
         self._now = asyncio.get_running_loop().time
 
     def shares(self) -> list[Share]:
@@ -62,6 +65,7 @@ class Budgets:
         session_bytes = self._fetch_sessions.partition_count * fetch_sessions.PARTITION_BYTES
         session_bytes += self._last_fetches.partition_count * last_fetches.PARTITION_BYTES
         return [
+            self._whole_memory(),
             Share(
                 "request_bytes_total_max",
                 requests.bytes,
@@ -101,6 +105,12 @@ class Budgets:
             for share in self.shares()
             if share.effect
         ]
+
+    def _whole_memory(self) -> Share:
+        """Return the memory of the process, which also holds what has no share: partitions, groups and transactional ids."""
+        used, limit = self._used_memory_bytes(), self._config.memory_bytes
+        is_nearly_full = 0 < limit * MEMORY_WARNING_FRACTION <= used
+        return Share("memory_bytes", used, limit, "the system may soon kill it" if is_nearly_full else "")
 
     def _if_recent(self, noticed_at: float, effect: str) -> str:
         return effect if self._now() - noticed_at < EXHAUSTED_FOR_S else ""

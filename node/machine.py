@@ -35,6 +35,7 @@ class Host:
     object_store: ObjectStore | None = None  # that of `remote_storage_url`
     dial: Dial = dial_tcp  # to the sources of mirrors
     cpu_waited_s: Callable[[], float | None] = lambda: None  # by the event loop, so far; None if the machine does not count it
+    used_memory_bytes: Callable[[], int] = lambda: 0  # by the node's process; 0 if the machine does not count it
     disk_counters: DiskCounters | None = None  # of the data directory's device
     unknown_variables: Mapping[str, str] = field(default_factory=dict)  # in the environment, each with advice
 

@@ -481,7 +481,13 @@ class Node:
         transactions = self._make_transactions(producer_ids, markers)
         fetch_sessions, last_fetches = fetch_caches(config, self.replicas.reads, host.rng.randint)
         self.budgets = Budgets(
-            config, self.clients, fetch_sessions, last_fetches, self.features.shares.sessions, self.replicas.budgets
+            config,
+            self.clients,
+            fetch_sessions,
+            last_fetches,
+            self.features.shares.sessions,
+            self.replicas.budgets,
+            host.used_memory_bytes,
         )
         core = CoreReports(
             config,

@@ -21,6 +21,7 @@ from quorumlog.host.disk_counters import DiskCounters
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import release_freed_memory, tune_malloc
+from quorumlog.host.memory import read_used_bytes
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from quorumlog.host.peer_identity import PeerRefused
@@ -244,6 +245,7 @@ def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers, objects: Obj
         volume=disk.volume,
         object_store=objects,
         cpu_waited_s=read_waited_s,
+        used_memory_bytes=read_used_bytes,
         disk_counters=DiskCounters(os.stat(disk.root).st_dev),
         unknown_variables=unknown_variables(os.environ),
     )

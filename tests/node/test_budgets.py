@@ -6,9 +6,10 @@ from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.node.config.budgets import MEMORY_DIVISORS, OTHER_FILES_MIN, ProcessLimits
-from quorumlog.testing import Cluster
+from quorumlog.testing import Cluster, LocalCluster
 from quorumlog.wire.records.record import Record, build_batch
-from tests.cluster.raw import RawConnection, produce
+from tests.cluster.group_stage import coordinator_of
+from tests.cluster.raw import RawConnection, create, produce
 
 MIB = 1 << 20
 
@@ -58,3 +59,19 @@ def test_health_names_a_share_that_clients_have_noticed():
 
 def test_a_limit_on_connections_that_cannot_be_reached_leaves_the_segments_their_share():
     assert config_with(ProcessLimits(0, 1024), connections_max=10_000).segment_files_open_max == 256
+
+
+@pytest.mark.process
+def test_health_warns_before_the_whole_memory_is_used(tmp_path):
+    """Offsets have no share, so only the memory of the process shows them."""
+    with LocalCluster(1, tmp_path, settings={"memory_bytes": 160 * MIB}) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        create(cluster, "orders", partitions=100, replicas=1)
+        assert not check_health(admin).warnings
+        offsets = [{"partition_index": number, "committed_offset": 0, "committed_metadata": "x" * 4000} for number in range(100)]
+        body = {"generation_id_or_member_epoch": -1, "member_id": "", "topics": [{"name": "orders", "partitions": offsets}]}
+        coordinator_of(cluster.bootstrap_servers, "group-0")
+        with RawConnection(cluster.bootstrap_servers) as node:
+            for number in range(300):
+                node.ask("offset_commit", 7, group_id=f"group-{number}", **body)
+        (warning,) = check_health(admin).warnings
+        assert warning.startswith("node 1 has used up memory_bytes (167,772,160), so the system may soon kill it")
