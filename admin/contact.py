@@ -126,7 +126,8 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     if ConnectionProblem.FOREIGN in findings:
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
     if ConnectionProblem.CLOSING in findings:  # Docker and proxies accept connections for a node that does not listen
-        raise Unavailable(f"{details}: is the node still starting or waiting for a quorum, or does it need TLS?")
+        causes = "is the node still starting or waiting for a quorum, does it need TLS, or has it reached connections_max?"
+        raise Unavailable(f"{details}: {causes}")
     if ConnectionProblem.UNREADY in findings:
         raise Unavailable(f"{details}. For a node to join, a majority of the voters must be up and reach each other")
     reasons = {failure.detail for failure in failures}

@@ -217,6 +217,8 @@ def decommission(
     if not wait:
         moving = f"{counted(replica_count, 'replica moves', 'replicas move')} from {name} to others"
         print_result(output, result, f"{moving}; quorumlog nodes list shows how many are left")
+        if topics:
+            notify("The throttle stays. When no replica is left, run: quorumlog topics reassignments --lift-throttles")
         return
     read = partial(evacuation.read_evacuation, admin, subject)
     evacuation.wait_until_empty(read, subject, replica_count, TERMINAL, is_patient=has_own_timeout())

@@ -136,7 +136,7 @@ def update(node_id: int, address: str, admin: Admin) -> None:
 
 def _may_change(admin: Admin, before: Sequence[int], after: Sequence[int], *, dry_run: bool, yes: bool) -> bool:
     """Print the voter set before and after a change, and return whether to make it: after confirmation, and not in a dry run."""
-    click.echo(f"voters now: {ids_text(before)} ({tolerance(len(before))})", err=True)
+    click.echo(f"voters now: {ids_text(before)} ({present_tolerance(admin.quorum.members())})", err=True)
     click.echo(f"voters then: {ids_text(after)} ({tolerance(len(after)) if after else 'there must be one'})", err=True)
     if dry_run:  # the change itself waits for a node that is still starting
         _check(admin, after)

@@ -24,6 +24,7 @@ from quorumlog.wire.ids import TopicPartition
 from .budgets import exhausted_share_warnings
 from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
+from .leftovers import missing_voter_warnings, throttle_warnings
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
 from .state import Condition, PartitionState, State, read_state
 
@@ -117,6 +118,8 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
     warnings += [] if state.complaint else _overdue_comparisons(admin, sorted(state.up))
     warnings += [] if state.complaint else if_permitted(lambda: _shared_domains(admin, state)) or []
+    warnings += [] if state.complaint else if_permitted(lambda: missing_voter_warnings(admin, state)) or []
+    warnings += [] if state.complaint else if_permitted(lambda: throttle_warnings(admin, state, topics[:TOPICS_MAX])) or []
     warnings += [] if state.complaint else exhausted_share_warnings(admin, sorted(state.up))
     warnings += [] if state.complaint else _unknown_variables(admin, sorted(state.up))
     warnings += [] if state.complaint else _refused_addresses(admin, sorted(state.up))

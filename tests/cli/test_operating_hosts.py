@@ -98,3 +98,20 @@ def test_a_host_is_removed_only_if_the_others_keep_the_replicas_apart(on_hosts):
         assert "2 hosts would be left, so replicas of a partition would share a host in orders" in refusal
         assert "throttled" not in command("configs describe topic orders")
         assert "host c has no replicas" in command("nodes decommission --host c --allow-shared-hosts --wait")
+
+
+def test_health_names_the_vote_and_the_throttle_that_a_removed_host_has_left(on_hosts):
+    with on_hosts("abcd") as (cluster, command):
+        stop(cluster, command, 1)
+        assert "--lift-throttles" in command("nodes decommission --host a --throttle 50MB/s")
+        command("nodes decommission --host a --wait")
+        command("nodes delete --host a")
+        health = command("cluster health --wait 30")
+        assert "voter 1 is not registered, and counts as a failed one" in health
+        assert "throttle" not in health
+        assert "(down or uncounted: node 1; no more can fail)" in command("quorum remove 1 --dry-run")
+
+        stop(cluster, command, 4)
+        assert "no partition moves, but a throttle slows the replicas of orders" in command("cluster health", 1)
+        command("topics reassignments --lift-throttles")
+        assert "throttle" not in command("cluster health", 1)
