@@ -152,7 +152,7 @@ class SimulatedCluster:
             _captured_logs(self),
             watched_steps(self.reach),
             watched_decisions(self.fail),
-            watched_snapshots(self.watch.model, self.fail),
+            watched_snapshots(self),
         ):
             try:
                 self.loop.run_until_complete(self._run())

@@ -1,31 +1,39 @@
 """Checks that each snapshot of a coordinator's partition has exactly the last committed records below its end."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import wraps
+from typing import TYPE_CHECKING
 from unittest.mock import patch
 
 from msgspec import msgpack
 
-from quorumlog.coordinators.snapshot import Snapshot
-from quorumlog.node.coordination import snapshots
+from quorumlog.coordinators.snapshot import Snapshot, decode_snapshot
+from quorumlog.node.coordination.snapshots import ShardSnapshots
 
 from .ledger import Ledger
-from .model import ClusterModel
 from .sight import Violation
+
+if TYPE_CHECKING:
+    from tests.sim.world import SimulatedCluster
 
 
 @contextmanager
-def watched_snapshots(model: ClusterModel, fail: Callable[[Violation], None]) -> Iterator[None]:
-    encode = snapshots.encode_snapshot
+def watched_snapshots(world: "SimulatedCluster") -> Iterator[None]:
+    """Check the snapshots of the world's own nodes. A cluster that is restored from it has the same topic ids."""
+    model, write = world.watch.model, ShardSnapshots._write_file
 
-    def checking(snapshot: Snapshot) -> bytes:
+    @wraps(write)
+    def checking(snapshots: ShardSnapshots, path: str, data: bytes) -> None:
+        snapshot = decode_snapshot(data)
         key = snapshot.origin.topic_id, snapshot.origin.partition
-        if key in model.ledgers and key not in model.excused and key not in model.given_up:
+        is_own = any(machine.node and machine.node.shard_snapshots is snapshots for machine in world.machines.values())
+        if is_own and key in model.ledgers and key not in model.given_up and world.has_one_history(key):
             for problem in _problems(snapshot, model.ledgers[key]):
-                fail(Violation("snapshot-is-committed", f"the snapshot of {snapshot.origin} {problem}"))
-        return encode(snapshot)
+                world.fail(Violation("snapshot-is-committed", f"the snapshot of {snapshot.origin} {problem}"))
+        write(snapshots, path, data)
 
-    with patch.object(snapshots, "encode_snapshot", checking):
+    with patch.object(ShardSnapshots, "_write_file", checking):
         yield
 
 
