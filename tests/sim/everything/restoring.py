@@ -32,8 +32,9 @@ def not_uploaded(ledger: Ledger) -> tuple[str, ...]:
 
 
 async def _fill_disks(site: Site, objects: dict[str, bytes]) -> RestoreReport:
-    bucket = MemoryObjects("memory://old")
-    bucket.objects = objects
+    bucket = MemoryObjects("memory://old", wall_ms=next(iter(site.machines.values())).clock.wall_ms)
+    for key, content in objects.items():  # each gets a time, which stands for that of its upload if no manifest lists it
+        await bucket.put(key, content)
     for machine in site.machines.values():
         machine.replace_disk(site.rng)
         restoration = BucketRestore(machine._config(), RestoreOptions(allow_deletion=True), old=bucket, new=site.objects)
