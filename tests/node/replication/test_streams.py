@@ -506,6 +506,19 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
     play(script)
 
 
+def test_a_wait_for_a_commit_is_refused_when_the_leadership_moves():
+    """The offset may get another record, whose commit must not acknowledge the first one."""
+
+    async def script(stage):
+        stage.show(image_of(), LEADER)
+        committed = stage.leader.replicas.effects.committed.wait_for(TP, stage.append(b"only here"))
+        stage.show(image_of(leader=FOLLOWER, epoch=1), LEADER)
+        await stage.until(committed.done)
+        assert committed.exception().code is ErrorCode.not_leader_or_follower
+
+    play(script)
+
+
 def test_many_partitions_begin_in_several_messages() -> None:
     async def script(stage: ReplicaStreamHarness) -> None:
         image, counts = image_of(), []

@@ -161,7 +161,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit("quorumlog.node.replication.effects:Effects._change_role", ("self.committed.fail(tp, moved_error)", "pass")),
         ),
-        seeds=40,
+        judge="unit",
     ),
     Mutant(
         name="leads-by-its-old-registration",

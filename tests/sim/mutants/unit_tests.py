@@ -27,6 +27,9 @@ UNIT_TESTS = {
     "forgets-a-difference-of-an-absent-replica": (
         "node/repair/test_replica_comparer.py::test_a_difference_is_reported_until_the_replica_is_copied_again"
     ),
+    "keeps-waiters-of-a-lost-leadership": (
+        "node/replication/test_streams.py::test_a_wait_for_a_commit_is_refused_when_the_leadership_moves"
+    ),
     "chart-reuses-an-override": "deploy/test_chart_recovery.py::test_an_override_applies_once",
     "chart-leaves-a-node-open": (
         "deploy/test_chart_recovery.py::test_a_password_reset_allows_anonymous_access_on_one_node_and_then_revokes_it"
