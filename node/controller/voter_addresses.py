@@ -195,7 +195,6 @@ class VoterAddresses:
             if self._has_leader:
                 self._set_contacts(self._voters)  # what the search has added may be old
                 was_log_current = is_log_current()
-                self._has_moved |= await self._has_left_configured_port()
                 if self._is_misplaced:
                     await self._register(register)
                 self._is_settled |= was_log_current and self._node_id in self._voters
@@ -285,17 +284,6 @@ class VoterAddresses:
         return self._node_id in self._voters and (
             self._is_known_elsewhere or (not self._is_settled and published_address != self._own)
         )
-
-    async def _has_left_configured_port(self) -> bool:
-        """Return whether nothing listens at the other port that `voters` gives this voter, whose address is not in the log.
-
-        After a restart, nothing else shows a move: the registration as a broker has the new address already.
-        """
-        configured = self._configured.get(self._node_id)
-        is_open = not self._is_settled and self._node_id in self._voters and self._node_id not in self.logged
-        if not is_open or not self._has_address or configured is None or configured.port == self._own.port:
-            return False
-        return await self.probe(self._node_id, str(configured)) is not None
 
     async def _register(self, register: Register) -> None:
         self._is_known_elsewhere = False
