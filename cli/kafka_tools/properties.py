@@ -1,0 +1,55 @@
+"""The properties of Kafka's Java clients that the fronts accept, and their translation to those of librdkafka."""
+
+from collections.abc import Mapping
+
+from quorumlog.admin.settings.servers import NAMES, PROPERTY_NAME, UNSUPPORTED
+from quorumlog.cli.kafka_tools.arguments import UsageError
+from quorumlog.cli.kafka_tools.output import warn
+
+CLIENT_ID = "client.id"
+WAITS = ("default.api.timeout.ms", "max.block.ms", "request.timeout.ms")  # the first that is given limits the wait for a broker
+OF_PRODUCER = {  # with their names in librdkafka
+    "acks": "acks",
+    "batch.size": "batch.size",
+    "compression.type": "compression.type",
+    "delivery.timeout.ms": "message.timeout.ms",
+    "enable.idempotence": "enable.idempotence",
+    "linger.ms": "linger.ms",
+    "max.in.flight.requests.per.connection": "max.in.flight.requests.per.connection",
+    "max.request.size": "message.max.bytes",
+    "retries": "retries",
+}
+OF_CONSUMER = {
+    name: name
+    for name in (
+        *("allow.auto.create.topics", "auto.commit.interval.ms", "auto.offset.reset", "client.rack", "enable.auto.commit"),
+        *("fetch.max.bytes", "fetch.min.bytes", "group.id", "group.instance.id", "group.protocol", "heartbeat.interval.ms"),
+        *("isolation.level", "max.partition.fetch.bytes", "max.poll.interval.ms", "session.timeout.ms"),
+    )
+}
+ALWAYS_SO = {"client.dns.lookup": "use_all_dns_ips"}  # accepted with this value, which describes what the fronts do
+OF_STORES = ("ssl.truststore.password", "ssl.keystore.password")
+
+
+def tuning_of(in_file: Mapping[str, str], in_options: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings of librdkafka for the properties in `own`, and refuse unknown properties. Raises UsageError.
+
+    One file often serves several tools, so its properties for another kind of client are only named in a warning.
+    """
+    properties = {**in_file, **in_options}
+    others = []
+    for name, value in properties.items():
+        if name in (*NAMES, *UNSUPPORTED, *WAITS, CLIENT_ID, *own) or ALWAYS_SO.get(name) == value:
+            continue
+        if name in OF_STORES:
+            raise UsageError(
+                f"the property {name} is not supported: stores must be PEM files; docs/reference/security.md says how to "
+                "convert one"
+            )
+        if name in in_options or name not in (*OF_PRODUCER, *OF_CONSUMER):
+            shown = name if PROPERTY_NAME.fullmatch(name) or name in OF_PRODUCER else "(hidden, because it may be a secret)"
+            raise UsageError(f"the property {shown} is not supported; docs/reference/kafka-tools.md lists those that are")
+        others.append(name)
+    if others:
+        warn(f"warning: these properties have no meaning for this tool: {', '.join(others)}")
+    return {own[name]: value.strip() for name, value in properties.items() if name in own}
