@@ -93,8 +93,8 @@ class QueueCreation:
         self._groups = Groups(transport)
         self._shares = Shares(transport)
 
-    def run(self) -> str:
-        """Create what is missing, and return the name of the dead-letter topic. Raises AdminError."""
+    def run(self, *, validate_only: bool = False) -> str:
+        """Create what is missing, or only check that, and return the name of the dead-letter topic. Raises AdminError."""
         name = self._name
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
@@ -110,6 +110,9 @@ class QueueCreation:
         dead_letter_topic = settings[DEAD_LETTER_TOPIC]
         exists = is_queue(settings) and (has_topic or bool(dead_letter_topic and self._topics.find(dead_letter_topic)))
         if exists:
+            if validate_only:
+                check_group_settings(self._configs, name, self._of_group)
+                return dead_letter_topic
             if dead_letter_topic:
                 self._topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
             if has_topic:
@@ -123,6 +126,8 @@ class QueueCreation:
                 _check_same(Resource.topic(dead_letter_topic), self._configs.of_topic(dead_letter_topic), of_letters)
             self._check_room(name, dead_letter_topic, self._partitions or 1, of_jobs)
             self._check_group(of_group)
+            if validate_only:
+                return dead_letter_topic
             self._topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
             if has_topic:
                 self._take_over_topic(of_jobs)

@@ -104,6 +104,7 @@ class Queues:
         partitions: int = 1,
         retention_ms: int | None = None,
         has_delays: bool = False,
+        validate_only: bool = False,
     ) -> str:
         """Create the parts of a queue that are missing, and return the name of its dead-letter topic.
 
@@ -113,6 +114,7 @@ class Queues:
 
         Workers and jobs may arrive first. An existing queue keeps its settings, and a warning is logged if they differ from the
         options; only `is_ordered` and `has_delays` are switched on. If the name is used for another purpose, nothing is created.
+        With `validate_only`, the same errors are raised, and nothing is changed.
         """
         for what, number in {"jobs per worker": jobs_per_worker, "partitions": partitions, "retention": retention_ms}.items():
             if number is not None and number < 1:
@@ -131,7 +133,8 @@ class Queues:
         # A topic that states the setting for delays, even as false, counts as one in which records may still wait.
         of_topic = _given({"retention.ms": retention_ms, DELAY_ENABLE: has_delays or None})
         count = None if partitions == 1 else partitions
-        return QueueCreation(self._transport, name, of_group=of_group, of_topic=of_topic, partitions=count).run()
+        creation = QueueCreation(self._transport, name, of_group=of_group, of_topic=of_topic, partitions=count)
+        return creation.run(validate_only=validate_only)
 
     def check_for_workers(self, names: Iterable[str]) -> None:
         """Raise AdminError unless quorumlog's own workers can run the jobs of these queues."""

@@ -51,13 +51,13 @@ class Quotas:
             for limit in entry.values
         ]
 
-    def alter(self, entity: Entity, limits: Mapping[str, float | None]) -> None:
+    def alter(self, entity: Entity, limits: Mapping[str, float | None], *, validate_only: bool = False) -> None:
         """Set quotas of an entity such as `{"user": "alice"}`; other keys are `client-id` and `ip`. None deletes one."""
         entry = {
             "entity": [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()],
             "ops": [{"key": key, "value": float(value or 0), "remove": value is None} for key, value in limits.items()],
         }
-        body = {"entries": [entry], "validate_only": False}
+        body = {"entries": [entry], "validate_only": validate_only}
         send = self._transport.send
         self._transport.persist(lambda: checked(send(ApiKey.ALTER_CLIENT_QUOTAS, body).entries[0], "changing quotas"))
 

@@ -56,6 +56,7 @@ class Transport:
         self._contact: Contact | None = None
         self._had_contact = False
         self._addresses: dict[int, str] = {}  # by node id
+        self._pinned_addresses: dict[int, str] = {}
         self._idle: defaultdict[str, list[Connection]] = defaultdict(list)
         self._lock = threading.Lock()  # of _idle and _is_closed
         self._is_closed = False
@@ -289,6 +290,10 @@ class Transport:
         """Keep the addresses of brokers, by id."""
         self._addresses.update(addresses)
 
+    def pin_addresses(self, addresses: Mapping[int, str]) -> None:
+        """Reach these brokers at these addresses, by id, whichever they advertise."""
+        self._pinned_addresses.update(addresses)
+
     def learn(self, brokers: Iterable[Struct]) -> None:
         """Keep the addresses of the brokers that a response names."""
         self.learn_addresses({broker.node_id: join_address(broker.host, broker.port) for broker in brokers})
@@ -333,7 +338,7 @@ class Transport:
         return next((broker.node_id for broker in response.brokers if broker.node_id == response.controller_id), None)
 
     def _address_of(self, node: int) -> str:
-        address = self._addresses.get(node)
+        address = self._pinned_addresses.get(node) or self._addresses.get(node)
         if address is not None:
             return address
         brokers = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers

@@ -28,6 +28,7 @@ PASS_ON = {"ignore_unknown_options": True, "help_option_names": []}
 # Command -> (the module with a function of this name, what the list of commands says about it).
 COMMANDS = {
     "acls": ("quorumlog.cli.access.acls", "List, create and delete ACLs, and explain what a user may do."),
+    "apply": ("quorumlog.cli.manifest", "Create and change topics, queues, ACLs, quotas and schemas from a file."),
     "backup": ("quorumlog.cli.backup", "Back up topics to a directory or a bucket, and restore them."),
     "balance": ("quorumlog.cli.balance", "Even out replicas, leaders, disk space and traffic between the nodes."),
     "capacity": ("quorumlog.cli.machine.capacity", "Compute the cores, memory and disks that a load needs."),
@@ -42,8 +43,10 @@ COMMANDS = {
     "copy": ("quorumlog.cli.copy", "Copy the records of a topic to another topic, in the same or another cluster."),
     "delays": ("quorumlog.cli.delays", "Count, list and cancel delayed records."),
     "demo": ("quorumlog.cli.demo", "Run three nodes, stream orders through them, and kill one node."),
+    "diff": ("quorumlog.cli.manifest", "Show how the cluster differs from such a file."),
     "disk": ("quorumlog.cli.disk", "Show what fills the disks, and when they will be full."),
     "dlq": ("quorumlog.cli.dlq", "Show dead-letter records and their causes, and replay or discard them."),
+    "export": ("quorumlog.cli.manifest", "Write such a file from what the cluster has."),
     "features": ("quorumlog.cli.features", "Show and change the feature level of the cluster."),
     "gateway": ("quorumlog.cli.gateway", "Produce and consume over HTTP."),
     "groups": ("quorumlog.cli.groups", "List, describe and delete consumer groups, and reset their offsets."),
@@ -79,6 +82,7 @@ ALIASES = {"capture": "lake", "restore": "recover"}
 SECTIONS = {
     "Daily work": "topics produce consume tail groups cluster console schema",
     "Try it and set it up": "demo local profile completion",
+    "Topics in git": "apply diff export",
     "Queues and HTTP": "queues dlq delays subscriptions gateway",
     "Databases and data lakes": "cdc outbox projections lake",
     "Copies and disaster recovery": "backup copy mirror recover",

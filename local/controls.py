@@ -7,6 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
+from os import PathLike
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
@@ -16,6 +17,7 @@ from quorumlog.host.shield import shielded
 from quorumlog.wire.wording import counted
 
 from .layout import ALL_INTERFACES, HOST, LOG_TAIL_LINES, LocalClusterError
+from .manifest import apply_manifest, check_manifest
 from .probe import GroupMember, NodeProbe, NotYet, ProbedMetadata, eventually
 from .records import Record, read_records
 from .registry_proxy import RegistryProxy
@@ -51,7 +53,9 @@ class Controls(ABC):
     A node is *available* if it is not stopped, paused or isolated. Methods that wait do so for at most 60 s.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, manifest: str | PathLike[str] | None = None) -> None:
+        self._manifest = manifest
+        self._applied: list[str] = []
         self._throttled: set[str | None] = set()
         self._opened = ExitStack()  # `close` closes it
         self._http_hosts = [HOST]  # where the nodes listen for HTTP
@@ -93,6 +97,11 @@ class Controls(ABC):
     @abstractmethod
     def is_up(self) -> bool:
         """Whether the cluster is running: true from the start of the `with` block until `close`."""
+
+    @property
+    def applied(self) -> list[str]:
+        """The lines that say what the start has done with the manifest in `apply`, and what it has skipped."""
+        return list(self._applied)
 
     # --- addresses
 
@@ -331,6 +340,18 @@ class Controls(ABC):
     @abstractmethod
     def _probe(self, node_id: int) -> NodeProbe:
         """Return a probe that sends requests to this node, bypassing the faults that were injected for clients."""
+
+    def _check_manifest(self) -> None:
+        if self._manifest is not None:
+            check_manifest(self._manifest)
+
+    def _apply_manifest(self) -> None:
+        if self._manifest is not None:
+            self._applied = apply_manifest(self._manifest, self._listening_addresses())
+
+    def _listening_addresses(self) -> dict[int, str]:
+        """Return the Kafka address at which this process reaches each node, by id."""
+        return {node.node_id: node.kafka for node in self.nodes}
 
     def _available_registries(self) -> list[tuple[str, int]]:
         host = HOST if self._http_hosts[0] == ALL_INTERFACES else self._http_hosts[0]

@@ -4,6 +4,7 @@ import atexit
 import signal
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from os import PathLike
 from pathlib import Path
 from typing import Self
 
@@ -36,15 +37,16 @@ class LocalCluster(Controls):
         ready_timeout_s: float = 60,
         node_command: Sequence[str] | None = None,
         restore_from: str | None = None,
+        apply: str | PathLike[str] | None = None,
     ) -> None:
         """Configure the cluster. Its nodes start when the `with` block is entered.
 
         `nodes` is 3 unless `directory` already holds a cluster. `settings` apply to every node and override TEST_SETTINGS. In
         their values, `{node_id}` is the node's id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another
         program as the node. `restore_from` is the `remote_storage_url` of an earlier cluster; this cluster needs a different one
-        in `settings`.
+        in `settings`. `apply` is the path of a manifest, which is applied at the start.
         """
-        super().__init__()
+        super().__init__(apply)
         self._node_count = nodes
         self._given_directory = Path(directory) if directory is not None else None
         self._given_base_port = base_port
@@ -57,6 +59,7 @@ class LocalCluster(Controls):
     def __enter__(self) -> Self:
         if self._running is not None:
             raise RuntimeError("this LocalCluster is up already")
+        self._check_manifest()
         self.directory = self._given_directory or self._make_directory()
         self._running = LocalProcesses(self.directory, die_with_parent=True, node_command=self._node_command)
         atexit.register(self.close)
@@ -68,6 +71,7 @@ class LocalCluster(Controls):
                 restore_from=self._restore_from,
                 timeout_s=self._ready_timeout_s,
             )
+            self._apply_manifest()
         except BaseException:
             self.close()
             raise

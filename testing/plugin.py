@@ -9,7 +9,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
@@ -53,6 +53,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     number: Any = int | str if pytest.version_tuple >= (9, 2) else "string"
     parser.addini("quorumlog_nodes", "Number of nodes of the fixture quorumlog.", type=number, default="3")
     parser.addini("quorumlog_settings", "Settings of its nodes, each as NAME=VALUE.", type="linelist")
+    parser.addini("quorumlog_apply", "File of `quorumlog apply` that each cluster gets, relative to this configuration.")
     parser.addini("quorumlog_scope", "Which tests share one cluster: session, module, class or function.", default="session")
     parser.addini("quorumlog_reports", "Directory for histories that have anomalies.", default="quorumlog-reports")
     parser.getgroup("quorumlog").addoption("--quorumlog-seed", type=int, help="Seed for all tests with quorumlog_chaos.")
@@ -121,7 +122,8 @@ def quorumlog_history(quorumlog: Cluster) -> History:
 def quorumlog_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
     """Provide a cluster of real node processes for one test. It has three nodes unless the marker `quorumlog` says otherwise."""
     marker = request.node.get_closest_marker("quorumlog")
-    with _new_local_cluster(*marker.args, **marker.kwargs) if marker else _new_local_cluster() as cluster:
+    arguments, options = (marker.args, marker.kwargs) if marker else ((), {})
+    with _new_local_cluster(*arguments, **_with_manifest(request.config, options)) as cluster:
         yield cluster
 
 
@@ -158,7 +160,7 @@ def _new_cluster(
     assignments = (line.partition("=") for line in config.getini("quorumlog_settings"))
     configured = {name.strip(): value.strip() for name, _, value in assignments}
     count = int(config.getini("quorumlog_nodes")) if nodes is None else nodes
-    return Cluster(count, settings=configured | (settings or {}), **options)
+    return Cluster(count, settings=configured | (settings or {}), **_with_manifest(config, options))
 
 
 def _new_local_cluster(nodes: int | None = None, settings: dict[str, object] | None = None, **options: Any) -> LocalCluster:
@@ -166,6 +168,13 @@ def _new_local_cluster(nodes: int | None = None, settings: dict[str, object] | N
     from quorumlog.testing import LocalCluster
 
     return LocalCluster(nodes, settings=settings, **options)
+
+
+def _with_manifest(config: pytest.Config, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the configured manifest to the arguments of a cluster, unless they have `apply`."""
+    path = config.getini("quorumlog_apply")
+    folder = config.inipath.parent if config.inipath else config.rootpath
+    return {"apply": folder / path if path else None, **options}
 
 
 def _directory_name(test: str) -> str:

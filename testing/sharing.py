@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from os import PathLike
 from typing import ClassVar
 from unittest import TestCase
 
@@ -29,10 +30,11 @@ class ClusterMixin(TestCase):
     cluster: ClassVar[Cluster]
     cluster_nodes: ClassVar[int] = 3
     cluster_settings: ClassVar[Mapping[str, object]] = {}
+    cluster_apply: ClassVar[str | PathLike[str] | None] = None
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.cluster = cls.enterClassContext(Cluster(cls.cluster_nodes, settings=cls.cluster_settings))
+        cls.cluster = cls.enterClassContext(Cluster(cls.cluster_nodes, settings=cls.cluster_settings, apply=cls.cluster_apply))
         super().setUpClass()
 
     def setUp(self) -> None:

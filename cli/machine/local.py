@@ -17,7 +17,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import AliasedGroup, AliasedOption
 from quorumlog.cli.console import PORT as CONSOLE_PORT
 from quorumlog.cli.local_console import LocalConsole
-from quorumlog.cli.machine.local_start import WATCH_S, print_addresses, run_processes
+from quorumlog.cli.machine.local_start import WATCH_S, apply_to_processes, print_addresses, run_processes
 from quorumlog.cli.options import confirm_removal, parse_key_value, removal_options
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.paths import UserPath
@@ -41,6 +41,7 @@ from quorumlog.local.layout import (
     LocalClusterError,
     read_layout,
 )
+from quorumlog.local.manifest import check_manifest
 from quorumlog.local.remembered import RememberedOptions
 from quorumlog.local.running import local_command, running_nodes
 from quorumlog.local.secured import SecuredLocal
@@ -102,6 +103,7 @@ class UpOptions:
     listen_host: str | None
     advertised_host: str | None
     ready_listen: str | None
+    manifest: Path | None
     timeout_s: float
 
     def choose_console_port(self, remembered: int | None = None) -> int | None:
@@ -133,6 +135,13 @@ def local() -> None:
 @click.option("--secure", is_flag=True, help="Clients use TLS and a password: see DIR/client.properties. Only for a new cluster.")
 @click.option("--tiered", is_flag=True, help="Topics can be tiered: the object store is DIR/bucket, or is in memory.")
 @click.option("--restore-from", metavar="URL", help="Make a new cluster from the bucket of another one. Implies --tiered.")
+@click.option(
+    "--apply",
+    "manifest",
+    type=UserPath(path_type=Path, readable=False),
+    metavar="FILE",
+    help="Apply this file of `quorumlog apply` at this start. Nothing is deleted, and no records are discarded.",
+)
 @click.option("--detach", is_flag=True, help="Return when the cluster is ready, and leave it running.")
 @click.option(
     "--console/--no-console",
@@ -183,6 +192,8 @@ def up(**given: Any) -> None:
     options = UpOptions(**given)
     if (options.console is False and options.console_port) or (options.containers is False and options.container_host):
         raise click.UsageError("--no-console excludes --console-port, and --no-containers excludes --container-host")
+    if options.manifest is not None:
+        check_manifest(options.manifest)
     has_directory = _source_of("directory") is not ParameterSource.DEFAULT
     needs_processes = options.secure or options.detach or options.restore_from or has_directory
     if options.memory:
@@ -214,6 +225,7 @@ def _up_in_memory(options: UpOptions) -> None:
         tiered=options.tiered,
         base_port=options.base_port or DEFAULT_BASE_PORT,
         settings=dict(options.settings),
+        apply=options.manifest,
     )
 
 
@@ -245,6 +257,7 @@ def _up_as_processes(options: UpOptions) -> None:
     )
     may_be_repeated = is_development and options.detach and not (options.secure or options.tiered or options.restore_from)
     if may_be_repeated and _is_up(processes, remembered, node_count=options.node_count, base_port=options.base_port):
+        apply_to_processes(processes, options.manifest)
         print_addresses(processes, remembered, "already running", detach=True)
         return
     default_port = BASE_PORT if is_development and read_layout(directory) is None else None
@@ -257,6 +270,7 @@ def _up_as_processes(options: UpOptions) -> None:
         secure=options.secure,
         tiered=options.tiered or bool(options.restore_from),
         detach=options.detach,
+        manifest=options.manifest,
         node_count=options.node_count,
         base_port=options.base_port or default_port,
         timeout_s=options.timeout_s,

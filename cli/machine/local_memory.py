@@ -9,6 +9,7 @@ import click
 from quorumlog.admin import Servers
 from quorumlog.admin.wording import counted
 from quorumlog.cli.machine.local_start import print_container_advice
+from quorumlog.cli.progress import notify
 from quorumlog.cli.stopping import StopSignals
 from quorumlog.local.layout import container_listen_host
 from quorumlog.local.memory.cluster import Cluster
@@ -30,6 +31,8 @@ def run_in_memory(
     store = MemoryObjects() if tiered else None
     cluster = Cluster(node_count, listen_host=listen_host, container_host=container_host, object_store=store, **options)
     with StopSignals() as signals, cluster, contextlib.ExitStack() as stack:
+        for line in cluster.applied:
+            notify(line)
         addresses = f"bootstrap servers {cluster.bootstrap_servers}, schema registry http://{cluster.nodes[0].http}"
         if container_host:
             addresses += f", for containers {cluster.container_bootstrap_servers}"

@@ -12,9 +12,11 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.choice import read_file
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.wording import counted
 from quorumlog.cli.local_console import LocalConsole
+from quorumlog.cli.progress import notify
 from quorumlog.cli.stopping import StopRequested, StopSignals
 from quorumlog.local.busy_ports import refuse_taken_port
 from quorumlog.local.cluster import RESTORED_IN_PART, LocalProcesses, StillCopying, describe_exit
@@ -23,6 +25,7 @@ from quorumlog.local.default_cluster import find_default_cluster
 from quorumlog.local.development import development_directory
 from quorumlog.local.failed_start import undoing_failure
 from quorumlog.local.layout import HOST, LocalClusterError, container_listen_host
+from quorumlog.local.manifest import apply_manifest
 from quorumlog.local.remembered import RememberedOptions
 from quorumlog.local.running import local_command
 from quorumlog.local.secured import SecuredLocal
@@ -54,7 +57,14 @@ class WaitReporter:
 
 
 def run_processes(
-    directory: Path, remembered: RememberedOptions, *, secure: bool, detach: bool, tiered: bool = False, **options: Any
+    directory: Path,
+    remembered: RememberedOptions,
+    *,
+    secure: bool,
+    detach: bool,
+    tiered: bool = False,
+    manifest: Path | None = None,
+    **options: Any,
 ) -> None:
     """Start a cluster of node processes in `directory`. Unless `detach` is set, run it until SIGTERM or Ctrl-C.
 
@@ -91,6 +101,12 @@ def run_processes(
                         processes.down()
                         raise
             remembered.write(processes.directory)
+            try:
+                apply_to_processes(processes, manifest)
+            except LocalClusterError:
+                console.stop()
+                processes.down()
+                raise
             log_files = {node.node_id: node.log_file for node in processes.nodes}  # the directory may be deleted later
             print_addresses(processes, remembered, state, detach=detach)
             if processes.is_restored_in_part:
@@ -121,6 +137,16 @@ def _start_nodes(processes: LocalProcesses, remembered: RememberedOptions, start
         click.echo(str(error), err=True)  # keep running: the nodes would exit with this process
         return "running"
     return f"ready in {time.monotonic() - began:.1f} s"
+
+
+def apply_to_processes(processes: LocalProcesses, manifest: Path | None) -> None:
+    """Apply the file of --apply, if there is one, and print on stderr what was done. Raises LocalClusterError."""
+    if manifest is None:
+        return
+    secured = SecuredLocal(processes.directory)
+    login = read_file(secured.client_properties) if secured.exists else {}
+    for line in apply_manifest(manifest, {node.node_id: node.kafka for node in processes.nodes}, login):
+        notify(line)
 
 
 def print_addresses(processes: LocalProcesses, remembered: RememberedOptions, state: str, *, detach: bool) -> None:

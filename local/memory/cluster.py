@@ -6,6 +6,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from os import PathLike
 from typing import Self, TypedDict, Unpack
 
 from quorumlog.host.limits import allow_enough_open_files
@@ -70,6 +71,7 @@ class Cluster(Controls):
         container_host: str | None = None,
         object_store: MemoryObjects | None = None,
         restore_from: MemoryObjects | None = None,
+        apply: str | PathLike[str] | None = None,
     ) -> None:
         """Describe the cluster, which starts in the `with` block.
 
@@ -82,6 +84,8 @@ class Cluster(Controls):
         containers: see `container_bootstrap_servers`.
 
         With `object_store`, topics can be tiered. With `restore_from`, the cluster is restored from the store of an earlier one.
+
+        `apply` is the path of a manifest, whose topics, queues, ACLs, quotas and schemas the cluster gets at its start.
         """
         if not 1 <= nodes <= NODE_COUNT_MAX:
             raise LocalClusterError(f"a cluster has 1 to {NODE_COUNT_MAX} nodes, not {nodes}")
@@ -91,7 +95,7 @@ class Cluster(Controls):
             )
         if container_host is not None:
             check_container_host(container_host)
-        super().__init__()
+        super().__init__(apply)
         self._plan = ClusterArguments(
             nodes,
             with_test_settings({"scrub_interval_s": 0, "replica_delay_max_ms": 0, "journal_bytes": 0, **(settings or {})}),
@@ -112,8 +116,14 @@ class Cluster(Controls):
         if self._running is not None:
             raise RuntimeError("this Cluster is up already")
         _require_threads()
+        self._check_manifest()
         self._running = self._opened.enter_context(running_machines(self._plan))
         atexit.register(self.close)  # later, the thread of the nodes does not run any more
+        try:
+            self._apply_manifest()
+        except BaseException:
+            self.close()
+            raise
         return self
 
     def close(self) -> None:
@@ -297,6 +307,10 @@ class Cluster(Controls):
 
     def _available(self) -> list[int]:
         return self._machines.call(self._machines.available)
+
+    def _listening_addresses(self) -> dict[int, str]:
+        host = HOST if self._plan.listen_host == ALL_INTERFACES else self._plan.listen_host
+        return {node_id: f"{host}:{machine.kafka[0].number}" for node_id, machine in self._machines.all.items()}
 
     def _probe(self, node_id: int) -> NodeProbe:
         return NodeProbe(partial(self._send, node_id))

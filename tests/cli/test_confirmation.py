@@ -28,7 +28,7 @@ GUARDED = """
     tenants alter, tenants delete, tokens delete, topics alter, topics compact, topics delete, topics delete-records,
     topics elect, topics grow, topics reassign, transactions abort, users create, users delete, dlq discard, queues delete,
     queues purge, queues unlock, tenants create, voters, rebuild, partitions give-up, mirror standby, local reset, mirror alter,
-    chaos
+    chaos, apply
 """
 READING = {"list", "describe", "status", "explain", "verify"}
 # These read, add, run a program, or make a change that another command can undo.
@@ -41,7 +41,7 @@ HARMLESS = """
     alter, recover, schema check, schema compatibility alter, schema compatibility test, schema diff, schema export,
     schema import, schema lint, schema register, stray salvage, subscriptions alter, subscriptions create, subscriptions pause,
     subscriptions resume, support-bundle, tail, tokens create, tokens renew, topics create, topics reassignments, transactions
-    find-hanging, queues pause, queues resume, nodes log-level
+    find-hanging, queues pause, queues resume, nodes log-level, diff, export
 """
 POSSIBLE = """
     acls create --user bob --operation read --resource topic:orders --deny; acls delete --user ann; balance run; balance stop

@@ -1,0 +1,62 @@
+"""Finds out what a step would discard or endanger, so that it needs a confirmation. It changes nothing."""
+
+from collections.abc import Iterator, Mapping
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.diagnosis.consequences import Values, of_cancellations, of_more_partitions, of_settings
+from quorumlog.admin.errors import partly
+from quorumlog.admin.wording import amount
+from quorumlog.metadata.features.compaction import MIN_COMPACTION_LAG
+
+from .state import ClusterState, TopicState
+from .steps import AddPartitions, AlterSettings, DeleteQueue, DeleteTopic, Step
+
+TIERED = "remote.storage.enable"
+KEPT_BY_COMPACTION = {"delete.retention.ms": "tombstones", MIN_COMPACTION_LAG: "the earlier records of a key"}
+
+
+def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
+    """Return a sentence for each risk of a step. Raises AdminError."""
+    topic = state.topics.get(step.name)
+    if topic is None or step.refusal:
+        return []
+    match step.request:
+        case AlterSettings(of_topic=changes):
+            changed = {name: topic.fallbacks.get(name) if value is None else value for name, value in changes.items()}
+            new = {**topic.values, **changed}
+            return [*of_settings(admin, topic.metadata, topic.values, new), *_other_discards(topic.values, new)]
+        case AddPartitions(count=count) if _record_count(admin, topic) != 0:
+            in_order = f"quorumlog topics grow {step.name} {count} --keep-order"
+            is_multiple = count % len(topic.metadata.partitions) == 0
+            remedy = [f"To keep the order of each key, run `{in_order}` instead."] if is_multiple else []
+            return [*of_more_partitions(topic.values), *of_cancellations(admin, topic.values), *remedy]
+        case DeleteTopic():
+            return [f"The topic is deleted with {_records_text(admin, topic)}."]
+        case DeleteQueue():
+            return [f"The queue is deleted with its dead-letter topic, and with {_records_text(admin, topic)} of its own topic."]
+        case _:
+            return []
+
+
+def _other_discards(old: Mapping[str, str], new: Values) -> Iterator[str]:
+    """Yield a sentence for each change that deletes records by other means than the retention or the policy."""
+    if old.get(TIERED) == "true" and new.get(TIERED) == "false":
+        yield "The records in the object store are deleted."
+    if "compact" in old.get("cleanup.policy", "") and "compact" in (new.get("cleanup.policy") or ""):
+        for name, kept in KEPT_BY_COMPACTION.items():
+            value = new.get(name)
+            if value is not None and int(value) < int(old[name]):
+                yield f"With a lower {name}, compaction deletes {kept} sooner."
+
+
+def _record_count(admin: Admin, topic: TopicState) -> int | None:
+    """Count the offsets in a topic, or return None if one of its partitions does not respond."""
+    watermarks, _ = partly(lambda: admin.topics.watermarks(topic.metadata.leaders()))
+    if len(watermarks) < len(topic.metadata.partitions):
+        return None
+    return sum(end - start for start, end in watermarks.values())
+
+
+def _records_text(admin: Admin, topic: TopicState) -> str:
+    count = _record_count(admin, topic)
+    return "all records" if count is None else amount(count, "record")

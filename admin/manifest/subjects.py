@@ -1,0 +1,92 @@
+"""Compares the schemas of a manifest with those of a registry. It changes nothing."""
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import Any
+
+from quorumlog.admin.schemas.checking import BAD, NEW, UNCHANGED, Outcome, check, with_levels
+from quorumlog.admin.schemas.directory import Directory, SchemaFile, in_order
+from quorumlog.admin.schemas.earlier import of_registry, opinion_of
+from quorumlog.admin.schemas.levels import own_level
+from quorumlog.admin.schemas.registry import Registry, each
+from quorumlog.admin.schemas.subjects import referring, request_body, schema_text
+from quorumlog.admin.wording import join_limited
+
+from .model import Manifest
+from .reading.schemas import problems_text
+from .steps import CHANGE, CREATE, DELETE, SCHEMA, DeleteSubject, Difference, RegisterSchema, SetCompatibility, Step
+
+Body = Mapping[str, Any]  # one version of a subject, as the registry describes it
+
+
+def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
+    """Return the steps for the declared subjects, and the deletions of the other claimed ones. Raises AdminError."""
+    subjects = list(manifest.schemas)
+    latest = dict(zip(subjects, each(subjects, partial(latest_version, registry)), strict=True))
+    own_levels = dict(zip(subjects, each(subjects, partial(own_level, registry)), strict=True))
+    differing = [subject for subject in subjects if not _is_latest(manifest.schemas[subject].file, latest[subject])]
+    outcomes = _checked(registry, manifest, differing)
+    steps = []
+    for subject, declared in manifest.schemas.items():
+        if declared.compatibility != own_levels[subject]:  # first, because the new schema was checked with the new level
+            difference = Difference("compatibility", own_levels[subject], declared.compatibility)
+            steps.append(Step(CHANGE, SCHEMA, subject, declared.line, SetCompatibility(declared.compatibility), [difference]))
+        outcome = outcomes.get(subject)
+        if outcome is None or outcome.status == UNCHANGED:
+            continue
+        body = latest[subject]
+        is_new = body is None or outcome.status == NEW
+        differences = [] if body is None else [Difference("schema", f"version {body['version']}", "a new version")]
+        refusal = f"the schema is {outcome.status}: {problems_text(outcome)}" if outcome.status in BAD else None
+        action = CREATE if is_new else CHANGE
+        steps.append(Step(action, SCHEMA, subject, declared.line, RegisterSchema(declared.file), differences, refusal=refusal))
+    return [*steps, *_undeclared(registry, manifest)]
+
+
+def latest_version(registry: Registry, subject: str) -> Body | None:
+    """Return the latest version of a subject, or None if it has none."""
+    body: Body | None = registry.find("subjects", subject, "versions", "latest")
+    return body
+
+
+def references_of(body: Body) -> dict[str, str]:
+    """Return the subject for each name that a registered schema uses."""
+    return {reference["name"]: reference["subject"] for reference in body.get("references") or ()}
+
+
+def _is_latest(file: SchemaFile, body: Body | None) -> bool:
+    """Return whether a schema is the subject's latest version, whichever versions of other subjects that refers to."""
+    return (
+        body is not None
+        and (body.get("schemaType") or "AVRO") == file.type
+        and references_of(body) == file.references
+        and schema_text(body) == schema_text(request_body(file.text, file.type))
+    )
+
+
+def _checked(registry: Registry, manifest: Manifest, subjects: list[str]) -> dict[str, Outcome]:
+    """Check the schemas of these subjects against the registry's versions, at the levels that the subjects will have."""
+    if not subjects:
+        return {}
+    directory = Directory(tuple(manifest.schemas[subject].file for subject in subjects))
+    global_level = registry.level()
+    wanted = {subject: manifest.schemas[subject].compatibility or global_level for subject in subjects}
+    earlier, levels = of_registry(registry, directory, wanted)
+    new_levels = {subject: level for subject, level in wanted.items() if level != levels[subject]}
+    outcomes = check(directory, with_levels(earlier, new_levels), partial(opinion_of, registry), unjudged=new_levels)
+    return {outcome.subject: outcome for outcome in outcomes}
+
+
+def _undeclared(registry: Registry, manifest: Manifest) -> Iterator[Step]:
+    """Yield the deletions of the claimed subjects that the file does not declare, each after those that refer to it."""
+    claims = manifest.claims_in("schemas")
+    existing = registry.subjects() if claims.patterns else []
+    doomed = [subject for subject in existing if subject not in manifest.schemas and claims.has_name(subject)]
+    users = {subject: {user for user, _ in referring(registry, subject, registry.versions(subject))} for subject in doomed}
+    for subject, declared in manifest.schemas.items():
+        for used in users.keys() & declared.file.references.values():
+            users[used].add(subject)
+    for subject in in_order({subject: sorted(users[subject] & users.keys() - {subject}) for subject in doomed}):
+        staying = sorted(users[subject] - users.keys())
+        refusal = f"other subjects refer to it: {join_limited(staying)}. Declare it in the file" if staying else None
+        yield Step(DELETE, SCHEMA, subject, None, DeleteSubject(), refusal=refusal)
