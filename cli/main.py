@@ -43,10 +43,10 @@ COMMANDS = {
     "copy": ("quorumlog.cli.copy", "Copy the records of a topic to another topic, in the same or another cluster."),
     "delays": ("quorumlog.cli.delays", "Count, list and cancel delayed records."),
     "demo": ("quorumlog.cli.demo", "Run three nodes, stream orders through them, and kill one node."),
-    "diff": ("quorumlog.cli.manifest", "Show how the cluster differs from such a file."),
+    "diff": ("quorumlog.cli.manifest", "Show how the cluster differs from a file for `apply`."),
     "disk": ("quorumlog.cli.disk", "Show what fills the disks, and when they will be full."),
     "dlq": ("quorumlog.cli.dlq", "Show dead-letter records and their causes, and replay or discard them."),
-    "export": ("quorumlog.cli.manifest", "Write such a file from what the cluster has."),
+    "export": ("quorumlog.cli.manifest", "Print what the cluster has as a file for `apply`."),
     "features": ("quorumlog.cli.features", "Show and change the feature level of the cluster."),
     "gateway": ("quorumlog.cli.gateway", "Produce and consume over HTTP."),
     "groups": ("quorumlog.cli.groups", "List, describe and delete consumer groups, and reset their offsets."),
@@ -272,7 +272,7 @@ def main() -> None:
 
         if not isinstance(error, LocalClusterError):
             raise
-        click.echo(f"Error: {error}", err=True)
+        click.echo("\n".join(map(printable, f"Error: {error}".expandtabs().split("\n"))), err=True)
         sys.exit(1)
 
 

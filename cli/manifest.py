@@ -74,8 +74,9 @@ def apply(file: Path, delete: bool, dry_run: bool, yes: bool, url: str | None, a
         for step in done:
             notify(f"done: {step}")
         raise
+    previewed = set(map(str, steps))
     for step in done:
-        if step not in steps:
+        if str(step) not in previewed:
             notify(f"also done: {step}")
     if remaining:
         error = AdminError(f"{manifest.path}: the planned changes were made, but further differences appeared. Apply it again")
@@ -173,14 +174,10 @@ def _warn(admin: Admin, steps: Sequence[Step]) -> None:
     new_acls = _acls(steps, CREATE)
     policy = read_policy(admin) if new_acls else None
     is_open = policy is not None and policy.allow_without_acl  # then the first ACL of a resource excludes all other users
-    removed = {
-        "topics": deleted[TOPIC],
-        "subjects": deleted[SCHEMA],
-        "acls": _acls(steps, DELETE),
-        "new_acls": new_acls if is_open or any(acl.permission is Permission.DENY for acl in new_acls) else [],
-    }
-    if any(removed.values()):
-        warn_of_dependents(admin, **removed | {"new_acls": new_acls})  # a new ACL can replace a deleted one
+    old_acls = _acls(steps, DELETE)
+    revokes = old_acls or is_open or any(acl.permission is Permission.DENY for acl in new_acls)
+    if revokes or any(deleted.values()):
+        warn_of_dependents(admin, topics=deleted[TOPIC], subjects=deleted[SCHEMA], acls=old_acls, new_acls=new_acls)
     for step in steps:
         if step.action == DELETE and step.kind == QUEUE:
             warn_of_dependents(admin, topics=admin.queues.check_delete(step.name), groups=[step.name], owner=step.name)
@@ -203,4 +200,4 @@ def _confirm(steps: Sequence[Step], *, yes: bool) -> None:
         raise AdminError(f"nothing was changed, because {need} a confirmation; give it with --yes").with_details(
             [f"  {step}" for step in risky]
         )
-    confirm(f"Make {counted(len(steps), 'change')}, of which {len(risky)} cannot be undone or can lose records?", yes=yes)
+    confirm(f"Make {counted(len(steps), 'change')}, including {len(risky)} with the risks or deletions above?", yes=yes)

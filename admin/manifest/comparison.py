@@ -5,12 +5,13 @@ from dataclasses import replace
 
 from quorumlog.admin.diagnosis.access import sentence
 from quorumlog.admin.settings.properties import as_text
+from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.share import TAKES_DEAD_LETTERS
 
 from .model import DeclaredQueue, DeclaredTopic, Manifest, entity_text
 from .queue_settings import BACKOFF, BACKOFF_MAX, as_in_file, group_settings, options_of, stated_options, topic_settings
 from .settings import is_same_value, value_text
-from .state import ClusterState, QueueState, TopicState
+from .state import UNCERTAIN, ClusterState, QueueState, TopicState
 from .steps import (
     ACL,
     CHANGE,
@@ -60,9 +61,8 @@ def _topic_steps(name: str, declared: DeclaredTopic, state: ClusterState) -> Ite
     if declared.replication_factor is not None and declared.replication_factor != current.replication_factor:
         difference = Difference("replication_factor", str(current.replication_factor), str(declared.replication_factor))
         refusal = (
-            f"another replication factor needs a reassignment. Run `quorumlog topics reassign {name} --to "
-            f"{','.join(map(str, range(1, min(declared.replication_factor, 9) + 1)))}` with the ids of your nodes, "
-            f"or write `replication_factor: {current.replication_factor}`"
+            f"another replication factor needs a reassignment. Run `quorumlog topics reassign {name} --to 1,2,3` with the ids "
+            f"of {counted(declared.replication_factor, 'node')}, or write `replication_factor: {current.replication_factor}`"
         )
         yield Step(CHANGE, TOPIC, name, declared.line, SetReplicas(declared.replication_factor), [difference], refusal=refusal)
 
@@ -141,6 +141,9 @@ def _undeclared_topics_and_queues(manifest: Manifest, state: ClusterState) -> It
         is_protected = name in state.reserved or topic.values.get(TAKES_DEAD_LETTERS) == "true"
         if name not in declared and not is_protected and manifest.claims_in("topics").has_name(name):
             yield Step(DELETE, TOPIC, name, None, DeleteTopic())
+    for name in sorted(state.uncertain):
+        if manifest.claims_in("topics").has_name(name):
+            yield Step(DELETE, TOPIC, name, None, DeleteTopic(), refusal=UNCERTAIN)
     for name in state.queues:
         if name not in declared and manifest.claims_in("queues").has_name(name):
             yield Step(DELETE, QUEUE, name, None, DeleteQueue())

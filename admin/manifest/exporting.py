@@ -22,9 +22,10 @@ from .model import Claims, Manifest, QuotaEntity
 from .planning import Target
 from .queue_settings import options_of, stated_options
 from .reading.access import ENTITY_KEYS, acl_misspelling
+from .reading.document import SUSPICIOUS
 from .reading.file import parse_manifest
 from .settings import value_text
-from .state import ClusterState, TopicState, read_quotas, read_topics_and_queues
+from .state import UNCERTAIN, ClusterState, TopicState, read_quotas, read_topics_and_queues
 from .subjects import latest_version, references_of
 
 YAML_WIDTH = 10_000
@@ -50,7 +51,7 @@ def export_manifest(target: Target, claims: Claims) -> Export:
         "topics": {name: _topic(topic) for name, topic in state.topics.items() if name not in state.reserved},
         "queues": {name: _queue(name, state) for name in sorted(state.queues.keys() & state.topics.keys())},
     }
-    omissions = [f"topic {name}: the user may not see whether it belongs to a queue" for name in sorted(state.uncertain)]
+    omissions = [f"topic {name}: {UNCERTAIN}" for name in sorted(state.uncertain)]
     readers: dict[str, Callable[[], object]] = {
         "acls": lambda: _acls(filter(selected.has_acl, target.admin.acls.describe())),
         "quotas": partial(_quotas, target, selected),
@@ -165,7 +166,7 @@ class _Dumper(yaml.SafeDumper):
     def represent_str(self, data: str) -> yaml.ScalarNode:
         # YAML 1.2, which editors use, reads more texts as numbers than PyYAML does, such as 1e3.
         style = "|" if "\n" in data else "'" if OTHER_NUMBERS.fullmatch(data) else None
-        if UNICODE_BREAKS.search(data):
+        if UNICODE_BREAKS.search(data) or (style is None and SUSPICIOUS.search(data)):
             style = '"'
         return self.represent_scalar("tag:yaml.org,2002:str", data, style=style)
 

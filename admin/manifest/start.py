@@ -13,7 +13,7 @@ from .applying import apply_steps
 from .model import Claims, Manifest
 from .planning import check_possible, plan, target_of, validated
 from .reading.file import read_manifest
-from .steps import CHANGE, CREATE, QUEUE, SCHEMA, TOPIC, Step
+from .steps import CREATE, QUEUE, SCHEMA, TOPIC, Step
 
 NODES_S = 60.0  # for the other nodes of a new cluster to register
 PAUSE_S = 0.2
@@ -49,7 +49,8 @@ def apply_at_start(admin: Admin, path: str | PathLike[str]) -> list[str]:
 
 def _is_skipped(step: Step) -> bool:
     """Return whether a step is left to the operator. The data of an earlier start must not prevent this one."""
-    return step.needs_confirmation or (step.refusal is not None and step.action == CHANGE)
+    is_new_subject = step.kind == SCHEMA and step.action == CREATE  # its refusal is a mistake in the file
+    return step.needs_confirmation or (step.refusal is not None and not is_new_subject)
 
 
 def _with_possible_replicas(admin: Admin, manifest: Manifest) -> tuple[Manifest, list[str]]:

@@ -25,6 +25,8 @@ from quorumlog.wire.codes import ErrorCode
 from .model import Manifest, QuotaEntity
 from .settings import MANAGED
 
+INTERNAL = ("_", CAPTURE_PREFIX)  # how the topics begin in which programs keep their own state
+UNCERTAIN = "it may belong to a queue; to tell, the user needs DESCRIBE_CONFIGS on the group of the same name"
 DESCRIBED_AT_ONCE = 200  # resources in one request
 
 
@@ -88,7 +90,7 @@ def read_topics_and_queues(admin: Admin, manifest: Manifest) -> ClusterState:
 
     groups, hidden_groups = _queue_groups(admin, declared | claimed) if is_quorumlog else ({}, set())
     queues = {}
-    uncertain = {name for name in (hidden_groups & claimed) - declared if not name.startswith("_")}
+    uncertain = {name for name in (hidden_groups & claimed) - declared if not name.startswith(INTERNAL)}
     reserved = dict.fromkeys(uncertain, "a topic that may belong to a queue")
     for name, settings in groups.items():
         dead_letter_topic = settings.get(DEAD_LETTER_TOPIC, "")
@@ -98,10 +100,10 @@ def read_topics_and_queues(admin: Admin, manifest: Manifest) -> ClusterState:
         is_complete = has_topics and (name not in manifest.queues or admin.groups.find(name) is not None)
         queues[name] = QueueState(settings, is_complete, min(RETENTION_MS, _retention_max(_tenant_of(name, tenants))))
     for name in claimed - declared:
-        if name.startswith(("_", CAPTURE_PREFIX)):
+        if name.startswith(INTERNAL):
             reserved[name] = "an internal topic"
-    if is_quorumlog and names:
-        reserved[_audit_topic(admin)] = "the audit log"
+    if is_quorumlog and claimed - declared:
+        reserved |= dict.fromkeys({_audit_topic(admin)} - declared, "the audit log")
 
     reserved = {name: purpose for name, purpose in reserved.items() if name in existing}
     managed = [existing[name] for name in sorted(names) if name not in reserved or name in queues]

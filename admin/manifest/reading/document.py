@@ -3,6 +3,7 @@
 PyYAML's own loader would read `no` as false and `010` as 8, and would accept a key twice.
 """
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -16,6 +17,8 @@ NODE_WEIGHT = 64  # a node weighs this much, and one more for each character of 
 WEIGHT_MAX = 32 << 20  # of the document, with each alias replaced by its anchor: half a million nodes
 NULLS = ("", "~", "null", "Null", "NULL")
 MERGE = "<<"
+# Without quotation marks, these would silently become a part of a name: typographic ones, invisible characters, and variables.
+SUSPICIOUS = re.compile(rf"[{''.join(LOOKALIKES)}]|\$\{{")
 
 
 class Mistake(Exception):
@@ -60,9 +63,14 @@ def _syntax_mistake(error: yaml.MarkedYAMLError, lines: list[str]) -> Mistake:
         text += "; remove the fence of Markdown"
     elif "alias" in (error.context or ""):
         text += '; write a value that begins with * in quotation marks: "*"'
-    else:
-        text += next((f"; the line has {cause}" for signs, cause in LOOKALIKES.items() if set(signs) & set(line)), "")
+    elif cause := _lookalike_in(line):
+        text += f"; the line has {cause}"
     return Mistake(number, text)
+
+
+def _lookalike_in(text: str) -> str | None:
+    """Describe a character of the text that only looks like a quotation mark or a blank, or return None."""
+    return next((cause for signs, cause in LOOKALIKES.items() if set(signs) & set(text)), None)
 
 
 class _Builder:
@@ -101,6 +109,9 @@ class _Builder:
         self._add_weight(NODE_WEIGHT, line)
         if isinstance(event, yaml.ScalarEvent):
             self._add_weight(len(event.value), line)
+            if not event.style and SUSPICIOUS.search(event.value):
+                cause = _lookalike_in(event.value) or "a variable, which is not replaced"
+                raise Mistake(line, f"{event.value[:100]!r} has {cause}. If you mean exactly this, write it in quotation marks")
             node = Node(line, None if not event.style and event.value in NULLS else event.value)
         elif isinstance(event, yaml.SequenceStartEvent):
             node = Node(line, [self._node(item, depth + 1) for item in self._until(yaml.SequenceEndEvent)])
