@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The pages that a reader follows on a running cluster, and that show the output of their commands.
 TUTORIALS = [
     *(ROOT / "docs" / "guides" / f"{name}.md" for name in ("testing", "produce-and-consume", "retries-and-jobs", "protect-data")),
+    ROOT / "docs" / "guides" / "topics-in-git.md",
     *(ROOT / "docs" / "features" / f"{name}.md" for name in ("transactions", "compaction", "streams")),
 ]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
