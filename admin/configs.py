@@ -153,8 +153,25 @@ class Configs:
 
     def documented(self, resource: Resource) -> dict[str, Documented]:
         """Return all settings of a resource by name, each with its documentation and its inherited value."""
+        result = self._describe_with_synonyms(resource, include_documentation=True)
+        entries = {entry.name: entry for entry in result.configs}
+        return {name: _documented(setting, entries[name], resource) for name, setting in _settings(result).items()}
+
+    def synonyms(self, resource: Resource) -> dict[str, list[Setting]]:
+        """Return the values that each setting of a resource has at its sources, in the order of their precedence.
+
+        The name can differ between the sources: a broker's log.retention.ms is a synonym of a topic's retention.ms.
+        """
+        return {
+            entry.name: [
+                Setting(synonym.name, synonym.value, SOURCES.get(synonym.source, "unknown")) for synonym in entry.synonyms
+            ]
+            for entry in self._describe_with_synonyms(resource, include_documentation=False).configs
+        }
+
+    def _describe_with_synonyms(self, resource: Resource, *, include_documentation: bool) -> Struct:
         wanted = _named(resource) | {"configuration_keys": None}
-        body = {"resources": [wanted], "include_synonyms": True, "include_documentation": True}
+        body = {"resources": [wanted], "include_synonyms": True, "include_documentation": include_documentation}
         finalize = _unknown_topic_finalizer()
         node = _node_of(resource)
         if isinstance(node, AdminError):
@@ -166,9 +183,7 @@ class Configs:
                 raise error
             return result
 
-        result = self._transport.persist(attempt)
-        entries = {entry.name: entry for entry in result.configs}
-        return {name: _documented(setting, entries[name], resource) for name, setting in _settings(result).items()}
+        return self._transport.persist(attempt)
 
     def of_topic(self, name: str) -> dict[str, str]:
         """Return the values of all settings of a topic, defaults included."""

@@ -128,6 +128,13 @@ class Topics:
             self._transport.change(attempt, ErrorCode.topic_already_exists, is_done_ok=exist_ok)
         return self.wait_for_leaders(name)
 
+    def auto_create(self, name: str) -> None:
+        """Let the cluster create a missing topic with its defaults, as Java's consumer does, without waiting for it.
+
+        Nothing happens unless auto.create.topics.enable is set, and the user may create the topic.
+        """
+        self._transport.request(ApiKey.METADATA, {"topics": [{"name": name}], "allow_auto_topic_creation": True})
+
     def check_create(
         self,
         name: str,

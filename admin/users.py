@@ -2,7 +2,7 @@
 
 import hashlib
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from quorumlog.wire.client.sasl import DIGESTS
 from quorumlog.wire.codec import Struct
@@ -18,6 +18,7 @@ __all__ = ["Users"]
 MECHANISMS = {"SCRAM-SHA-512": 2, "SCRAM-SHA-256": 1}
 NAMES = {number: name for name, number in MECHANISMS.items()}
 ITERATIONS = 4_096
+ITERATIONS_MAX = 16_384  # as in Kafka
 SALT_BYTES = 32
 NOT_PERMITTED = "listing users needs the permission DESCRIBE for the cluster, and changing them also ALTER"
 
@@ -30,10 +31,15 @@ class Users:
 
     def all(self) -> dict[str, list[str]]:
         """Return the SCRAM mechanisms of each user, in the order of the user names."""
+        return {name: list(by_mechanism) for name, by_mechanism in self.iterations().items()}
+
+    def iterations(self) -> dict[str, dict[str, int]]:
+        """Return the number of iterations of each user's credentials by mechanism, in the order of the user names."""
         results = self._results(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, {"users": None})
-        return dict(
-            sorted((result.user, [NAMES.get(info.mechanism, "?") for info in result.credential_infos]) for result in results)
-        )
+        return {
+            result.user: {NAMES.get(info.mechanism, "?"): info.iterations for info in result.credential_infos}
+            for result in sorted(results, key=lambda result: result.user)
+        }
 
     def create(self, name: str, password: str, *, mechanisms: Iterable[str] = (), replace: bool = False) -> None:
         """Create a user with a password for these mechanisms, or for all.
@@ -51,6 +57,26 @@ class Users:
             [mechanism for mechanism in existing if mechanism not in wanted],
             [_credential(name, password, mechanism) for mechanism in wanted],
         )
+
+    def alter_credentials(self, name: str, passwords: Mapping[str, tuple[str, int]], deleted: Iterable[str] = ()) -> None:
+        """Set and delete the credentials of single mechanisms. Those of other mechanisms stay, unlike with `create`.
+
+        `passwords` has a password and its number of iterations for each mechanism to set. The user need not exist.
+        """
+        deleted = list(deleted)
+        if unknown_mechanisms := [mechanism for mechanism in (*passwords, *deleted) if mechanism not in MECHANISMS]:
+            raise InvalidInput(unknown("mechanism", unknown_mechanisms[0], MECHANISMS))
+        for password, iterations in passwords.values():
+            if not password:
+                raise InvalidInput("the password is empty")
+            if not ITERATIONS <= iterations <= ITERATIONS_MAX:
+                raise InvalidInput(
+                    f"a credential cannot have {iterations} iterations; allowed are {ITERATIONS} to {ITERATIONS_MAX}"
+                )
+        upsertions = [
+            _credential(name, password, mechanism, iterations) for mechanism, (password, iterations) in passwords.items()
+        ]
+        self._alter(name, deleted, upsertions)
 
     def check_create(self, name: str, *, replace: bool = False) -> list[str]:
         """Check that `create` would accept this name, and return the user's present mechanisms. Nothing is changed."""
@@ -100,8 +126,8 @@ class Users:
             raise
 
 
-def _credential(name: str, password: str, mechanism: str) -> Body:
+def _credential(name: str, password: str, mechanism: str, iterations: int = ITERATIONS) -> Body:
     """Build the salted SCRAM credential of a password, as AlterUserScramCredentials takes it."""
     salt = secrets.token_bytes(SALT_BYTES)
-    salted = hashlib.pbkdf2_hmac(DIGESTS[mechanism], password.encode(), salt, ITERATIONS)
-    return {"name": name, "mechanism": MECHANISMS[mechanism], "iterations": ITERATIONS, "salt": salt, "salted_password": salted}
+    salted = hashlib.pbkdf2_hmac(DIGESTS[mechanism], password.encode(), salt, iterations)
+    return {"name": name, "mechanism": MECHANISMS[mechanism], "iterations": iterations, "salt": salt, "salted_password": salted}

@@ -1,7 +1,7 @@
 """Reads topics as a member of a consumer group."""
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Self
 
@@ -18,9 +18,24 @@ from .polling import BATCH_MAX, POLL_S, partition_of
 class Member:
     """A member of a consumer group. What was read is committed every few seconds, and at the end of the `with` block."""
 
-    def __init__(self, servers: Servers, group: str, *, reset: str = "earliest") -> None:
-        """Create the consumer. `reset` says where to begin without a committed offset: earliest or latest."""
+    def __init__(
+        self,
+        servers: Servers,
+        group: str,
+        *,
+        reset: str = "earliest",
+        commits_ends: bool = False,
+        tolerates: Callable[[KafkaError], bool] = lambda _error: False,
+    ) -> None:
+        """Create the consumer. `reset` says where to begin without a committed offset: earliest or latest.
+
+        With `commits_ends`, a member that follows its topics without `ends` also commits the end of a partition when it has
+        reached it, even if it has read no record there. `tolerates` selects errors that are ignored, so that librdkafka tries
+        again.
+        """
         self._servers = servers
+        self._commits_ends = commits_ends
+        self._tolerates = tolerates
         needed = {"group.id": group, "enable.auto.offset.store": False, "enable.partition.eof": True}
         self._consumer = clients.consumer(servers, {"enable.auto.commit": True, "auto.offset.reset": reset}, needed)
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
@@ -72,8 +87,12 @@ class Member:
         """Return whether a polled message is a record before `ends`, and note the partitions that have reached their end."""
         error = message.error()
         if error is not None and error.code() != KafkaError._PARTITION_EOF:
+            if self._tolerates(error):
+                return False
             raise KafkaException(error)
         if ends is None:
+            if error is not None and self._commits_ends:
+                self._store(offsets=[confluent_kafka.TopicPartition(*partition_of(message), message.offset() or 0)])
             return error is None
         partition = partition_of(message)
         offset = message.offset() or 0
