@@ -10,16 +10,16 @@ from typing import NamedTuple
 from quorumlog.admin import Admin, AdminError, InvalidInput, Servers, Unavailable
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.retry import attempts
-from quorumlog.admin.settings.properties import PropertyError, parse_properties
+from quorumlog.admin.settings.properties import PropertyError
 from quorumlog.admin.settings.servers import ADDRESSES, PROTOCOLS, read_security, relevant
 from quorumlog.admin.text import read_text
 from quorumlog.cli.kafka_tools.arguments import Arguments, Option, UsageError, integer
 from quorumlog.cli.kafka_tools.output import warn
 from quorumlog.cli.kafka_tools.properties import CLIENT_ID, WAITS, tuning_of
+from quorumlog.host.properties import JAVA_ENCODING, parse_properties
 
 WAIT_S = 60.0  # the default.api.timeout.ms of Kafka's clients
 PAUSE_S = 0.25
-JAVA_ENCODING = "latin-1"  # of properties that are not UTF-8
 LOGIN_FROM_VARIABLES = ", or QUORUMLOG_USER and QUORUMLOG_PASSWORD in the environment"  # a remedy that does not apply here
 
 BOOTSTRAP_SERVER = Option("bootstrap-server", "HOST:PORT[,...]", "The addresses of one or more brokers.")
@@ -49,6 +49,10 @@ def target_of(
     in_file = {} if path is None else parse_properties(read_text(path, fallback=JAVA_ENCODING))
     properties = {**in_file, **(overrides or {})}
     tuning = tuning_of(in_file, overrides or {}, own or {})
+    if any(name.startswith(("ssl.truststore.", "ssl.keystore.")) for name in properties):
+        from quorumlog.cli.kafka_tools.java_stores import with_pem_stores
+
+        properties = with_pem_stores(properties)
     try:
         security = read_security(relevant(properties))
     except PropertyError as error:

@@ -13,8 +13,13 @@ from quorumlog.cli.kafka_tools.output import say, warn
 
 MODULES = {  # each has a `SYNTAX`, and a function `run` that returns the exit status
     "cub": "cub",
+    "kafka-acls": "acls",
     "kafka-broker-api-versions": "api_versions",
     "kafka-cluster": "cluster",
+    "kafka-configs": "configs",
+    "kafka-console-consumer": "consumer",
+    "kafka-console-producer": "producer",
+    "kafka-consumer-groups": "groups",
     "kafka-topics": "topics",
 }
 KAFKA_VERSION = "4.3.1"  # of the tools whose output the fronts follow

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections.abc import Sequence
 
 
 def say(*lines: str) -> None:
@@ -18,6 +19,13 @@ def write(data: bytes) -> bool:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # the flush at the exit would fail again
         return False
     return True
+
+
+def aligned(rows: Sequence[Sequence[object]], widths: Sequence[int]) -> list[str]:
+    """Return the lines of a table whose columns have at least these widths. A column of width 0 is not padded. None is a dash."""
+    texts = [["-" if cell is None else str(cell) for cell in row] for row in rows]
+    widths = [width and max(width, *(len(row[index]) for row in texts)) for index, width in enumerate(widths)]
+    return [" ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) for row in texts]
 
 
 def warn(*lines: str) -> None:

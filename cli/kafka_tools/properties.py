@@ -27,7 +27,15 @@ OF_CONSUMER = {
         *("isolation.level", "max.partition.fetch.bytes", "max.poll.interval.ms", "session.timeout.ms"),
     )
 }
-ALWAYS_SO = {"client.dns.lookup": "use_all_dns_ips"}  # accepted with this value, which describes what the fronts do
+SERIALIZATION = "org.apache.kafka.common.serialization."
+ALWAYS_SO = {  # accepted with these values, which describe what the fronts do
+    "client.dns.lookup": ("use_all_dns_ips",),
+    **{
+        f"{field}.{role}": (f"{SERIALIZATION}String{role.title()}", f"{SERIALIZATION}ByteArray{role.title()}")
+        for field in ("key", "value")
+        for role in ("serializer", "deserializer")
+    },
+}
 OF_STORES = ("ssl.truststore.password", "ssl.keystore.password")
 
 
@@ -39,13 +47,8 @@ def tuning_of(in_file: Mapping[str, str], in_options: Mapping[str, str], own: Ma
     properties = {**in_file, **in_options}
     others = []
     for name, value in properties.items():
-        if name in (*NAMES, *UNSUPPORTED, *WAITS, CLIENT_ID, *own) or ALWAYS_SO.get(name) == value:
+        if name in (*NAMES, *UNSUPPORTED, *OF_STORES, *WAITS, CLIENT_ID, *own) or value in ALWAYS_SO.get(name, ()):
             continue
-        if name in OF_STORES:
-            raise UsageError(
-                f"the property {name} is not supported: stores must be PEM files; docs/reference/security.md says how to "
-                "convert one"
-            )
         if name in in_options or name not in (*OF_PRODUCER, *OF_CONSUMER):
             shown = name if PROPERTY_NAME.fullmatch(name) or name in OF_PRODUCER else "(hidden, because it may be a secret)"
             raise UsageError(f"the property {shown} is not supported; docs/reference/kafka-tools.md lists those that are")
@@ -53,3 +56,13 @@ def tuning_of(in_file: Mapping[str, str], in_options: Mapping[str, str], own: Ma
     if others:
         warn(f"warning: these properties have no meaning for this tool: {', '.join(others)}")
     return {own[name]: value.strip() for name, value in properties.items() if name in own}
+
+
+def with_defaults(given: Mapping[str, str], defaults: Mapping[str, str]) -> dict[str, str]:
+    """Complete the values of --property with their defaults. Raises UsageError for a name that has no default."""
+    for name in given:
+        if name not in defaults:
+            is_of_client = name in (*NAMES, *OF_PRODUCER, *OF_CONSUMER)
+            remedy = "give a client property with --command-property" if is_of_client else f"allowed are {', '.join(defaults)}"
+            raise UsageError(f"--property {name} is not supported; {remedy}")
+    return {**defaults, **given}
