@@ -53,7 +53,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     number: Any = int | str if pytest.version_tuple >= (9, 2) else "string"
     parser.addini("quorumlog_nodes", "Number of nodes of the fixture quorumlog.", type=number, default="3")
     parser.addini("quorumlog_settings", "Settings of its nodes, each as NAME=VALUE.", type="linelist")
-    parser.addini("quorumlog_apply", "File of `quorumlog apply` that each cluster gets, relative to this configuration.")
+    parser.addini("quorumlog_apply", "Manifest that each cluster gets at its start, relative to this configuration.")
     parser.addini("quorumlog_scope", "Which tests share one cluster: session, module, class or function.", default="session")
     parser.addini("quorumlog_reports", "Directory for histories that have anomalies.", default="quorumlog-reports")
     parser.getgroup("quorumlog").addoption("--quorumlog-seed", type=int, help="Seed for all tests with quorumlog_chaos.")

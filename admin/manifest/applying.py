@@ -9,15 +9,17 @@ from dataclasses import replace
 
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.retry import attempts
+from quorumlog.admin.transport import in_parallel
 
 from .model import Claims, Manifest
 from .planning import Target, plan
 from .requests import perform
-from .steps import ACL, CREATE, DELETE, ChangeAcl, Step
+from .steps import ACL, CREATE, DELETE, ChangeAcl, CreateTopic, Step
 
 SETTLE_S = 5.0  # in which all nodes learn of a change
 PAUSE_S = 0.1
-REPEAT = "The changes before it were made. Apply the file again to continue."
+CREATED_AT_ONCE = 16
+REPEAT = "The changes that were made remain. Apply the file again to continue."
 
 
 def apply_steps(
@@ -34,9 +36,11 @@ def apply_steps(
     `skipped` are the steps of the plan that the caller leaves out.
     """
     changes = [step for step in steps if step.kind != ACL]
+    _create_topics(target, manifest, [step for step in changes if isinstance(step.request, CreateTopic)], on_done)
     for step in changes:
-        _perform(target, manifest, step)
-        on_done(step)
+        if not isinstance(step.request, CreateTopic):
+            _perform(target, manifest, step)
+            on_done(step)
     remaining = _settle(target, manifest, changes, skipped, on_done) if changes else []
 
     # New ACLs come before the deletions, so that a client whose ACL is replaced always has one.
@@ -51,6 +55,26 @@ def apply_steps(
         for step in acl_steps.values():
             on_done(step)
     return remaining
+
+
+def _create_topics(target: Target, manifest: Manifest, steps: list[Step], on_done: Callable[[Step], None]) -> None:
+    """Create topics several at a time, because each creation waits for its leaders."""
+
+    def attempt(step: Step) -> AdminError | None:
+        try:
+            _perform(target, manifest, step)
+        except AdminError as error:
+            return error
+        return None
+
+    for start in range(0, len(steps), CREATED_AT_ONCE):
+        batch = steps[start : start + CREATED_AT_ONCE]
+        errors = in_parallel(attempt, batch)
+        for step, error in zip(batch, errors, strict=True):
+            if error is None:
+                on_done(step)
+        if first_error := next(filter(None, errors), None):
+            raise first_error
 
 
 def _settle(

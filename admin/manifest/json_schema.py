@@ -112,14 +112,14 @@ def _quota() -> Schema:
         "controller_mutation_rate": "Partitions that may be created or deleted per second.",
         "connection_creation_rate": "Connections per second. Only for an address.",
     }
-    limit = {"type": ["number", "string"], "exclusiveMinimum": 0, "pattern": "^[0-9]"}
+    limit: Schema = {"type": ["number", "string"], "exclusiveMinimum": 0, "pattern": "^[0-9]"}
     limits = {key: limit | {"description": description} for key, description in descriptions.items()}
     needed = [{"anyOf": _each_required(*entities)}, {"anyOf": _each_required(*limits)}]
     return _object({**entities, **limits, "as_written": AS_WRITTEN}) | {"allOf": needed}
 
 
 def _subject() -> Schema:
-    properties = {
+    properties: dict[str, Schema] = {
         "file": {"type": "string", "description": "The file of the schema, relative to this file."},
         "text": {"type": "string", "description": "The schema itself."},
         "type": {"enum": list(SUFFIXES), "description": "Default: by the extension of the file, and otherwise AVRO."},

@@ -140,7 +140,7 @@ def local() -> None:
     "manifest",
     type=UserPath(path_type=Path, readable=False),
     metavar="FILE",
-    help="Apply this file of `quorumlog apply` at this start. Nothing is deleted, and no records are discarded.",
+    help="Apply this manifest of topics at this start. Nothing is deleted, and no records are discarded.",
 )
 @click.option("--detach", is_flag=True, help="Return when the cluster is ready, and leave it running.")
 @click.option(

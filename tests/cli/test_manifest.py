@@ -234,6 +234,14 @@ def test_a_run_that_has_failed_half_way_is_continued(scene, monkeypatch):
     assert scene.differences(SHOP, 0) == []
 
 
+@on(authorization="acl", super_users="User:ANONYMOUS")
+def test_a_limit_that_only_the_topics_together_exceed_fails_the_run(scene):
+    scene.admin.tenants.create("shop", limits={"partitions.max": "3"})
+    output = scene.apply("topics: {shop.a: {partitions: 2}, shop.b: {partitions: 2}}", status=1)
+    (created,) = scene.cluster.topics()
+    assert f"done: create topic {created}" in output and "line 1: cannot create topic" in output
+
+
 @pytest.mark.parametrize(("retention", "status"), [("30d", 0), ("1h", 1)])
 def test_a_topic_that_appears_meanwhile_is_corrected_unless_that_discards_records(scene, monkeypatch, retention, status):
     perform = applying.perform

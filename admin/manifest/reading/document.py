@@ -111,7 +111,7 @@ class _Builder:
             self._add_weight(len(event.value), line)
             if not event.style and SUSPICIOUS.search(event.value):
                 cause = _lookalike_in(event.value) or "a variable, which is not replaced"
-                raise Mistake(line, f"{event.value[:100]!r} has {cause}. If you mean exactly this, write it in quotation marks")
+                raise Mistake(line, f"{event.value[:100]!r} has {cause}. Replace that, or put the value in quotation marks")
             node = Node(line, None if not event.style and event.value in NULLS else event.value)
         elif isinstance(event, yaml.SequenceStartEvent):
             node = Node(line, [self._node(item, depth + 1) for item in self._until(yaml.SequenceEndEvent)])

@@ -66,6 +66,8 @@ OF_MEANING = [
     ("acls:\n- {user: ann, allow: write, resource: 'group:g'}", "write has no meaning for a group"),
     ("acls:\n- {user: “ann”, allow: read, resource: 'topic:t'}", "typographic quotation marks"),
     ("acls:\n- user: ${USER}", "a variable, which is not replaced"),
+    ("topics:\n  t: {partitions:\xa03}", "an invisible character"),
+    ("#\n```yaml\ntopics:", "the fence of Markdown"),
     ("acls:\n- user: *", 'quotation marks: "*"'),
     ("quotas:\n- {user: '*', producer_byte_rate: 1MB}", "`user_default: true` means each one"),
     ("quotas:\n- {user: ann, connection_creation_rate: 5}", "and no others"),
