@@ -51,17 +51,20 @@ TCP_TIMEOUT_S = 2.5  # after that, the kernel would repeat its request too seldo
 class GrpcPeers:
     """Implements `Peers` over gRPC. The node creates one, sets its handlers and addresses, starts it, and finally stops it.
 
-    With credentials, both sides authenticate by certificates. Without them, only loopback is allowed. It is used on one event
-    loop only.
+    With credentials, both sides authenticate by certificates. Without them, only loopback is allowed, unless the node
+    `trusts_network`. It is used on one event loop only.
     """
 
-    def __init__(self, *, cluster_id: str, node_id: NodeId, credentials: PeerCredentials | None = None) -> None:
+    def __init__(
+        self, *, cluster_id: str, node_id: NodeId, credentials: PeerCredentials | None = None, trusts_network: bool = False
+    ) -> None:
         """Prepare the connections of this node. Raises PeerRefused if the certificate is not this node's."""
         if credentials:
             check_certificate(credentials.certificate_pem, cluster_id=cluster_id, node_id=node_id)
         self.cluster_id = cluster_id
         self.node_id = node_id
         self._tls = PeerTls(credentials) if credentials else None
+        self._trusts_network = trusts_network
         self._stream_handlers: dict[str, StreamHandler] = {}  # by path
         self._call_handlers: dict[str, CallHandler] = {}
         self._addresses: dict[NodeId, tuple[str, int]] = {}
@@ -97,7 +100,7 @@ class GrpcPeers:
 
         Raises ValueError for an address that needs certificates, or OSError.
         """
-        if not self._tls and not is_loopback(host):
+        if not self._may_use(host):
             raise ValueError(f"without certificates peers can only be served on loopback (such as 127.0.0.1), not on {host}")
         try:
             return self._port.listen(host, port)
@@ -167,6 +170,10 @@ class GrpcPeers:
         except (OSError, UnicodeError):  # UnicodeError: the name is not valid in DNS
             return False
 
+    def _may_use(self, host: str) -> bool:
+        """Return whether this node may listen at a host, or connect to it."""
+        return self._tls is not None or self._trusts_network or is_loopback(host)
+
     def _hello(self, node_id: NodeId) -> Hello:
         return Hello(cluster_id=self.cluster_id, source=self.node_id, destination=node_id)
 
@@ -177,7 +184,7 @@ class GrpcPeers:
         if node_id not in self._addresses:
             raise PeerGone(f"the address of node {node_id} is not known")
         host, port = self._addresses[node_id]
-        if not self._tls and not is_loopback(host):
+        if not self._may_use(host):
             raise PeerGone(f"node {node_id} at {host} is not on loopback, and there are no certificates to know it by")
         return host, port
 
@@ -234,7 +241,7 @@ class GrpcPeers:
         proven = [ssl.DER_cert_to_PEM_cert(link.certificate).encode()] if link.certificate else []
         try:
             hello = self._hello_in(fields, fields.get(":path", ""))
-            check_caller(hello, certificates=proven if self._tls else None, host=link.host)
+            check_caller(hello, certificates=proven if self._tls else None, host=link.host, trusts_network=self._trusts_network)
         except PeerRefused as error:
             self._port.log_refusal(link.host, str(error))
             raise RpcError(GrpcStatus.PERMISSION_DENIED, str(error)) from error

@@ -173,14 +173,14 @@ def check_certificate(pem: bytes, *, cluster_id: str, node_id: NodeId) -> None:
         raise PeerRefused(f"the certificate of {common_name!r} has DNS names of the nodes of several hosts: {sorted(hosts)}")
 
 
-def check_caller(hello: Hello, *, certificates: Iterable[bytes] | None, host: str) -> None:
+def check_caller(hello: Hello, *, certificates: Iterable[bytes] | None, host: str, trusts_network: bool = False) -> None:
     """Check that the caller is the node that its hello names. Raises PeerRefused otherwise.
 
     `certificates` are those that the caller presented in the TLS handshake. If the cluster uses none, the argument is None, and
-    only callers on loopback are accepted. `host` is the caller's IP address.
+    only callers on loopback are accepted, unless the node `trusts_network`. `host` is the caller's IP address.
     """
     if certificates is None:
-        if not is_loopback(host):
+        if not (trusts_network or is_loopback(host)):
             raise PeerRefused(f"without certificates only peers on loopback are accepted, not {host}")
         return
     pem = next(iter(certificates), None)

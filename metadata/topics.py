@@ -382,6 +382,8 @@ def _deleted(draft: Draft, reference: TopicReference) -> DeletedTopic:
 
 
 def _delete(draft: Draft, reference: TopicReference) -> Topic:
+    if broker_value(draft.image, "delete.topic.enable", draft.config.broker_defaults) != "true":
+        raise ClusterError(ErrorCode.topic_deletion_disabled, "topics cannot be deleted: delete.topic.enable is false")
     topic = _referenced(draft, reference)
     check_unprotected(draft.image, topic.name, draft.config.broker_defaults, "all of that is lost if it is deleted")
     draft.add(RemoveTopic(topic.topic_id))

@@ -21,6 +21,7 @@ COMMANDS = {
     "combinations": ("commands", "combinations_command"),
     "doctor": ("storage.doctor", "doctor"),
     "format": ("storage.commands", "format_command"),
+    "kafka-settings": ("commands", "kafka_settings_command"),
     "log": ("storage.log_command", "log"),
     "metrics": ("commands", "metrics_command"),
     "rebuild": ("storage.rebuild_command", "rebuild_command"),

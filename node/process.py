@@ -10,7 +10,7 @@ import signal
 import sys
 import sysconfig
 import time
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Sequence
 from importlib.util import cache_from_source
 from typing import Any
 
@@ -60,11 +60,11 @@ logger = logging.getLogger("quorumlog.node")
 EXIT_FATAL = 70  # EX_SOFTWARE: the storage failed or an invariant broke; what is durable is no longer known
 
 
-def run_node(config: NodeConfig) -> int:
-    """Run a node until SIGTERM or SIGINT, and return the exit status."""
+def run_node(config: NodeConfig, warnings: Sequence[str] = ()) -> int:
+    """Run a node until SIGTERM or SIGINT, and return the exit status. It first logs the `warnings` about its settings."""
     started = time.monotonic()
     set_up_logging(config)
-    for warning in describe_unknown(os.environ):
+    for warning in (*warnings, *describe_unknown(os.environ)):
         logger.warning("%s", warning)
     _warn_without_bytecode()
     tune_malloc(config.memory_bytes)
@@ -131,14 +131,12 @@ async def _serve(
     started: float,
 ) -> None:
     """Start the node and its ports, serve until `stop` is set, and shut everything down."""
-    credentials = None if certificates.of_node is None else certificates.of_node.value
-    peers = GrpcPeers(cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials)
+    peers = _make_peers(config, certificates)
     if certificates.of_node is not None:
         certificates.of_node.on_new = peers.renew
     node: Node | None = None
     objects = open_object_store(config.remote_storage_url) if config.remote_storage_url else None
-    own_peers = GrpcPeers(cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials)
-    second_node = SecondNodeCheck(config, own_peers)
+    second_node = SecondNodeCheck(config, _make_peers(config, certificates))
     try:
         await second_node.check()
         node = Node(config, _make_host(disk, store, peers, objects), on_fatal=_stop_at_once)
@@ -197,6 +195,15 @@ async def _serve(
             objects.close()
     if refusal is not None:
         raise ConfigError(refusal)
+
+
+def _make_peers(config: NodeConfig, certificates: Certificates) -> GrpcPeers:
+    return GrpcPeers(
+        cluster_id=config.cluster_id,
+        node_id=config.node_id,
+        credentials=None if certificates.of_node is None else certificates.of_node.value,
+        trusts_network=config.allow_anonymous_peers,
+    )
 
 
 def _make_telemetry(node: Node, certificates: Certificates, schema_routes: SchemaRoutes) -> Telemetry:

@@ -14,12 +14,12 @@ from pathlib import Path
 
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.settings.profiles import Profiles
-from quorumlog.admin.settings.properties import PropertyError, parse_properties
+from quorumlog.admin.settings.properties import PropertyError
 from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, read_security, relevant
 from quorumlog.admin.text import read_text
+from quorumlog.host.properties import JAVA_ENCODING, parse_properties
 from quorumlog.host.text import expand_path, prefix_with_location
 
-JAVA_ENCODING = "latin-1"  # of properties that are not UTF-8
 VARIABLES = {
     "QUORUMLOG_SECURITY_PROTOCOL": "security.protocol",
     "QUORUMLOG_SASL_MECHANISM": "sasl.mechanism",

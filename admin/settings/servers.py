@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.settings.oauth import BearerToken, GivenTokens, TokenSource
-from quorumlog.admin.settings.properties import LOGIN, PropertyError, as_text, parse_login, without_password
+from quorumlog.admin.settings.properties import PropertyError, as_text, parse_login, without_password
+from quorumlog.host.properties import LOGIN
 from quorumlog.host.text import expand_path
 
 if TYPE_CHECKING:

@@ -37,7 +37,7 @@ class PeerPort:
 
     def listen(self, host: str, port: int) -> int:
         """Listen on all addresses of the host, and return the port. With port 0, any free port is used. Raises OSError."""
-        # Only nodes with our certificates get in, so 0.0.0.0 can include IPv6.
+        # Callers are checked in the same way at each address, so 0.0.0.0 can include IPv6.
         for listener in listen(ANY_ADDRESS if host == ANY_IPV4 else host, port, backlog=BACKLOG, is_dual_stack=True):
             self._listening[listener] = asyncio.create_task(self._accept_all(listener), name="accept peers")
             port = listener.getsockname()[1]

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.security.principal import USER, Principal
 from quorumlog.security.principal_mapping import MappingRule, parse_rules
-from quorumlog.security.sasl.mechanisms import OAUTHBEARER
+from quorumlog.security.sasl.mechanisms import OAUTHBEARER, PLAIN
 
 from .address import Address, ConfigError
 from .fields import setting
 from .listeners import ListenerConfig, SecurityProtocol, parse_listeners
-from .mechanisms import parse_mechanisms
+from .mechanisms import ALL_LISTENERS, parse_mechanisms, parse_plain_users
 from .oauth import OAuthSettings
 
 CLIENT_AUTH = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
@@ -46,10 +46,16 @@ class AccessSettings(OAuthSettings):
     )
 
     tls_certificate_file: str = setting(
-        "Certificate of this node for SSL and SASL_SSL listeners, followed by those of intermediate CAs (PEM).", ""
+        "Certificate of this node for SSL and SASL_SSL listeners, followed by those of intermediate CAs (PEM, PKCS12 or JKS).",
+        "",
     )
-    tls_key_file: str = setting("Private key of tls_certificate_file, without a password (PEM).", "")
-    tls_ca_file: str = setting("CAs that sign the certificates of clients (PEM).", "")
+    tls_key_file: str = setting("Private key of tls_certificate_file (PEM, PKCS12 or JKS). It can be the same file.", "")
+    tls_ca_file: str = setting("CAs that sign the certificates of clients (PEM, PKCS12 or JKS).", "")
+    tls_key_store_password: str = setting("Password of tls_certificate_file and tls_key_file as PKCS12 or JKS.", "", secret=True)
+    tls_key_password: str = setting(
+        "Password of the key itself, in PEM or JKS. Default: the value of tls_key_store_password.", "", secret=True
+    )
+    tls_ca_password: str = setting("Password of tls_ca_file as PKCS12 or JKS.", "", secret=True)
     tls_client_auth: str = setting(
         "Whether clients of SSL listeners have certificates. `requested`: a client without one is anonymous.",
         "none",
@@ -63,6 +69,12 @@ class AccessSettings(OAuthSettings):
     sasl_mechanisms: str = setting(
         "SASL mechanisms that clients can use, separated by commas: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER.",
         "SCRAM-SHA-512,SCRAM-SHA-256",
+    )
+    sasl_plain_users: str = setting(
+        "Users of PLAIN, `NAME:PASSWORD` or `LISTENER://NAME:PASSWORD`, one in each line. If it is set, only they can use PLAIN. "
+        "Without it, PLAIN checks the passwords of the cluster's users (`quorumlog users`).",
+        "",
+        secret=True,
     )
     allow_passwords_without_tls: bool = setting(
         "Whether clients may use PLAIN and OAUTHBEARER on a SASL_PLAINTEXT listener with an address other than loopback. "
@@ -164,7 +176,17 @@ class AccessSettings(OAuthSettings):
     @property
     def needs_passwords(self) -> bool:
         """Whether every client must log in as a user that the cluster stores: all listeners use SASL, without OAUTHBEARER."""
-        return all(listener.protocol.uses_sasl for listener in self.listeners) and OAUTHBEARER not in self.sasl_mechanism_names
+        has_other_users = OAUTHBEARER in self.sasl_mechanism_names or bool(self.sasl_plain_users)
+        return all(listener.protocol.uses_sasl for listener in self.listeners) and not has_other_users
+
+    def check_plain_users(self) -> None:
+        """Check that `sasl_plain_users` is valid, and that its users can log in. Raises ConfigError."""
+        users = parse_plain_users(self.sasl_plain_users)
+        if users and PLAIN not in self.sasl_mechanism_names:
+            raise ConfigError("sasl_plain_users is set, but sasl_mechanisms lacks PLAIN")
+        sasl_listeners = {listener.name for listener in self.listeners if listener.protocol.uses_sasl}
+        if users.keys() - sasl_listeners - {ALL_LISTENERS}:
+            raise ConfigError("sasl_plain_users names a listener that does not exist, or does not use SASL")
 
     @property
     def sasl_mechanism_names(self) -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 """Reads a node's settings once, and checks them in one place.
 
-Sources, later ones win: defaults < TOML file < environment (`QUORUMLOG_` + the name in capitals) < arguments
-(`--set name=value`).
+Sources, later ones win: defaults < Kafka's settings (kafka/) < TOML file < environment (`QUORUMLOG_` + the name in capitals) <
+arguments (`--set name=value`). Kafka's variables are read only if the node's own settings lack a required one.
 """
 
 import dataclasses
@@ -18,31 +18,56 @@ from quorumlog.host.text import TextError, expand_path, parse_toml, prefix_with_
 from quorumlog.metadata.configs.group import check_coordinator_config
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.topics import check_name
-from quorumlog.raft.identity import GENERATION
+from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 from quorumlog.security.tokens import SECRET_LENGTH_MIN
 from quorumlog.wire.errors import ClusterError
 
 from .address import ConfigError, parse_address, parse_voters
+from .broker_settings import parse_broker_settings
 from .budgets import MEMORY_BYTES_MIN, ProcessLimits, with_shares
+from .kafka.images import IN_IMAGE, PROPERTIES_FILES, Machine
+from .kafka.result import Translation
+from .kafka.table import setting_for
+from .kafka.translation import broker_variables, translate, without_image_defaults
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
 from .risks import check_risks
 from .unknown import unknown_setting
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
+REQUIRED = ("node_id", "cluster_id", "data_dir", "voters")
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
 SEPARATORS = {  # the separators of the settings that can be written as TOML lists
     **dict.fromkeys(("voters", "kafka_listen", "kafka_advertised", "kafka_protocols", "sasl_mechanisms"), ","),
     **dict.fromkeys(("group_consumer_assignors", "group_streams_rack_aware_assignment_tags", "tls_principal_mapping_rules"), ","),
     "super_users": ";",
+    "broker_settings": ";",
+    "sasl_plain_users": "\n",
     "oauth_scope": " ",
 }
 VERBATIM_SETTINGS = (
     "cluster_id",
     "delegation_token_secret",
-)  # not stripped or normalized: stored data depends on each of their characters
+    "sasl_plain_users",
+    "tls_key_store_password",
+    "tls_key_password",
+    "tls_ca_password",
+)  # not stripped or normalized: stored data or a login depends on each of their characters
 REMOTE_OBJECT_BYTES_MAX = 64 << 20  # an object is one request, and is in memory as a whole
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class LoadedConfig:
+    config: NodeConfig
+    given: Mapping[str, Any] = dataclasses.field(repr=False)  # the raw values of the settings that some source has set
+    from_kafka: Translation | None  # None if Kafka's settings were not read
+    messages: Sequence[str]  # for the log: what has become of Kafka's settings
+
+    @property
+    def first_users(self) -> Sequence[str]:
+        """The users that Kafka's settings give a new cluster, in the form of `format --add-scram`."""
+        return self.from_kafka.first_users if self.from_kafka else ()
 
 
 def load_config(
@@ -53,32 +78,84 @@ def load_config(
     generation: int = GENERATION,
     limits: ProcessLimits | None = None,
 ) -> NodeConfig:
-    """Load and validate a node's settings from a TOML file, the environment and overrides; later sources win.
+    """Return only the configuration that `load` finds."""
+    return load(file=file, environment=environment, overrides=overrides, generation=generation, limits=limits).config
+
+
+def load_for_start(*, file: str | None) -> LoadedConfig:
+    """Load the settings of a node that is about to start. It checks the risks itself, when it knows its data directory."""
+    return load(file=file, generation=FIRST_GENERATION)
+
+
+def load(
+    *,
+    file: str | None = None,
+    environment: Mapping[str, str] | None = None,
+    overrides: Mapping[str, str] | None = None,
+    generation: int = GENERATION,
+    limits: ProcessLimits | None = None,
+    machine: Machine | None = None,
+) -> LoadedConfig:
+    """Load and validate a node's settings from a TOML or properties file, the environment and overrides; later sources win.
 
     Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
 
     `generation` is that of the data directory, and decides which risks are refused (risks.py). The defaults are
     fitted to the `limits` of the process (budgets.py).
     """
-    try:
-        text = "" if file is None else read_text(file)
-        file_values = parse_toml(text, str(file)) if text else {}
-    except TextError as error:
-        raise ConfigError(str(error)) from error
     variables = environment if environment is not None else os.environ
+    machine = machine or Machine(is_image=IN_IMAGE in variables)
+    properties_file = file if file is not None and _is_kafkas(file) else None
+    text, file_values = _read_toml(None if properties_file else file)
     names = {spec.name: ENVIRONMENT_PREFIX + spec.name.upper() for spec in fields(NodeConfig)}
     overriding = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(overrides or {})
+    values: dict[str, Any] = file_values | overriding
+
+    translation = None
+    messages = []
+    kafka_variables = broker_variables(variables)
+    if all(name in values for name in REQUIRED) and not properties_file:
+        if kafka_variables:
+            messages.append(f"the node's own settings are complete, so it reads none of Kafka's: {', '.join(kafka_variables)}")
+    elif (properties_file := properties_file or machine.first_file(*PROPERTIES_FILES)) or kafka_variables:
+        values = without_image_defaults(values, machine)
+        translation = translate(file=properties_file, variables=variables, own=values, machine=machine)
+        messages = translation.messages
+
+    given = (translation.settings if translation else {}) | values
     try:
-        return _checked(file_values | overriding, generation, limits or ProcessLimits())
+        return LoadedConfig(_checked(given, generation, limits or ProcessLimits()), given, translation, messages)
     except ConfigError as error:
         # The message begins with the name of the setting.
         message = str(error).removeprefix("unknown setting '")
         name = re.split(r"[\s:';]", message, maxsplit=1)[0]
+        if translation is not None and name in translation.sources and name not in values:
+            raise ConfigError(f"{error} (from {translation.sources[name]})") from error
         if (name in file_values or name.partition(".")[0] in file_values) and name not in overriding:
             raise ConfigError(prefix_with_location(str(error), text, str(file))) from error
         if name in overriding and name not in (overrides or {}):
             raise ConfigError(f"{error} (from {names[name]})") from error
         raise
+
+
+def _read_toml(file: str | None) -> tuple[str, dict[str, Any]]:
+    """Return the text and the values of a TOML file, or nothing without a file. Raises ConfigError."""
+    try:
+        text = "" if file is None else read_text(file)
+        return text, parse_toml(text, str(file)) if text else {}
+    except TextError as error:
+        raise ConfigError(str(error)) from error
+
+
+def _is_kafkas(file: str) -> bool:
+    """Return whether a file has Kafka's settings: its name ends in .properties, and it is no TOML with a node's settings."""
+    if not file.lower().endswith(".properties"):
+        return False
+    try:
+        _, values = _read_toml(file)
+    except ConfigError:
+        return True
+    return not any(spec.name in values for spec in fields(NodeConfig))
 
 
 def parse_settings(settings: Sequence[str]) -> dict[str, str]:
@@ -136,7 +213,8 @@ def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
     name = spec.name
     text = str(value)
     if name in SEPARATORS and isinstance(value, list):
-        return SEPARATORS[name].join(str(item).strip() for item in value)
+        items = map(str, value)
+        return SEPARATORS[name].join(items if name in VERBATIM_SETTINGS else map(str.strip, items))
     if name.endswith(("_dir", "_file")) or name == "oauth_keys":
         if type(value) in (list, dict, bool) and not os.path.lexists(text):
             raise ConfigError(f"{name} is {value!r}; expected one path")
@@ -183,6 +261,8 @@ def _check_together(config: NodeConfig) -> None:
             f"election_timeout_max_ms is {config.election_timeout_max_ms}; it must be more than "
             f"election_timeout_min_ms, which is {config.election_timeout_min_ms}"
         )
+    config.check_plain_users()
+    _check_broker_settings(config)
     _check_kafka_bounds(config)
     _check_request_size(config)
     if config.session_timeout_ms < 2 * config.heartbeat_interval_ms:
@@ -190,6 +270,12 @@ def _check_together(config: NodeConfig) -> None:
             f"session_timeout_ms is {config.session_timeout_ms}; it must be at least twice heartbeat_interval_ms, "
             f"which is {config.heartbeat_interval_ms}"
         )
+
+
+def _check_broker_settings(config: NodeConfig) -> None:
+    for name in parse_broker_settings(config.broker_settings):
+        if own_name := setting_for(name):
+            raise ConfigError(f"broker_settings has {name}; use the setting {own_name} for it")
 
 
 def _check_remote_storage(config: NodeConfig) -> None:

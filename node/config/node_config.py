@@ -9,6 +9,7 @@ from quorumlog.host.peer_identity import is_loopback
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 
 from .address import Address, parse_address, parse_voters
+from .broker_settings import parse_broker_settings
 from .described import security_values
 from .fields import as_text, broker_setting, setting
 from .streams import StreamsSettings
@@ -49,6 +50,11 @@ class NodeConfig(StreamsSettings):
         "Directory with ca.pem, node-ID.pem and node-ID.key (or host-N.pem and host-N.key) for TLS between nodes. "
         "Without it, nodes connect over loopback only.",
         "",
+    )
+    allow_anonymous_peers: bool = setting(
+        "Whether nodes without certs_dir may connect over the network, without TLS and authentication. Everybody who reaches "
+        "peer_listen can then read and change all records, users and ACLs.",
+        False,
     )
     rack: str = setting("Rack of this node. The replicas of a partition are distributed over the racks.", "")
     host: str = setting(
@@ -116,6 +122,12 @@ class NodeConfig(StreamsSettings):
         kafka="min.insync.replicas",
     )
     auto_create_topics: bool = broker_setting("auto.create.topics.enable")
+    delete_topics: bool = broker_setting("delete.topic.enable")
+    broker_settings: str = setting(
+        "Defaults of [dynamic broker settings](#dynamic-broker-settings) that have no node setting, `NAME=VALUE`, separated by "
+        "semicolons: `log.retention.ms=3600000`. Give all nodes the same. `quorumlog configs alter broker` overrides them.",
+        "",
+    )
 
     flush_policy: str = setting(
         "When a record counts as stored. `fsync`: when it is on disk. `os`: when it is in the page cache.",
@@ -413,6 +425,7 @@ def _broker_defaults(config: NodeConfig) -> Mapping[str, str]:
         **security_values(config),
         "remote.log.storage.system.enable": as_text(bool(config.remote_storage_url)),
         "auto.leader.rebalance.enable": as_text(config.leader_rebalance_interval_s > 0),
+        **parse_broker_settings(config.broker_settings),
         **{spec.metadata["kafka"]: as_text(getattr(config, spec.name)) for spec in fields(NodeConfig) if spec.metadata["kafka"]},
     }
     return MappingProxyType({name: value for name, value in values.items() if value != BROKER_SETTINGS[name].default})

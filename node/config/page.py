@@ -46,12 +46,13 @@ SUBJECT = """
 SUBJECTS = {
     "Required settings": "node_id cluster_id data_dir voters",
     "Addresses": "kafka_ peer_ http_ rack host",
-    "TLS": "certs_dir tls_",
+    "TLS": "certs_dir allow_anonymous_peers tls_",
     "Authentication": "sasl_ oauth_ delegation_ allow_anonymous_ allow_passwords_ authentication_ connection_failed_ "
     "connections_max_reauth_",
     "Authorization and the audit log": "authorization super_users allow_everyone_ audit_",
     "Memory and files": "memory_ request_bytes_total_ response_ fetch_session_bytes_ event_id_ producer_ segment_files_",
-    "Defaults of topics": "num_partitions default_replication_ min_insync_ auto_create_ segment_ index_ message_",
+    "Defaults of topics": "num_partitions default_replication_ min_insync_ auto_create_ delete_topics "
+    "broker_settings segment_ index_ message_",
     "Disks, retention and compaction": "flush_ journal_ follower_ disk_ retention_ scrub_ log_cleaner_ checkpoint_",
     "Tiered storage": "remote_",
     "Replication and failover": "replica session_ heartbeat_ leader_ partitions_ refresh_ shutdown_",

@@ -3,23 +3,8 @@
 import difflib
 from dataclasses import fields
 
+from .kafka.table import setting_for
 from .node_config import NodeConfig
-
-OF_KAFKA = {  # Kafka's names for node settings, in addition to those that the settings declare
-    "broker.id": "node_id",
-    "broker.rack": "rack",
-    "listeners": "kafka_listen",
-    "advertised.listeners": "kafka_advertised",
-    "listener.security.protocol.map": "kafka_protocols",
-    "log.dir": "data_dir",
-    "log.dirs": "data_dir",
-    "controller.quorum.voters": "voters",
-}
-
-
-def setting_for(kafka_name: str) -> str | None:
-    """Return the node's setting for a name in Kafka's server.properties, or None if it has none."""
-    return ({spec.metadata["kafka"]: spec.name for spec in fields(NodeConfig)} | OF_KAFKA).get(kafka_name)
 
 
 def unknown_setting(name: str, value: object) -> str:

@@ -7,14 +7,14 @@ from dataclasses import fields
 
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 
+from .kafka.table import setting_for
 from .loading import ENVIRONMENT_PREFIX
 from .node_config import NodeConfig
-from .unknown import setting_for
 
 # Variables that are no settings, without the prefix. They often share an environment with a node.
 OF_OTHER_PROGRAMS = frozenset(
     (
-        *("ADD_SCRAM", "LISTEN_HOST", "REPLACED_DISK"),  # `format`, and the image
+        *("ADD_SCRAM", "APPLY", "IN_IMAGE", "LISTEN_HOST", "REPLACED_DISK"),  # `format`, and the image
         *("BOOTSTRAP_SERVER", "DEFAULT_SERVERS", "COMMAND_CONFIG", "PROFILE", "LOCAL_DIR"),  # the cluster of a command
         *("SECURITY_PROTOCOL", "SASL_MECHANISM", "USER", "PASSWORD", "CA_FILE", "REGISTRY", "REGISTRY_LOGIN"),  # its login
         *("CAPTURE_CATALOG", "CDC_URL", "OUTBOX_URL", "PROJECTIONS_URL"),  # its database

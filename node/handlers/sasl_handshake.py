@@ -16,7 +16,7 @@ def handle_sasl_handshake(services: ConnectionServices, call: Call[requests.Sasl
     if session is None:  # the listener does not use SASL
         return {"error_code": ErrorCode.illegal_sasl_state, "mechanisms": ()}
     try:
-        authenticator.begin(session, call.message.mechanism, is_bare=call.version == 0)
+        authenticator.begin(session, call.message.mechanism, is_bare=call.version == 0, listener=call.client.listener)
     except ClusterError as error:
         return {"error_code": error.code, "mechanisms": authenticator.mechanisms}
     return {"error_code": ErrorCode.none, "mechanisms": authenticator.mechanisms}

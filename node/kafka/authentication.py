@@ -19,12 +19,14 @@ from quorumlog.security.client import Client
 from quorumlog.security.sasl.accounts import Accounts, ParametersInUse, parameters_of
 from quorumlog.security.sasl.exchange import Authenticated, AuthenticationFailed, Exchange, SaslStep, UnknownKey
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER, PLAIN, SCRAM, password_exchange
+from quorumlog.security.sasl.plain import ConfiguredPlainExchange
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.security.sasl.tokens import account_of_token
 from quorumlog.wire.client.conversation import KEYS_UNAVAILABLE
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..config import NodeConfig
+from ..config.mechanisms import ALL_LISTENERS, parse_plain_users
 
 if TYPE_CHECKING:
     from .provider_keys import ProviderKeys
@@ -61,6 +63,7 @@ class Authenticator:
         self.clock = clock
         self.results: Counter[tuple[str, bool]] = Counter()  # by mechanism and whether it succeeded
         self._scram = frozenset(SCRAM[name] for name in self.mechanisms if name in SCRAM)
+        self._plain_users = parse_plain_users(config.sasl_plain_users)
         self._worker = worker
         self._image = image
         self._on_result = on_result
@@ -73,7 +76,7 @@ class Authenticator:
         self._verified: dict[bytes, ScramCredential] = {}
         self._locks_by_host: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by client address
 
-    def begin(self, session: SaslSession, mechanism: str, *, is_bare: bool) -> None:
+    def begin(self, session: SaslSession, mechanism: str, *, is_bare: bool, listener: str = ALL_LISTENERS) -> None:
         """Start a SASL exchange with `mechanism` in the client's session.
 
         `is_bare` means that its messages have no Kafka header (SaslHandshake v0). Raises UNSUPPORTED_SASL_MECHANISM.
@@ -83,7 +86,12 @@ class Authenticator:
             raise ClusterError(
                 ErrorCode.unsupported_sasl_mechanism, f"the mechanism {mechanism!r} is not enabled; enabled are {enabled}"
             )
-        session.begin(mechanism, self._exchange(mechanism), is_bare=is_bare)
+        exchange: Exchange
+        if mechanism == PLAIN and self._plain_users:
+            exchange = ConfiguredPlainExchange(self._plain_users.get(ALL_LISTENERS, {}) | self._plain_users.get(listener, {}))
+        else:
+            exchange = self._exchange(mechanism)
+        session.begin(mechanism, exchange, is_bare=is_bare)
 
     def _exchange(self, mechanism: str) -> Exchange:
         """Create the server's side of a SASL exchange, with the current credentials or provider keys."""
@@ -137,7 +145,9 @@ class Authenticator:
         Raises AuthenticationFailed.
         """
         client.sasl = SaslSession()
-        client.sasl.begin(PLAIN, self._exchange(PLAIN), is_bare=False)
+        configured = self._plain_users.get(ALL_LISTENERS, {})
+        exchange = ConfiguredPlainExchange(configured) if user in configured else self._exchange(PLAIN)
+        client.sasl.begin(PLAIN, exchange, is_bare=False)
         await self.authenticate(client, f"\0{user}\0{password}".encode())
 
     async def authenticate_token(self, client: Client, token: str) -> None:

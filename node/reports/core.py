@@ -17,7 +17,7 @@ from quorumlog.wire.reports import Compaction, CorruptRecords, NodeLocation, Nod
 from ..config import NodeConfig, parse_address
 from ..controller.client import ControllerClient
 from ..controller.voter_addresses import VoterAddresses
-from ..kafka.tls.certificates import certificate_files, read_expiries
+from ..kafka.tls.certificates import read_expiries
 from ..leading.leading import Leading
 from ..leading.reports import Object, Reporter, ReportRequest
 from ..log_levels import LogLevels
@@ -170,7 +170,7 @@ class CoreReports:
         config = self._config
         return {
             "version": version("quorumlog"),
-            "certificates": {use: int(expiry) for use, expiry in read_expiries(certificate_files(config)).items()},
+            "certificates": {use: int(expiry) for use, expiry in read_expiries(config).items()},
             "http": {"port": parse_address("http_listen", config.http_listen).port, "tls": config.http_tls},
         }
 

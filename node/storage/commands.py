@@ -11,7 +11,7 @@ import click
 
 from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
-from quorumlog.raft.identity import FIRST_GENERATION, RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
+from quorumlog.raft.identity import RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.wire.wording import join_limited
 
@@ -25,13 +25,14 @@ def _take_defaults(context: click.Context, _option: click.Parameter, file: str |
     """Take the defaults of --data-dir, --cluster-id and --node-id from the node's TOML file, if one is given."""
     if file is None:
         return
-    from ..config import ConfigError, load_config
+    from ..config import ConfigError, load_for_start
 
     try:
-        config = load_config(file=file, generation=FIRST_GENERATION)  # the node checks the risks when it starts
+        loaded = load_for_start(file=file)
     except ConfigError as error:
         refuse(str(error))
-    context.meta[CONFIG] = config
+    context.meta[CONFIG] = loaded
+    config = loaded.config
     context.default_map = {"data_dir": config.data_dir, "cluster_id": config.cluster_id, "node_id": config.node_id}
 
 
@@ -41,7 +42,7 @@ config_option = click.option(
     is_eager=True,
     expose_value=False,
     callback=_take_defaults,
-    help="The node's TOML file. With it, you can leave out the next three options.",
+    help="The node's TOML file, or Kafka's server.properties. With it, you can leave out the next three options.",
 )
 
 
@@ -82,16 +83,16 @@ def format_command(
     A voter with a replaced disk counts toward the quorum after it has copied the metadata log and the other voters have admitted
     it. For that, a majority of the other voters must be up.
     """
-    config = click.get_current_context().meta.get(CONFIG)
+    loaded = click.get_current_context().meta.get(CONFIG)
     format_directory(
         data_dir,
         cluster_id,
         node_id,
         voters,
-        users,
+        users or (loaded.first_users if loaded else ()),
         ignore_formatted=ignore_formatted,
         only_new_cluster=only_new_cluster,
-        configured_voters=list(config.voter_addresses) if config else (),
+        configured_voters=list(loaded.config.voter_addresses) if loaded else (),
     )
 
 

@@ -1,5 +1,6 @@
 """A node's storage on a real machine: the data directory, and the RocksDB store inside it."""
 
+import glob
 import os
 import shlex
 import sys
@@ -16,6 +17,7 @@ from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 
 STORE_DIRECTORY = "store"
 READY_DIRECTORY = "rebuild.ready"  # a new store that `quorumlog rebuild` has not finished installing
+KAFKA_MARKER = "meta.properties"
 EXIT_REFUSED = 1
 ROOT = 0  # user id
 
@@ -24,14 +26,27 @@ ROOT = 0  # user id
 def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealDisk, RocksStore]]:
     """Open a data directory and its RocksDB store exclusively, yield both, and close them after the block.
 
-    Raises StorageError if the directory is in use, is missing without `create`, or has an unfinished rebuild.
+    Raises StorageError if the directory is in use, is missing without `create`, has an unfinished rebuild, or is Kafka's.
     """
     store_path = os.path.join(data_dir, STORE_DIRECTORY)
+    if not os.path.exists(store_path):
+        refuse_kafkas_data(data_dir)
     with closing(RealDisk(data_dir, create=create)) as disk:
         if disk.exists(READY_DIRECTORY):
             raise StorageError(f"the replacement of the store {store_path} was interrupted. {rebuild_advice(data_dir)}")
         with closing(RocksStore(store_path, on_failed_sync=disk.on_failed_store_sync)) as store:
             yield disk, store
+
+
+def refuse_kafkas_data(data_dir: str) -> None:
+    """Raise StorageError if Apache Kafka has used the directory, or one directly below it. Nothing is written before this."""
+    directory = glob.escape(data_dir)
+    if found := glob.glob(f"{directory}/{KAFKA_MARKER}") or glob.glob(f"{directory}/*/{KAFKA_MARKER}"):
+        raise StorageError(
+            f"{os.path.dirname(found[0])} has the data of Apache Kafka, which a node cannot read, and has not touched. Give the "
+            "node an empty directory or a new volume. To keep the records, start Kafka beside it, and copy them with "
+            "`quorumlog mirror`: see docs/features/migration.md"
+        )
 
 
 @contextmanager

@@ -59,7 +59,8 @@ def rebuild_command(
     The event ids that topics with quorumlog.dedup.window.ms remember for deduplication are not rebuilt, because this command does
     not know the settings of topics.
     """
-    config = click.get_current_context().meta.get(CONFIG)
+    loaded = click.get_current_context().meta.get(CONFIG)
+    config = loaded.config if loaded else None
     if config is not None and not voters:  # the node refuses to start with a blank log and other voters than these
         voters = tuple(sorted(config.voter_addresses))
     stated = StatedFacts(cluster_id, node_id, voters, single_node, _internal_counts(config))

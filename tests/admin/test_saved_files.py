@@ -5,10 +5,10 @@ import pytest
 from quorumlog.admin import InvalidInput, Security
 from quorumlog.admin.settings.choice import PropertySource, choose, read_file
 from quorumlog.admin.settings.profiles import Profiles
-from quorumlog.admin.settings.properties import parse_properties
 from quorumlog.admin.settings.servers import without_secrets
 from quorumlog.checker.history import read_history
 from quorumlog.connect.cdc.config import read_config
+from quorumlog.host.properties import parse_properties
 from quorumlog.local.hosting.plan import plan_nodes, read_host_file
 from quorumlog.local.layout import LocalClusterError
 from quorumlog.node.config import ConfigError, load_config

@@ -7,8 +7,9 @@ import pytest
 
 from quorumlog.admin.settings.choice import PropertySource, choose, combined, read_file
 from quorumlog.admin.settings.profiles import Profiles, default_path
-from quorumlog.admin.settings.properties import PropertyError, parse_login, parse_properties
+from quorumlog.admin.settings.properties import PropertyError, parse_login
 from quorumlog.admin.settings.servers import Security, canonical, librdkafka_settings, read_security
+from quorumlog.host.properties import parse_properties
 from tests.cli.conftest import Run
 
 JAVA = r"""

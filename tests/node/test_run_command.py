@@ -14,7 +14,7 @@ from quorumlog.raft.identity import read_identity
 @pytest.fixture
 def start(tmp_path, monkeypatch):
     """A function that runs the command with some options, up to the start of the node itself."""
-    monkeypatch.setattr(commands, "run_node", lambda config: 0)
+    monkeypatch.setattr(commands, "run_node", lambda config, warnings: 0)
     settings = ["node_id=1", "cluster_id=c", f"data_dir={tmp_path}/data", "voters=1@127.0.0.1:9"]
     settings += [f"{name}_listen=127.0.0.1:0" for name in ("kafka", "peer", "http")]
     return lambda *options: CliRunner().invoke(commands.run_command, [*(f"--set={setting}" for setting in settings), *options])

@@ -3,9 +3,10 @@
 import logging
 import ssl
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -25,6 +26,7 @@ from quorumlog.host.sleep import sleep
 
 from ...config import ConfigError, NodeConfig
 from .contexts import context_of_listener, renewed_context
+from .files import read_authorities, read_chain
 
 if TYPE_CHECKING:
     from cryptography import x509
@@ -117,14 +119,14 @@ class Certificates:
     def _missing_hosts(self) -> Iterator[str]:
         """Yield a warning for each TLS listener whose advertised host is not named in the certificate."""
         with suppress(OSError, ValueError):
-            certificate = _read(self._config.tls_certificate_file)[0] if self._hosts else None
+            certificate = _parse(read_chain(self._config))[0] if self._hosts else None
             for listener, host in self._hosts.items():
                 if certificate is not None and not is_for_host(certificate, host):
                     yield f"clients of the listener {listener} connect to {host}, which the certificate for clients does not name"
 
     def expiries(self) -> dict[str, float]:
         """Return the Unix time at which each certificate file expires, by its use."""
-        return read_expiries(certificate_files(self._config))
+        return read_expiries(self._config)
 
     def warning(self) -> str | None:
         """Return a warning about certificates that expire soon and about refused renewals; None if there are none.
@@ -179,7 +181,7 @@ def _peer_fault(config: NodeConfig, credentials: PeerCredentials) -> str | None:
 def _chain_for_clients(config: NodeConfig) -> list["x509.Certificate"]:
     """Read the certificate chain that the node shows to clients. The list is empty if there is none, or if it cannot be read."""
     try:
-        return _read(config.tls_certificate_file) if config.tls_certificate_file else []
+        return _parse(read_chain(config)) if config.tls_certificate_file else []
     except (OSError, ValueError):
         return []
 
@@ -206,25 +208,25 @@ def _refusal_by_clients(file: str, faults: Iterable[str]) -> str:
     return f"clients would refuse {file}: {'; '.join(sorted(faults))}"
 
 
-def certificate_files(config: NodeConfig) -> dict[str, str]:
-    """Return the paths of the node's certificates, and of the CAs that it trusts, by their use."""
-    files = {}
+def _certificate_readers(config: NodeConfig) -> dict[str, Callable[[], bytes]]:
+    """Return functions that read the node's certificates, and the CAs that it trusts, by their use."""
+    readers: dict[str, Callable[[], bytes]] = {}
     if config.http_tls or any(listener.protocol.uses_tls for listener in config.listeners):
-        files["clients"] = config.tls_certificate_file
+        readers["clients"] = partial(read_chain, config)
         if config.tls_ca_file:
-            files[f"clients {TRUSTED}"] = config.tls_ca_file
+            readers[f"clients {TRUSTED}"] = partial(read_authorities, config)
     if config.certs_dir:
-        files["other nodes"] = f"{config.certs_dir}/{certificate_name(config.certs_dir, config.node_id)}.pem"
-        files[f"other nodes {TRUSTED}"] = f"{config.certs_dir}/ca.pem"
-    return files
+        readers["other nodes"] = _peer_file(config).read_bytes
+        readers[f"other nodes {TRUSTED}"] = Path(config.certs_dir, "ca.pem").read_bytes
+    return readers
 
 
-def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
-    """Read certificate files, and return the Unix time of the first expiry for each use. Unreadable files are skipped."""
+def read_expiries(config: NodeConfig) -> dict[str, float]:
+    """Read a node's certificates, and return the Unix time of the first expiry for each use. Unreadable files are skipped."""
     expiries = {}
-    for use, file in files.items():
+    for use, read in _certificate_readers(config).items():
         with suppress(OSError, ValueError):
-            authorities = _read(file)
+            authorities = _parse(read())
             if not use.endswith(TRUSTED):
                 expiries[use] = authorities.pop(0).not_valid_after_utc.timestamp()
             if authorities:
@@ -254,11 +256,11 @@ def _key_of(certificate: "x509.Certificate") -> bytes:
         return certificate.signature
 
 
-def _read(file: str) -> list["x509.Certificate"]:
-    """Read the certificates of a PEM file, which has at least one. Raises OSError or ValueError."""
+def _parse(pem: bytes) -> list["x509.Certificate"]:
+    """Parse certificates in PEM, of which there is at least one. Raises ValueError."""
     from cryptography import x509  # only for a node with certificates, which reads them at its start
 
-    return x509.load_pem_x509_certificates(Path(file).read_bytes())
+    return x509.load_pem_x509_certificates(pem)
 
 
 def is_for_host(certificate: "x509.Certificate", host: str) -> bool:

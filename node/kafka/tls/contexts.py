@@ -4,17 +4,21 @@ import codecs
 import logging
 import re
 import ssl
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 
+from quorumlog.host.key_stores import KeyStoreError, is_key_store
 from quorumlog.host.renewal import ReloadedValue
+from quorumlog.host.rpc.tls import as_file
 from quorumlog.host.tls_alerts import AlertingContext
 from quorumlog.security.distinguished_names import subject_name
 from quorumlog.security.principal import ANONYMOUS, Principal
 from quorumlog.security.principal_mapping import MappingRule, name_of
 
 from ...config import ConfigError, ListenerConfig, NodeConfig
+from .files import read_authorities, read_chain, read_key
 
 logger = logging.getLogger(__name__)
 
@@ -48,32 +52,43 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
     context = AlertingContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_RENEGOTIATION
-    certificate, key = config.tls_certificate_file, config.tls_key_file
-    _check_pem("tls_certificate_file", certificate, "CERTIFICATE-----")
-    _check_pem("tls_key_file", key, "PRIVATE KEY-----")
-    _check_order(certificate, key)
+    certificate_file, key_file = config.tls_certificate_file, config.tls_key_file
+    chain = _read_pem(f"tls_certificate_file {certificate_file}", partial(read_chain, config), "CERTIFICATE-----")
+    key = _read_pem(f"tls_key_file {key_file}", partial(read_key, config), "PRIVATE KEY-----")
+    _check_order(certificate_file, chain, key)
     with (
-        _lines_checked(tls_certificate_file=certificate, tls_key_file=key),
-        _explained(f"tls_key_file {key} does not belong to tls_certificate_file {certificate}, or one of them"),
+        _lines_checked(tls_certificate_file=certificate_file, tls_key_file=key_file),
+        _explained(f"tls_key_file {key_file} does not belong to tls_certificate_file {certificate_file}, or one of them"),
+        _path_of(chain, certificate_file) as chain_path,
+        _path_of(key, key_file) as key_path,
     ):
-        context.load_cert_chain(certificate, key, password=_refuse_password)
+        context.load_cert_chain(chain_path, key_path, password=_refuse_password)
     if client_auth is not ssl.CERT_NONE:
         with _lines_checked(tls_ca_file=config.tls_ca_file), _explained(f"tls_ca_file {config.tls_ca_file}"):
-            context.load_verify_locations(config.tls_ca_file)
+            if is_key_store(Path(config.tls_ca_file).read_bytes()):
+                context.load_verify_locations(cadata=read_authorities(config).decode())
+            else:
+                context.load_verify_locations(config.tls_ca_file)
     context.verify_mode = client_auth
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: a CA in tls_ca_file need not be a root
     return context
 
 
-def _check_pem(setting: str, file: str, label: str) -> None:
-    """Raise ConfigError if a file is unreadable or lacks the expected PEM label. OpenSSL would not say which file is wrong."""
-    with _explained(f"{setting} {file}"):
-        content = Path(file).read_bytes()
+def _read_pem(name: str, read: Callable[[], bytes], label: str) -> bytes:
+    """Return the PEM that `read` yields. Raises ConfigError if it fails or lacks the label: OpenSSL would not name the file."""
+    with _explained(name):
+        content = read()
     if label.encode() not in content:
-        raise ConfigError(f"{setting} {file} cannot be used: it contains no {label.rstrip('-').lower()} in PEM form")
+        raise ConfigError(f"{name} cannot be used: it contains no {label.rstrip('-').lower()} in PEM form")
+    return content
 
 
-def _check_order(certificate: str, key: str) -> None:
+def _path_of(pem: bytes, file: str) -> AbstractContextManager[str]:
+    """Return a path from which OpenSSL can load `pem`: the file itself, unless its content was converted."""
+    return nullcontext(file) if Path(file).read_bytes() == pem else as_file(pem)
+
+
+def _check_order(certificate_file: str, chain_pem: bytes, key_pem: bytes) -> None:
     """Raise ConfigError if the key belongs to a certificate of the chain other than the first.
 
     OpenSSL reports all other faults.
@@ -83,13 +98,13 @@ def _check_order(certificate: str, key: str) -> None:
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
     position = 0
-    with suppress(OSError, ValueError, TypeError, UnsupportedAlgorithm):
-        public_key = load_pem_private_key(Path(key).read_bytes(), password=None).public_key()
-        chain = x509.load_pem_x509_certificates(Path(certificate).read_bytes())
+    with suppress(ValueError, TypeError, UnsupportedAlgorithm):
+        public_key = load_pem_private_key(key_pem, password=None).public_key()
+        chain = x509.load_pem_x509_certificates(chain_pem)
         position = [link.public_key() == public_key for link in chain].index(True)
     if position:
         raise ConfigError(
-            f"tls_certificate_file {certificate} cannot be used: "
+            f"tls_certificate_file {certificate_file} cannot be used: "
             f"the certificate of tls_key_file is number {position + 1}, and must be the first"
         )
 
@@ -123,9 +138,11 @@ def _misplaced_boundary(setting: str, file: str) -> Iterator[str]:
 
 @contextmanager
 def _explained(files: str) -> Iterator[None]:
-    """Turn an OSError or SSLError in the block into a ConfigError that names the files."""
+    """Turn an OSError, SSLError or KeyStoreError in the block into a ConfigError that names the files."""
     try:
         yield
+    except KeyStoreError as error:
+        raise ConfigError(f"{files} cannot be used: {error}") from error
     except OSError as error:  # of OpenSSL, too
         reason = getattr(error, "reason", None) or error.strerror or error
         raise ConfigError(f"{files} cannot be used: {reason}") from error
@@ -133,7 +150,7 @@ def _explained(files: str) -> Iterator[None]:
 
 def _refuse_password() -> str:
     """Raise ConfigError. OpenSSL calls this for the password of an encrypted key."""
-    raise ConfigError("the key in tls_key_file has a password; a node can read keys without a password only")
+    raise ConfigError("the key in tls_key_file has a password; set tls_key_password")
 
 
 def proven_principal(certificate: bytes | None, rules: Sequence[MappingRule]) -> Principal:

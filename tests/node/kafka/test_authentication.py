@@ -13,9 +13,11 @@ import pytest
 from joserfc import jwt
 from joserfc.jwk import KeySet, RSAKey
 
+from quorumlog.node.config import load_config
 from quorumlog.node.kafka.authentication import Authenticator
 from quorumlog.security.principal import ANONYMOUS, Principal
 from quorumlog.security.sasl.accounts import salted
+from quorumlog.security.sasl.exchange import AuthenticationFailed
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.wire.codec import decode_response, encode_request
 from quorumlog.wire.errors import ErrorCode
@@ -285,3 +287,29 @@ def test_fuzzed_frames_never_authenticate(caplog: pytest.LogCaptureFixture) -> N
 
     run_with_sasl(play)
     assert "a bug" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("message", "is_accepted"),
+    [(b"\0carol\0a:b ", True), (b"\0dave\0d", True), (b"\0carol\0a:b", False), (b"\0nobody\0x", False), (RIGHT, False)],
+)
+def test_plain_accepts_only_the_configured_users_if_there_are_any(message, is_accepted):
+    async def play(stage):
+        client = SaslTestClient(stage)
+        assert ((await client.log_in(message)).error_code == ErrorCode.none) == is_accepted
+        assert (await client.ask(METADATA, 1, topics=None) is not None) == is_accepted
+
+    run_with_sasl(play, sasl_plain_users="carol:a:b \nsasl_plaintext://dave:d")
+
+
+def test_the_configured_user_of_one_listener_cannot_log_in_at_another():
+    config = load_config(
+        environment={},
+        overrides={"node_id": "1", "cluster_id": "c", "data_dir": "/d", "voters": "1@127.0.0.1:1", "sasl_mechanisms": "PLAIN"}
+        | {"kafka_listen": "A://127.0.0.1:2,B://127.0.0.1:3", "kafka_protocols": "A:SASL_PLAINTEXT,B:SASL_PLAINTEXT"}
+        | {"sasl_plain_users": "A://admin:secret"},
+    )
+    session = SaslSession()
+    Authenticator(config, LoopClock(), InlineWorker(), image=list).begin(session, "PLAIN", is_bare=False, listener="B")
+    with pytest.raises(AuthenticationFailed):
+        session.step(b"\0admin\0secret")

@@ -1,0 +1,57 @@
+"""Chooses the data directory: the one that Kafka's settings name, or the volume at the usual path of one of its images."""
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from quorumlog.host.disk import LOCK_NAME
+
+from ..address import ConfigError
+from .given import GivenSettings
+from .images import OWN_VOLUME, Machine
+from .result import Translation
+
+USUAL_DIRECTORIES = (
+    "/var/lib/kafka/data",  # cp-kafka, and the volume of apache/kafka
+    "/bitnami/kafka/data",
+    "/tmp/kraft-combined-logs",  # apache/kafka without variables
+    "/tmp/kafka-logs",  # Kafka's own default
+    "/kafka",  # wurstmeister/kafka
+)
+NO_VOLUMES = (Path("/"), Path("/tmp"))
+
+
+def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, object], result: Translation) -> None:
+    """Set the data directory, unless the node's `own` settings have one. Raises ConfigError."""
+    named = given.take("log.dirs", "log.dir")
+    metadata = given.take("metadata.log.dir")
+    if "data_dir" in own:
+        for setting in (named, metadata):
+            result.skip(setting, "the node's own setting data_dir wins")
+        return
+    if named is not None and len(named.as_list()) != 1:
+        raise named.refused("a node has one data directory; name one, and join several disks below it, as with LVM")
+    if named is None and not machine.is_image:
+        raise ConfigError("log.dirs is not set; Kafka's default is in /tmp, where a node does not keep data unless it is told to")
+    directory = Path(named.as_list()[0]) if named else usual_directory(machine)
+    if metadata is not None and not Path(metadata.value).is_relative_to(directory):
+        raise metadata.refused(f"a node keeps its metadata in its data directory, {directory}; remove the setting")
+    result.set("data_dir", directory, named)
+    if machine.is_image and not _is_in_volume(directory, machine):
+        result.notes.append(f"the data directory {directory} is in no volume, so its records end with this container")
+
+
+def usual_directory(machine: Machine) -> Path:
+    """Return the usual directory that has a node's data, or else the one in a volume, or else the image's own volume."""
+    usual = [machine.path(name) for name in USUAL_DIRECTORIES]
+    used = [directory for directory in (*usual, machine.path(OWN_VOLUME)) if os.path.exists(directory / LOCK_NAME)]
+    candidates = used or [directory for directory in usual if _is_in_volume(directory, machine)]
+    if len(candidates) > 1:
+        raise ConfigError(f"log.dirs is not set, and the data could be in {' or '.join(map(str, candidates))}; name one of them")
+    return candidates[0] if candidates else machine.path(OWN_VOLUME)
+
+
+def _is_in_volume(directory: Path, machine: Machine) -> bool:
+    """Return whether a directory or one of its parents is mounted into the container."""
+    outside = {*NO_VOLUMES, machine.root, *machine.root.parents}
+    return any(os.path.ismount(path) for path in (directory, *directory.parents) if path not in outside)

@@ -1,0 +1,26 @@
+"""Writes a node's settings as a TOML file, for `quorumlog node --print-config`."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import fields
+
+from .loading import ENVIRONMENT_PREFIX, LoadedConfig
+
+
+def as_toml(loaded: LoadedConfig) -> str:
+    """Return a `node.toml` with each setting that some source has given. Comments stand in the place of secrets."""
+    return "".join(f"{line}\n" for line in _lines(loaded))
+
+
+def _lines(loaded: LoadedConfig) -> Iterator[str]:
+    for message in loaded.messages:
+        yield f"# {json.dumps(message, ensure_ascii=False)[1:-1]}"
+    if loaded.from_kafka is not None and loaded.from_kafka.first_users:
+        yield "# The users of SCRAM are not settings: `quorumlog format` takes them with --add-scram."
+    for spec in fields(loaded.config):
+        if spec.name not in loaded.given:
+            continue
+        if spec.repr:  # JSON's texts, numbers and booleans are also TOML
+            yield f"{spec.name} = {json.dumps(getattr(loaded.config, spec.name), ensure_ascii=False)}"
+        else:
+            yield f"# {spec.name} is a secret: add it here, or set {ENVIRONMENT_PREFIX}{spec.name.upper()}"
