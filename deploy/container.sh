@@ -1,6 +1,7 @@
 #!/bin/sh
 # What a container does: format the data directory unless it is, then run the node, and end as it ends.
-# Without the variables of a cluster, it runs one node for development.
+# Without the variables of a cluster, it follows Kafka's settings, or runs one node for development. An argument names Kafka's
+# server.properties.
 #
 # An empty directory is formatted for a new cluster only. In a cluster that exists, an empty volume is one that was lost: the node waits
 # until QUORUMLOG_REPLACED_DISK=yes says that this is known.
@@ -37,32 +38,23 @@ run() { # COMMAND...: its status, also when a signal interrupts the waiting
   return "$status"
 }
 
-if [ -d "${QUORUMLOG_DATA_DIR:-}" ] && [ ! -w "$QUORUMLOG_DATA_DIR" ]; then
-  echo "Error: cannot write to $QUORUMLOG_DATA_DIR. The image runs as user 10001, unless --user names another." \
-    "For a bind mount, run 'sudo chown -R 10001 DIRECTORY' on the host, and do not mount it read-only. Or use a named volume." >&2
-  exit 1
-fi
-
-identity=${QUORUMLOG_CLUSTER_ID+set}${QUORUMLOG_NODE_ID+set}
-addresses=${QUORUMLOG_VOTERS+set}${QUORUMLOG_KAFKA_LISTEN+set}${QUORUMLOG_KAFKA_PROTOCOLS+set}${QUORUMLOG_PEER_LISTEN+set}
-if [ -z "$identity$addresses" ]; then
-  run python -P -m quorumlog.cli.machine.container
-  exit
-fi
-
-missing=
-[ -n "${QUORUMLOG_CLUSTER_ID:-}" ] || missing=QUORUMLOG_CLUSTER_ID
-[ -n "${QUORUMLOG_NODE_ID:-}" ] || missing="${missing:+$missing and }QUORUMLOG_NODE_ID"
-if [ -n "$missing" ]; then
-  echo "Error: a node of a cluster needs $missing; docker-compose.yml shows all variables." \
-    "For one node for development, set no ids, voters or listeners." >&2
-  exit 2
-fi
-
 format_for=new-cluster
 case ${QUORUMLOG_REPLACED_DISK:-no} in
   yes) format_for=any-cluster ;;
   no | false) ;;
   *) echo "warning: QUORUMLOG_REPLACED_DISK is ignored, because only the value 'yes' confirms a replaced disk" >&2 ;;
 esac
+
+# A second Python process is only for what the node cannot do alone.
+if [ -z "${QUORUMLOG_CLUSTER_ID:-}" ] || [ -z "${QUORUMLOG_NODE_ID:-}" ] || [ -z "${QUORUMLOG_VOTERS:-}" ] \
+  || [ -n "${QUORUMLOG_APPLY:-}${KAFKA_CREATE_TOPICS:-}$*" ]; then
+  run python -P -m quorumlog.cli.container --format "$format_for" "$@"
+  exit
+fi
+
+if [ -d "${QUORUMLOG_DATA_DIR:-}" ] && [ ! -w "$QUORUMLOG_DATA_DIR" ]; then
+  echo "Error: cannot write to $QUORUMLOG_DATA_DIR. The image runs as user 10001, unless --user names another." \
+    "For a bind mount, run 'sudo chown -R 10001 DIRECTORY' on the host, and do not mount it read-only. Or use a named volume." >&2
+  exit 1
+fi
 run python -m quorumlog.node run --format "$format_for"

@@ -28,3 +28,7 @@ fi
 response=${response:-no response within 3 seconds}
 echo "${response#*$'\r\n\r\n'}"
 [[ $response == HTTP/1.?\ 200* ]]
+if [[ -n ${QUORUMLOG_APPLY:-}${KAFKA_CREATE_TOPICS:-} && ! -e /dev/shm/quorumlog-prepared ]]; then
+  echo "the first topics do not exist yet: see the container's log"
+  exit 1
+fi

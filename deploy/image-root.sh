@@ -8,6 +8,7 @@ cd / # elsewhere, `cp -a --parents` of coreutils 9.1 fails on absolute paths
 tools=(
   sh cat rm seq sleep # container.sh, docker-compose.secure.yml, local/scratch.py
   bash awk grep tar   # Testcontainers waits for ports with them; `kubectl cp` needs tar
+  nc hostname cut sed sort timeout touch tr wc xargs # health checks and start scripts that were written for Kafka's images
   chmod cp date df du echo env getent head id ls mkdir mv tail true # for operators
 )
 data=( # as far as the base has them

@@ -13,10 +13,17 @@ from quorumlog.admin.settings.servers import Servers, servers_of
 from quorumlog.chaos.container import OWN_CONTAINER, SOCKET
 from quorumlog.chaos.errors import ChaosError
 from quorumlog.chaos.programs import run_program
+from quorumlog.node.config.kafka.given import read_variables
+from quorumlog.node.config.kafka.images import IN_IMAGE
 
 from .target import Action, Target
 
 PROJECT = "com.docker.compose.project"
+KAFKA_NAMES = {
+    "NODE_ID": ("node.id", "broker.id"),
+    "CLUSTER_ID": ("cluster.id", "kraft.cluster.id"),
+    "KAFKA_ADVERTISED": ("advertised.listeners",),
+}
 CUT_PROGRAM = ("python", "-m", "quorumlog.chaos.container.cut")
 
 
@@ -34,8 +41,12 @@ class Container:
         return str(self.fields["Config"]["Labels"].get(name, ""))
 
     def setting(self, name: str) -> str:
-        variables = (str(entry).partition("=") for entry in self.fields["Config"]["Env"] or ())
-        return next((value for key, _, value in variables if key == f"QUORUMLOG_{name}"), "")
+        """Return the value of the variable QUORUMLOG_`name`, or in our image that of Kafka's variable with the same meaning."""
+        entries = (str(entry).partition("=") for entry in self.fields["Config"]["Env"] or ())
+        variables = {key: value for key, _, value in entries}
+        of_kafka = dict(read_variables(variables)) if IN_IMAGE in variables else {}
+        translated = next((of_kafka[kafka_name].value for kafka_name in KAFKA_NAMES.get(name, ()) if kafka_name in of_kafka), "")
+        return variables.get(f"QUORUMLOG_{name}", translated)
 
     @property
     def addresses(self) -> list[str]:
@@ -45,7 +56,9 @@ class Container:
     def published_addresses(self) -> list[str]:
         bindings = self.fields["NetworkSettings"]["Ports"] or {}
         ports = {binding["HostPort"] for of_port in bindings.values() for binding in of_port or ()}
-        return [address for address in self.addresses if address.rpartition(":")[2] in ports]
+        published = [address for address in self.addresses if address.rpartition(":")[2] in ports]
+        internal = self.addresses_for(self) if len(published) > 1 else []
+        return sorted(published, key=lambda address: address in internal)  # the host cannot resolve a container's name
 
     @property
     def networks(self) -> dict[str, Any]:

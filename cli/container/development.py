@@ -6,67 +6,105 @@
 19092 is also the default address of the commands, so they need no option after `docker exec`.
 """
 
-import contextlib
 import os
 import re
 import secrets
 import socket
-import sys
 from collections.abc import Mapping
+from contextlib import ExitStack
 from pathlib import Path
 
 import click
 
-from quorumlog.admin import AdminError, Servers
-from quorumlog.cli.console import PORT as CONSOLE_PORT
-from quorumlog.cli.stopping import StopSignals
 from quorumlog.host.disk import LOCK_NAME
-from quorumlog.host.readiness import unready_reason
-from quorumlog.local.cluster import NODE_COMMAND, STOP_TIMEOUT_S
+from quorumlog.host.ports import StorageError
 from quorumlog.local.containers import LISTENER, listener_settings
 from quorumlog.local.development import BASE_PORT
 from quorumlog.local.layout import ALL_INTERFACES, DEFAULT_BASE_PORT, HOST, HTTP_PORT_OFFSET, PEER_PORT_OFFSET
-from quorumlog.local.processes import spawn
-from quorumlog.node.config.unknown import setting_for
-from quorumlog.web.console import Console, ConsoleSettings
+from quorumlog.node.config import ENVIRONMENT_PREFIX, load
+from quorumlog.node.config.kafka.images import OWN_VOLUME, PROPERTIES_FILES, Machine
+from quorumlog.node.config.kafka.storage import usual_directory
+from quorumlog.node.config.kafka.translation import broker_variables, describes_broker, secured_or_replicated, translate
+
+from .first_topics import FirstTopics
+from .supervision import supervise
 
 CLUSTER_ID = re.compile(r"development-[0-9a-f]{16}")  # also the name of the data directory in the volume
 INTERFACES = Path("/sys/class/net")
-WATCH_S = 0.2
 
 
-@click.command()
-def main() -> None:
-    """Run one node and the console until SIGTERM, and exit with the node's status."""
+def is_chosen_for_development(machine: Machine) -> bool:
+    """Return whether the volume or a variable asks for this node, whatever Kafka's settings say."""
+    own_volume = Path(os.environ.get("QUORUMLOG_DATA_DIR", machine.path(OWN_VOLUME)))
+    return "QUORUMLOG_KAFKA_ADVERTISED" in os.environ or "QUORUMLOG_LISTEN_HOST" in os.environ or bool(_clusters_in(own_volume))
+
+
+def run_for_development(machine: Machine) -> int:
+    """Run one node and the console until SIGTERM, and return the node's status. Raises ClickException or ConfigError."""
+    from quorumlog.admin import AdminError, Servers  # a node with Kafka's settings does not wait for these imports
+    from quorumlog.cli.console import PORT as CONSOLE_PORT
+    from quorumlog.web.console import Console, ConsoleSettings
+
     listen_host = os.environ.get("QUORUMLOG_LISTEN_HOST") or (HOST if shares_host_network(INTERFACES) else ALL_INTERFACES)
     if listen_host not in (HOST, ALL_INTERFACES):
         raise click.ClickException(f"QUORUMLOG_LISTEN_HOST is {listen_host!r}; allowed are {HOST} and {ALL_INTERFACES}")
-    refuse_foreign_data(Path(os.environ["QUORUMLOG_DATA_DIR"]))
-    settings = node_settings(os.environ, listen_host=listen_host, own_address=HOST if listen_host == HOST else _own_address())
-    for warning in ignored_variables(os.environ, settings):
-        click.echo(warning, err=True)
-    variables = {"QUORUMLOG_AUTHORIZATION": "none", **os.environ}  # it starts also after a test has created users or ACLs
-    variables |= {f"QUORUMLOG_{name.upper()}": value for name, value in settings.items()}
+    volume = _volume(machine)
+    refuse_foreign_data(volume)
+    variables = {**os.environ, "QUORUMLOG_DATA_DIR": str(volume)}
+    settings = node_settings(variables, listen_host=listen_host, own_address=HOST if listen_host == HOST else _own_address())
+    variables = with_kafkas_settings(variables, machine)
+    variables = {"QUORUMLOG_AUTHORIZATION": "none"} | variables | _as_variables(settings)  # it starts also with users or ACLs
+    loaded = load(environment=variables)
 
     servers = Servers(f"{HOST}:{DEFAULT_BASE_PORT}")
-    http_port = settings["http_listen"].rpartition(":")[2]
-    with StopSignals() as signals, contextlib.ExitStack() as stack:
+    first_topics = FirstTopics.of(loaded, os.environ)
+    with ExitStack() as stack:
         try:
             console = Console(ConsoleSettings(servers, host=listen_host, port=CONSOLE_PORT, allows_unprotected=True))
             stack.enter_context(console)
         except AdminError as error:
             raise click.ClickException(f"the console did not start: {error}") from error
-        node = spawn([*NODE_COMMAND, "run", "--format", "new-cluster"], None, variables, die_with_parent=True)
-        stack.callback(node.wait, STOP_TIMEOUT_S)
-        stack.callback(node.terminate)
-        is_announced = False
-        while node.poll() is None and not signals.is_set():
-            if not is_announced and not unready_reason(f"{HOST}:{http_port}"):
-                _print_addresses(settings["kafka_advertised"], http_port=http_port, listen_host=listen_host)
-                is_announced = True
-            console.check()
-            signals.wait(WATCH_S)
-    sys.exit(node.returncode if node.returncode >= 0 else 128 - node.returncode)
+        return supervise(
+            loaded,
+            ["--format", "new-cluster"],
+            variables,
+            first_topics=first_topics,
+            on_ready=lambda: _print_addresses(settings, console_port=CONSOLE_PORT, listen_host=listen_host),
+            check=console.check,
+        )
+
+
+def _volume(machine: Machine) -> Path:
+    """Return the image's volume, unless it is unused and another one is at a path of Kafka's images."""
+    volume = Path(os.environ["QUORUMLOG_DATA_DIR"])
+    return volume if str(volume) != OWN_VOLUME or _clusters_in(volume) else usual_directory(machine)
+
+
+def with_kafkas_settings(variables: Mapping[str, str], machine: Machine) -> dict[str, str]:
+    """Return the variables of the node, with those of Kafka translated if they only tune a broker.
+
+    If they describe another broker, they stay, and the node logs that it does not read them. Raises ClickException if that
+    broker is secured or replicated, and ConfigError.
+    """
+    file = machine.first_file(*PROPERTIES_FILES)
+    if not (file or broker_variables(variables)):
+        return dict(variables)
+    if file or describes_broker(variables):
+        if serious := secured_or_replicated(file, variables):
+            raise click.ClickException(
+                f"the node for development is alone and open, unlike what {', '.join(serious)} say. For it, remove them. To use "
+                "Kafka's settings, remove QUORUMLOG_KAFKA_ADVERTISED and QUORUMLOG_LISTEN_HOST, and use a new volume"
+            )
+        return dict(variables)
+    translation = translate(file=None, variables=variables, own={"data_dir": "", "voters": f"1@{HOST}:1"}, machine=machine)
+    for message in translation.messages:
+        click.echo(f"warning: {message}", err=True)
+    tuning = {name: value for name, value in translation.settings.items() if name != "peer_advertised"}
+    return _as_variables(tuning) | {name: value for name, value in variables.items() if name not in broker_variables(variables)}
+
+
+def _as_variables(settings: Mapping[str, str]) -> dict[str, str]:
+    return {ENVIRONMENT_PREFIX + name.upper(): value for name, value in settings.items()}
 
 
 def shares_host_network(interfaces: Path) -> bool:
@@ -75,7 +113,13 @@ def shares_host_network(interfaces: Path) -> bool:
 
 
 def refuse_foreign_data(volume: Path) -> None:
-    """Raise ClickException if the volume belongs to a node of a cluster. An empty, open node must not take its place."""
+    """Raise ClickException if the volume has the data of Kafka, or of a cluster's node, whose place this one must not take."""
+    from quorumlog.node.storage.opening import refuse_kafkas_data
+
+    try:
+        refuse_kafkas_data(str(volume))
+    except StorageError as error:
+        raise click.ClickException(str(error)) from error
     if (volume / LOCK_NAME).exists():
         raise click.ClickException(
             f"{volume} has the data of a node of a cluster: set QUORUMLOG_CLUSTER_ID, QUORUMLOG_NODE_ID and its other "
@@ -85,31 +129,14 @@ def refuse_foreign_data(volume: Path) -> None:
 
 def cluster_id_of(volume: Path) -> str:
     """Return the id of the cluster in a volume, or a new one. Commands recognize by the id that they reach another container."""
-    names = sorted(path.name for path in volume.glob("*") if CLUSTER_ID.fullmatch(path.name))
+    names = _clusters_in(volume)
     if len(names) > 1:
         raise click.ClickException(f"{volume} has several clusters: move all but one of {', '.join(names)} out of it")
     return names[0] if names else f"development-{secrets.token_hex(8)}"
 
 
-def ignored_variables(variables: Mapping[str, str], own_settings: Mapping[str, str]) -> list[str]:
-    """Return warnings for the variables of Kafka's images, with our equivalents. Values are left out: they may be secrets."""
-    warnings = []
-    others = []
-    for name in sorted(name for name in variables if name.startswith("KAFKA_")):
-        setting = setting_for(name.removeprefix("KAFKA_").removeprefix("CFG_").lower().replace("_", "."))
-        if setting == "kafka_advertised":
-            form = f"{HOST}:HOST_PORT,{LISTENER}://SERVICE:{DEFAULT_BASE_PORT}"
-            warnings.append(f"warning: {name} is ignored; use QUORUMLOG_KAFKA_ADVERTISED={form}")
-        elif setting and setting not in own_settings:
-            warnings.append(f"warning: {name} is ignored; use QUORUMLOG_{setting.upper()}")
-        else:
-            others.append(name)
-    if others:
-        warnings.append(
-            f"warning: the image ignores {', '.join(others)}. It sets up its ids and listeners itself, "
-            "and docs/reference/configuration.md lists the other settings"
-        )
-    return warnings
+def _clusters_in(volume: Path) -> list[str]:
+    return sorted(path.name for path in volume.glob("*") if CLUSTER_ID.fullmatch(path.name))
 
 
 def node_settings(variables: Mapping[str, str], *, listen_host: str, own_address: str) -> dict[str, str]:
@@ -152,18 +179,15 @@ def _own_address() -> str:
         return HOST
 
 
-def _print_addresses(advertised: str, *, http_port: str, listen_host: str) -> None:
-    for_host, _, for_containers = advertised.partition(f",{LISTENER}://")
+def _print_addresses(settings: Mapping[str, str], *, console_port: int, listen_host: str) -> None:
+    http_port = settings["http_listen"].rpartition(":")[2]
+    for_host, _, for_containers = settings["kafka_advertised"].partition(f",{LISTENER}://")
     click.echo(f"\n1 node ready for development, bootstrap servers {for_host}")
-    click.echo(f"the schema registry is at http://{HOST}:{http_port}\nthe console is at http://{HOST}:{CONSOLE_PORT}/")
+    click.echo(f"the schema registry is at http://{HOST}:{http_port}\nthe console is at http://{HOST}:{console_port}/")
     if listen_host == HOST:
         click.echo(f"The ports have no authentication, and are on loopback. QUORUMLOG_LISTEN_HOST={ALL_INTERFACES} opens them.")
     else:
-        published = " ".join(f"-p {HOST}:{port}:{port}" for port in (BASE_PORT, http_port, CONSOLE_PORT))
+        published = " ".join(f"-p {HOST}:{port}:{port}" for port in (BASE_PORT, http_port, console_port))
         click.echo(f"other containers connect to {for_containers}")
         click.echo(f"The ports have no authentication. Publish them for this host only: docker run {published} IMAGE")
     click.echo("Try it: docker exec CONTAINER quorumlog topics create greetings\n")
-
-
-if __name__ == "__main__":
-    main()

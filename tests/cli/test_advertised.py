@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from quorumlog.admin import Admin, AdminError, advertised
-from quorumlog.cli.machine.container import cluster_id_of
+from quorumlog.cli.container.development import cluster_id_of
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.containers import listener_settings
 from quorumlog.local.layout import ClusterLayout, ReservedPorts, write_layout

@@ -11,15 +11,18 @@ from pathlib import Path
 import click
 import pytest
 
-from quorumlog.cli.machine.container import (
+from quorumlog.cli.container.development import (
     cluster_id_of,
-    ignored_variables,
     node_settings,
     refuse_foreign_data,
     shares_host_network,
+    with_kafkas_settings,
 )
+from quorumlog.cli.container.first_topics import NewTopic, parse_topics
 from quorumlog.host.disk import LOCK_NAME
-from quorumlog.node.config import load_config
+from quorumlog.node.config import ConfigError, load_config
+from quorumlog.node.config.kafka.given import Given
+from quorumlog.node.config.kafka.images import Machine
 from tests.compose.stack import ROOT
 
 FAKE = f"""#!{sys.executable} -S
@@ -48,7 +51,7 @@ def container(
     (tmp_path / "python").write_text(FAKE)
     (tmp_path / "python").chmod(0o755)
     environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "WAITS_IN": waits_in, "STATUS": str(status)}
-    environment |= {f"QUORUMLOG_{name}": "x" for name in ("DATA_DIR", "CLUSTER_ID", "NODE_ID")}
+    environment |= {f"QUORUMLOG_{name}": "x" for name in ("DATA_DIR", "CLUSTER_ID", "NODE_ID", "VOTERS")}
     environment["QUORUMLOG_REPLACED_DISK"] = replaced_disk
     # A shell starts what runs in the background with SIGINT ignored, and no shell can undo that for itself.
     command = ["env", "--default-signal=INT", "sh", str(ROOT / "deploy" / "container.sh")]
@@ -99,14 +102,13 @@ def test_sigterm_during_formatting_exits_without_starting_the_node(tmp_path: Pat
 @pytest.mark.parametrize(
     ("variables", "status", "text"),
     [
-        ({}, 0, "quorumlog.cli.machine.container"),
         ({"QUORUMLOG_NODE_ID": "1"}, 2, "needs QUORUMLOG_CLUSTER_ID;"),
         ({"QUORUMLOG_CLUSTER_ID": ""}, 2, "needs QUORUMLOG_CLUSTER_ID and QUORUMLOG_NODE_ID;"),
         ({"QUORUMLOG_KAFKA_LISTEN": "SASL_SSL://0.0.0.0:9092"}, 2, "needs QUORUMLOG_CLUSTER_ID and QUORUMLOG_NODE_ID;"),
     ],
 )
 def test_a_node_with_incomplete_variables_does_not_become_an_open_one(tmp_path, variables, status, text):
-    (tmp_path / "python").write_text('#!/bin/sh\necho "$@"\n')
+    (tmp_path / "python").write_text(f'#!/bin/sh\nexec {sys.executable} "$@"\n')
     (tmp_path / "python").chmod(0o755)
     command = ["/bin/sh", ROOT / "deploy" / "container.sh"]
     done = subprocess.run(
@@ -151,11 +153,44 @@ def test_a_volume_keeps_its_cluster_id(tmp_path):
     assert cluster_id_of(tmp_path) == settings["cluster_id"] != cluster_id_of(tmp_path / "other")
 
 
-def test_kafkas_variables_get_a_warning_without_their_values():
-    variables = dict.fromkeys(("KAFKA_ADVERTISED_LISTENERS", "KAFKA_CFG_NUM_PARTITIONS", "KAFKA_BROKER_ID", "HOME"), "secret")
-    text = "\n".join(ignored_variables(variables, {"node_id": "1"}))
-    assert all(part in text for part in ("QUORUMLOG_KAFKA_ADVERTISED", "QUORUMLOG_NUM_PARTITIONS", "KAFKA_BROKER_ID"))
-    assert not any(part in text for part in ("secret", "HOME", "QUORUMLOG_NODE_ID"))
+def test_the_node_for_development_takes_kafkas_variables_that_only_tune_it(tmp_path):
+    variables = {"KAFKA_NUM_PARTITIONS": "7", "KAFKA_LOG_RETENTION_HOURS": "1", "KAFKA_MESSAGE_MAX_BYTES": "5"}
+    translated = with_kafkas_settings(variables | {"QUORUMLOG_MESSAGE_MAX_BYTES": "6"}, Machine(True, root=tmp_path))
+    assert translated["QUORUMLOG_NUM_PARTITIONS"] == "7"
+    assert translated["QUORUMLOG_BROKER_SETTINGS"] == "log.retention.ms=3600000"
+    assert translated["QUORUMLOG_MESSAGE_MAX_BYTES"] == "6"
+
+
+def test_a_chosen_node_for_development_is_not_changed_by_the_variables_of_a_broker(tmp_path):
+    variables = {"KAFKA_LISTENERS": "PLAINTEXT://:9092", "KAFKA_LOG_RETENTION_HOURS": "1"}
+    variables["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"
+    assert with_kafkas_settings(variables, Machine(True, root=tmp_path)) == variables
+
+
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {"KAFKA_LISTENERS": "SASL_SSL://:9092"},
+        {"KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "A:PLAINTEXT,B:SASL_PLAINTEXT"},
+        {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1,3@c:1"},
+    ],
+)
+def test_the_node_for_development_never_stands_in_for_a_secured_or_replicated_broker(tmp_path, variables):
+    with pytest.raises(click.ClickException, match=f"alone and open, unlike what {next(iter(variables))}"):
+        with_kafkas_settings(variables, Machine(True, root=tmp_path))
+
+
+def test_the_node_for_development_refuses_the_volume_of_kafka(tmp_path):
+    (tmp_path / "meta.properties").touch()
+    with pytest.raises(click.ClickException, match="data of Apache Kafka"):
+        refuse_foreign_data(tmp_path)
+
+
+def test_the_list_of_first_topics_is_parsed_or_refused():
+    topics = parse_topics(Given("a:3:1, b.c:1:2:compact", "KAFKA_CREATE_TOPICS"))
+    assert topics == [NewTopic("a", 3, 1, {}), NewTopic("b.c", 1, 2, {"cleanup.policy": "compact"})]
+    with pytest.raises(ConfigError, match="KAFKA_CREATE_TOPICS: 'a:0:1' is not NAME:PARTITIONS:REPLICAS"):
+        parse_topics(Given("a:0:1", "KAFKA_CREATE_TOPICS"))
 
 
 def test_a_volume_that_is_not_writable_gets_the_remedy(tmp_path):
@@ -163,7 +198,7 @@ def test_a_volume_that_is_not_writable_gets_the_remedy(tmp_path):
     volume.mkdir(0o555)
     done = subprocess.run(
         ["/bin/sh", "-c", (ROOT / "deploy" / "container.sh").read_text()],
-        env={"PATH": str(tmp_path), "QUORUMLOG_DATA_DIR": "."},
+        env={"PATH": str(tmp_path), **{f"QUORUMLOG_{name}": "." for name in ("DATA_DIR", "CLUSTER_ID", "NODE_ID", "VOTERS")}},
         cwd=volume,
         user=10001 if os.getuid() == 0 else None,  # root can write everywhere
         capture_output=True,

@@ -1,0 +1,69 @@
+"""Starts the node of a container: from Kafka's settings, from its own, or for development."""
+
+import os
+import sys
+from collections.abc import Mapping
+
+import click
+
+from quorumlog.node.config import ConfigError, load_for_start
+from quorumlog.node.config.kafka.images import PROPERTIES_FILES, Machine
+from quorumlog.node.config.kafka.translation import broker_variables, describes_broker
+from quorumlog.node.config.variables import describe_unknown
+
+from .development import is_chosen_for_development, run_for_development
+from .first_topics import FirstTopics
+from .supervision import supervise
+
+IDS = ("QUORUMLOG_CLUSTER_ID", "QUORUMLOG_NODE_ID")
+OF_A_CLUSTER = (*IDS, "QUORUMLOG_VOTERS", "QUORUMLOG_KAFKA_LISTEN", "QUORUMLOG_KAFKA_PROTOCOLS", "QUORUMLOG_PEER_LISTEN")
+
+
+@click.command()
+@click.argument("file", required=False)
+@click.option("--format", "format_for", type=click.Choice(["new-cluster", "any-cluster"]), default="new-cluster")
+def main(file: str | None, format_for: str) -> None:
+    """Run one node until SIGTERM, and exit with its status. FILE is Kafka's server.properties."""
+    variables = os.environ
+    machine = Machine(is_image=True)
+    has_file = bool(file or machine.first_file(*PROPERTIES_FILES))
+    is_of_cluster = any(name in variables for name in OF_A_CLUSTER)
+    try:
+        if not (is_of_cluster or file) and (not (has_file or describes_broker(variables)) or is_chosen_for_development(machine)):
+            sys.exit(run_for_development(machine))
+        if not (has_file or broker_variables(variables)):
+            _require_ids(variables)
+        sys.exit(_run_configured(file, format_for))
+    except ConfigError as error:
+        raise click.ClickException("\n".join([str(error), *describe_unknown(variables)])) from error
+
+
+def _require_ids(variables: Mapping[str, str]) -> None:
+    if missing := [name for name in IDS if not variables.get(name)]:
+        click.echo(
+            f"Error: a node of a cluster needs {' and '.join(missing)}; docker-compose.yml shows all variables. "
+            "For one node for development, set no ids, voters or listeners.",
+            err=True,
+        )
+        sys.exit(2)
+
+
+def _run_configured(file: str | None, format_for: str) -> int:
+    loaded = load_for_start(file=file)
+    config = loaded.config
+    # Testcontainers and many scripts wait for one of these lines of Kafka's log.
+    ready_line = (
+        f"node {config.node_id} is ready. In Kafka's words: [KafkaServer id={config.node_id}] started, Kafka Server started, "
+        "Transitioning from RECOVERY to RUNNING"
+    )
+    return supervise(
+        loaded,
+        ["--format", format_for, *(["--config", file] if file else [])],
+        os.environ,
+        first_topics=FirstTopics.of(loaded, os.environ),
+        on_ready=lambda: click.echo(ready_line if loaded.from_kafka else f"node {config.node_id} is ready"),
+    )
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Checks that the image takes the place of Kafka's images: in compose files, in Testcontainers, and under faults."""

@@ -1,0 +1,4 @@
+topics:
+  orders:
+    partitions: 6
+    replication_factor: 3

@@ -1,0 +1,64 @@
+"""Tests of the check that notices several brokers at one ZooKeeper, with a real one."""
+
+import os
+import time
+from contextlib import closing
+from pathlib import Path
+
+import click
+import pytest
+
+from quorumlog.cli.container import zookeeper
+from quorumlog.local.layout import ReservedPorts
+from quorumlog.local.processes import spawn
+from quorumlog.node.config.kafka.given import Given
+from tests.clients import cache
+from tests.clients.kafka_peer import LOGGING, QUICK_JVM
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.needs("java")
+JARS = Path(__file__).parents[1] / "mirror" / "kafka_2_8"
+
+
+@pytest.fixture
+def address(tmp_path):
+    ports = ReservedPorts(1)
+    settings = tmp_path / "zookeeper.properties"
+    settings.write_text(
+        f"clientPort={ports.base_port}\nclientPortAddress=127.0.0.1\ndataDir={tmp_path}\nadmin.enableServer=false\n"
+    )
+    program = [
+        cache.java(),
+        *QUICK_JVM,
+        *LOGGING,
+        "-cp",
+        cache.classpath(JARS),
+        "org.apache.zookeeper.server.ZooKeeperServerMain",
+    ]
+    server = spawn([*program, str(settings)], tmp_path / "log", os.environ, die_with_parent=True)
+    yield f"127.0.0.1:{ports.base_port}"
+    server.kill()
+    server.wait(30)
+    ports.release()
+
+
+def refusal_of(broker):
+    try:
+        broker.check()
+    except click.ClickException as error:
+        return error.message
+    return None
+
+
+def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
+    monkeypatch.setattr(zookeeper, "CONFLICT_S", 0.2)
+    monkeypatch.setattr(zookeeper, "PAUSE_S", 0.05)
+
+    def broker(path, identity):
+        return closing(zookeeper.SoleBrokerCheck(Given(address + path, "KAFKA_ZOOKEEPER_CONNECT"), identity=identity))
+
+    with broker("/shop", "a") as first, broker("/shop", "b") as second, broker("/other", "c") as unrelated:
+        refusal = wait_until(lambda: refusal_of(first) or refusal_of(second), timeout_s=120)
+        time.sleep(1)
+        assert "They would be separate clusters" in refusal
+        assert [refusal_of(first), refusal_of(second)].count(None) == 1 and refusal_of(unrelated) is None
