@@ -37,6 +37,7 @@ from tools.bench import (
 from tools.bench.aged.command import command as aged_command
 from tools.bench.bytecodes import bytecodes_command
 from tools.bench.commands import commands_command
+from tools.bench.container_start import container_start_command
 from tools.bench.contestants import Contestant, Site, kafka, nats, quorumlog
 from tools.bench.cores import Cores, decide, parse
 from tools.bench.figures import OURS
@@ -196,6 +197,7 @@ main.add_command(stream_command)
 main.add_command(transport_command)
 main.add_command(nodes_command)
 main.add_command(commands_command)
+main.add_command(container_start_command)
 main.add_command(partitions_command)
 main.add_command(capture.command)
 main.add_command(compaction.command)

@@ -49,7 +49,15 @@ def check_faults(compose: Sequence[str], directory: Path, seconds: int) -> None:
             ledger = Ledger(servers, "orders")
             ledger.produce(2_000, per_second=1_000)
         with step(f"quorumlog chaos for {seconds} s"):
-            options = ["--compose", project.name, "--duration", f"{seconds}s", "--yes", "--report", str(directory / "report")]
+            options = [
+                "--compose",
+                project.name,
+                "--duration",
+                f"{seconds}s",
+                "--yes",
+                "--report",
+                str(directory / "report.html"),
+            ]
             print(run([sys.executable, "-m", "quorumlog", "chaos", *options], seconds + 600))
         with step("down and up, and read everything"):
             project.compose("down")

@@ -1,6 +1,7 @@
 """Runs the Kafka modules of Testcontainers on the image, and the examples of docs/reference/testcontainers.md."""
 
 import os
+import re
 import shutil
 import tempfile
 from pathlib import Path
@@ -36,7 +37,8 @@ def check_modules() -> None:
 def _check_examples(directory: Path) -> None:
     with step("the page's example for Python"):
         python = cache.python(HERE / "python" / "requirements.txt")
-        assert "localhost:" in run([python, _save("python", directory / "orders.py")], TIMEOUT_S, ENVIRONMENT)
+        output = run([python, _save("python", directory / "orders.py")], TIMEOUT_S, ENVIRONMENT)
+        assert re.fullmatch(r"\S+:\d+\n", output), output
     with step("the page's example for Java"):
         assert "orders-" in _java("-cp", _jars(), _save("java", directory / "Orders.java"))
     with step("the page's example for Go"):
