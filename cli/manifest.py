@@ -17,6 +17,7 @@ from quorumlog.admin.manifest.model import Manifest
 from quorumlog.admin.manifest.planning import check_possible, plan, refusal_text, target_of, validated
 from quorumlog.admin.manifest.reading.file import claims_of, read_manifest
 from quorumlog.admin.manifest.steps import CREATE, DELETE, QUEUE, SCHEMA, TOPIC, ChangeAcl, Step
+from quorumlog.admin.manifest.visibility import check_visible
 from quorumlog.admin.wording import counted
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, confirm, will_ask
@@ -51,6 +52,8 @@ def apply(file: Path, delete: bool, dry_run: bool, yes: bool, url: str | None, a
     if delete and not manifest.claims.patterns:
         raise InvalidInput(manifest.located(None, "--delete needs the names that the file owns, such as `claims: [shop.*]`"))
     target = target_of(admin, url, notify)
+    if delete:
+        check_visible(target, manifest)
     planned = plan(target, manifest)
     kept = [] if delete else [step for step in planned if step.action == DELETE]
     steps = validated(admin, [step for step in planned if delete or step.action != DELETE])
@@ -98,7 +101,9 @@ def diff(file: Path, url: str | None, admin: Admin, output: str) -> None:
     quorumlog diff quorumlog.yaml --output json
     """
     manifest = read_manifest(file)
-    steps = plan(target_of(admin, url, notify), manifest)
+    target = target_of(admin, url, notify)
+    check_visible(target, manifest)
+    steps = plan(target, manifest)
     result = {"file": manifest.path, "is_equal": not steps, "changes": _rows(steps)}
     print_result(output, result, *_preview(manifest, steps), counted(len(steps), "difference") if steps else "no differences")
     if steps:

@@ -2,6 +2,7 @@
 
     reading/ (file -> Manifest) -> state (what the cluster has) -> comparison (pure) -> planning (asks the cluster) -> applying
     state -> exporting (a new file)
+    visibility (whether the user may see all that the claims cover)
 
 Change here: a key of the file needs `model`, its reader, `json_schema`, `comparison`, `exporting` and the reference page.
 """

@@ -144,6 +144,8 @@ def _undeclared_topics_and_queues(manifest: Manifest, state: ClusterState) -> It
     for name in sorted(state.uncertain):
         if manifest.claims_in("topics").has_name(name):
             yield Step(DELETE, TOPIC, name, None, DeleteTopic(), refusal=UNCERTAIN)
+        elif manifest.claims_in("queues").has_name(name):
+            yield Step(DELETE, QUEUE, name, None, DeleteQueue(), refusal=UNCERTAIN)
     for name in state.queues:
         if name not in declared and manifest.claims_in("queues").has_name(name):
             yield Step(DELETE, QUEUE, name, None, DeleteQueue())

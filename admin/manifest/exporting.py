@@ -27,6 +27,7 @@ from .reading.file import parse_manifest
 from .settings import value_text
 from .state import UNCERTAIN, ClusterState, TopicState, read_quotas, read_topics_and_queues
 from .subjects import latest_version, references_of
+from .visibility import hidden_subjects, hidden_topics
 
 YAML_WIDTH = 10_000
 OTHER_NUMBERS = re.compile(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|0o[0-7]+")
@@ -52,6 +53,7 @@ def export_manifest(target: Target, claims: Claims) -> Export:
         "queues": {name: _queue(name, state) for name in sorted(state.queues.keys() & state.topics.keys())},
     }
     omissions = [f"topic {name}: {UNCERTAIN}" for name in sorted(state.uncertain)]
+    omissions += hidden_topics(target.admin, claims)
     readers: dict[str, Callable[[], object]] = {
         "acls": lambda: _acls(filter(selected.has_acl, target.admin.acls.describe())),
         "quotas": partial(_quotas, target, selected),
@@ -60,6 +62,8 @@ def export_manifest(target: Target, claims: Claims) -> Export:
     for section, read in readers.items():
         try:
             document[section] = read()
+            if section == "schemas":
+                omissions += hidden_subjects(target.registry(), claims)
         except AdminError as error:
             is_absent = isinstance(error, NotNamed) or error.code is ErrorCode.security_disabled
             if not is_absent:

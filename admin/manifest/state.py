@@ -4,12 +4,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
-from quorumlog.admin.acls import Acl
+from quorumlog.admin.acls import Acl, Operation
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource, Settings, values_of
 from quorumlog.admin.dependents import CAPTURE_PREFIX
 from quorumlog.admin.errors import if_permitted, partly
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.permissions import check_topics
 from quorumlog.admin.queue_creation import RETENTION, RETENTION_MS, is_queue
 from quorumlog.admin.quotas import KEYS, TYPES
 from quorumlog.admin.shares import SHARE
@@ -83,6 +84,8 @@ def read_topics_and_queues(admin: Admin, manifest: Manifest) -> ClusterState:
     """Read the topics and queues that the manifest declares or claims. Raises AdminError."""
     existing = admin.topics.all()
     declared = manifest.topics.keys() | manifest.queues.keys()
+    if missing := declared - existing.keys():  # the list also lacks the topics that the user may not see
+        check_topics(admin, missing, Operation.DESCRIBE)
     claimed = {name for name in existing if manifest.claims.has_name(name)}
     names = (declared & existing.keys()) | claimed
     is_quorumlog = admin.features.is_quorumlog()

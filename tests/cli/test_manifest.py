@@ -10,7 +10,10 @@ from jsonschema import Draft7Validator
 from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.manifest import applying
+from quorumlog.admin.manifest.model import Claims
 from quorumlog.admin.manifest.planning import target_of
+from quorumlog.admin.manifest.visibility import hidden_subjects
+from quorumlog.admin.schemas.registry import Refusal
 from quorumlog.admin.schemas.subjects import register_version, request_body
 from quorumlog.testing import Cluster
 from tests.admin.manifest.shop import MONEY, ORDER, SHOP, produce_one, write, write_shop
@@ -271,6 +274,47 @@ def test_a_missing_permission_is_found_before_the_first_change(scene):
     assert {"shop.old", "shop.jobs"} <= set(scene.cluster.topics())
     incomplete = scene.command("export", status=1)
     assert "shop.old" in incomplete.stdout and "topic shop.jobs: it may belong to a queue" in incomplete.stderr
+
+
+@on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
+@pytest.mark.parametrize("hidden", ["topic:shop., prefix: true", "topic:shop.secret"])
+def test_topics_that_the_user_may_not_see_are_not_taken_for_absent(scene, hidden):
+    scene.cluster.create_topic("shop.secret")
+    scene.apply(f"acls: [{{user: ann, allow: read, resource: {hidden}}}]", "--yes")
+    path = write(scene.folder, "claims: [shop.*, 'User:ann']\ntopics: {other: }")
+    for words in (("diff", path), ("apply", path, "--delete", "--yes"), ("export", "shop.*")):
+        assert "may not see all topics that 'shop.*' covers" in scene.command(*words, status=1).stderr
+    assert "other" not in scene.admin.topics.all()
+    scene.command("apply", path)
+    declared = write(scene.folder, "topics: {shop.secret: }")
+    assert "lacks DESCRIBE for topic 'shop.secret'" in scene.command("diff", declared, status=1).stderr
+
+
+@on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
+def test_subjects_that_the_user_may_not_see_are_not_taken_for_absent(scene):
+    scene.apply("schemas: {shop.a-value: {text: '\"int\"'}}")
+    scene.apply("acls: [{user: ann, allow: read, resource: 'topic:shop.', prefix: true}]", "--yes")
+    for words in (("diff", write(scene.folder, "claims: [shop.*]\nschemas:")), ("export", "shop.*")):
+        assert "login is needed" in scene.command(*words, status=1).stderr
+
+
+def test_a_claim_is_named_if_the_registry_denies_a_user_its_subjects():
+    class Registry:
+        def versions(self, subject):
+            if subject.startswith("shop."):
+                raise Refusal(40301, "denied", status=403)
+            return []
+
+    (problem,) = hidden_subjects(Registry(), Claims(("pay.*", "shop.*")))
+    assert "may not see all subjects that 'shop.*' covers" in problem
+
+
+@on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
+def test_a_queue_whose_group_is_hidden_is_a_difference(scene):
+    scene.cluster.create_queue("shop.jobs")
+    scene.apply("acls: [{user: ann, allow: read, resource: 'group:shop.jobs'}]", "--yes")
+    (change,) = scene.differences("claims: [shop.*]\nqueues:", 3)
+    assert change["name"] == "shop.jobs" and "may belong to a queue" in change["refusal"]
 
 
 def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):
