@@ -35,7 +35,7 @@ file_argument = click.argument("file", type=UserPath(path_type=Path, readable=Fa
 @file_argument
 @click.option("--delete", is_flag=True, help="Also delete what FILE claims and does not declare.")
 @click.option("--dry-run", is_flag=True, help="Check and show what would happen, and change nothing.")
-@click.option("--yes", is_flag=True, help="Confirm deletions, and changes that discard records or move keys. Scripts need it.")
+@click.option("--yes", is_flag=True, help="Confirm changes that delete, discard records, move keys or deny access. For scripts.")
 @url_option
 @admin_option
 @output_option

@@ -2,14 +2,16 @@
 
 from collections.abc import Iterator, Mapping
 
+from quorumlog.admin.acls import WILDCARD, Acl, PatternType, Permission
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.consequences import Values, of_cancellations, of_more_partitions, of_settings
 from quorumlog.admin.errors import partly
 from quorumlog.admin.wording import amount
+from quorumlog.metadata.access.acls import applies_to
 from quorumlog.metadata.features.compaction import MIN_COMPACTION_LAG
 
 from .state import ClusterState, TopicState
-from .steps import AddPartitions, AlterSettings, DeleteQueue, DeleteTopic, Step
+from .steps import CREATE, AddPartitions, AlterSettings, ChangeAcl, DeleteQueue, DeleteTopic, Step
 
 TIERED = "remote.storage.enable"
 KEPT_BY_COMPACTION = {"delete.retention.ms": "tombstones", MIN_COMPACTION_LAG: "the earlier records of a key"}
@@ -17,6 +19,8 @@ KEPT_BY_COMPACTION = {"delete.retention.ms": "tombstones", MIN_COMPACTION_LAG: "
 
 def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
     """Return a sentence for each risk of a step. Raises AdminError."""
+    if isinstance(step.request, ChangeAcl):
+        return _lost_access(step.request.acl, state) if step.action == CREATE else []
     topic = state.topics.get(step.name)
     if topic is None or step.refusal:
         return []
@@ -36,6 +40,26 @@ def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
             return [f"The queue is deleted with its dead-letter topic, and with {_records_text(admin, topic)} of its own topic."]
         case _:
             return []
+
+
+def _lost_access(acl: Acl, state: ClusterState) -> list[str]:
+    """Return a sentence if a new ACL can take access from a client. An unknown policy counts as one that enforces ACLs."""
+    policy = state.policy
+    if policy is not None and not policy.is_enforced:
+        return []
+    if policy is not None and policy.allow_without_acl and not any(_covers(existing, acl) for existing in state.acls):
+        return ["A resource without ACLs is open to all users. Afterwards, only those that an ACL allows have access."]
+    if acl.permission is Permission.DENY:
+        return ["Clients that have this access lose it, because a denial overrides each ACL that allows it."]
+    return []
+
+
+def _covers(existing: Acl, new: Acl) -> bool:
+    """Return whether an existing ACL applies to all resources of a new one."""
+    is_for_one_name = existing.pattern_type is PatternType.LITERAL and existing.resource_name != WILDCARD
+    if existing.resource_type is not new.resource_type or (is_for_one_name and new.pattern_type is PatternType.PREFIXED):
+        return False
+    return applies_to(existing, new.resource_name)
 
 
 def _other_discards(old: Mapping[str, str], new: Values) -> Iterator[str]:

@@ -13,7 +13,7 @@ from .applying import apply_steps
 from .model import Claims, Manifest
 from .planning import check_possible, plan, target_of, validated
 from .reading.file import read_manifest
-from .steps import CREATE, QUEUE, SCHEMA, TOPIC, Step
+from .steps import ACL, CREATE, QUEUE, SCHEMA, TOPIC, Step
 
 NODES_S = 60.0  # for the other nodes of a new cluster to register
 PAUSE_S = 0.2
@@ -22,8 +22,8 @@ PAUSE_S = 0.2
 def apply_at_start(admin: Admin, path: str | PathLike[str]) -> list[str]:
     """Apply a manifest to a cluster that has just started, and return lines that say what was done.
 
-    Nothing is deleted. A change that needs a confirmation, or that an existing topic cannot have, is skipped with a line. A
-    replication factor is lowered to the number of nodes. Several nodes may call this at the same time.
+    Nothing is deleted. A change that needs a confirmation, or that an existing topic cannot have, is skipped with a line. New
+    ACLs are never skipped. A replication factor is lowered to the number of nodes. Several nodes may call this at once.
 
     Raises AdminError, whose `details` are further lines.
     """
@@ -49,6 +49,8 @@ def apply_at_start(admin: Admin, path: str | PathLike[str]) -> list[str]:
 
 def _is_skipped(step: Step) -> bool:
     """Return whether a step is left to the operator. The data of an earlier start must not prevent this one."""
+    if step.kind == ACL:  # without it, the cluster would allow more than the file does
+        return False
     is_new_subject = step.kind == SCHEMA and step.action == CREATE  # its refusal is a mistake in the file
     return step.needs_confirmation or (step.refusal is not None and not is_new_subject)
 

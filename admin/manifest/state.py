@@ -8,6 +8,7 @@ from quorumlog.admin.acls import Acl, Operation
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource, Settings, values_of
 from quorumlog.admin.dependents import CAPTURE_PREFIX
+from quorumlog.admin.diagnosis.access import read_policy
 from quorumlog.admin.errors import if_permitted, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.permissions import check_topics
@@ -21,6 +22,7 @@ from quorumlog.metadata.configs.setting import LONG_MAX
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.tenants import PROLONGING
+from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.wire.codes import ErrorCode
 
 from .model import Manifest, QuotaEntity
@@ -60,7 +62,8 @@ class ClusterState:
     """What a cluster has of the things that a manifest declares or claims.
 
     `reserved` has the topics that are not managed as topics, each with its purpose, such as "the audit log". `uncertain`
-    has those of them that may belong to a queue whose group the user may not see.
+    has those of them that may belong to a queue whose group the user may not see. `policy` is None unless the manifest
+    has new ACLs, and the cluster reports how it enforces them.
     """
 
     topics: Mapping[str, TopicState] = field(default_factory=dict)
@@ -68,6 +71,7 @@ class ClusterState:
     reserved: Mapping[str, str] = field(default_factory=dict)
     uncertain: Collection[str] = ()
     acls: Collection[Acl] = ()
+    policy: AccessPolicy | None = None
     quotas: Mapping[QuotaEntity, Mapping[str, float]] = field(default_factory=dict)
 
 
@@ -77,7 +81,8 @@ def read_state(admin: Admin, manifest: Manifest) -> ClusterState:
     has_quotas = manifest.quotas or manifest.claims_in("quotas").patterns
     state = read_topics_and_queues(admin, manifest) if manifest.sections & {"topics", "queues"} else ClusterState()
     acls = frozenset(admin.acls.describe() if has_acls else ())
-    return replace(state, acls=acls, quotas=read_quotas(admin) if has_quotas else {})
+    policy = read_policy(admin) if manifest.acls.keys() - acls else None
+    return replace(state, acls=acls, policy=policy, quotas=read_quotas(admin) if has_quotas else {})
 
 
 def read_topics_and_queues(admin: Admin, manifest: Manifest) -> ClusterState:

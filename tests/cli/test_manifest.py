@@ -263,11 +263,12 @@ def test_a_topic_that_appears_meanwhile_is_corrected_unless_that_discards_record
 def test_a_missing_permission_is_found_before_the_first_change(scene):
     scene.cluster.create_topic("shop.old")
     scene.cluster.create_queue("shop.jobs")
-    scene.apply("""\
+    acls = """\
         acls:
           - {user: ANONYMOUS, allow: describe, resource: cluster}
           - {user: ANONYMOUS, allow: read, resource: "group:shop.jobs"}
-    """)
+    """
+    scene.apply(acls, "--yes")
     output = scene.apply("topics: {t: }\nacls: [{user: ann, allow: read, resource: 'topic:t'}]", status=1)
     assert "line 2" in output and "ALTER" in output and "t" not in scene.cluster.topics()
     assert "may belong to a queue" in scene.apply("claims: [shop.*]\ntopics:", "--delete", "--yes", status=1)
@@ -315,6 +316,28 @@ def test_a_queue_whose_group_is_hidden_is_a_difference(scene):
     scene.apply("acls: [{user: ann, allow: read, resource: 'group:shop.jobs'}]", "--yes")
     (change,) = scene.differences("claims: [shop.*]\nqueues:", 3)
     assert change["name"] == "shop.jobs" and "may belong to a queue" in change["refusal"]
+
+
+@on(authorization="acl", super_users="User:ANONYMOUS")
+def test_a_new_denial_needs_a_confirmation(scene):
+    scene.apply("acls: [{user: ann, allow: read, resource: 'topic:*'}]")
+    denial = "acls: [{user: ann, deny: read, resource: 'topic:t'}]"
+    assert "Clients that have this access lose it" in scene.apply(denial, status=1)
+    assert len(scene.admin.acls.describe()) == 1
+    scene.apply(denial, "--yes")
+    assert scene.differences(denial, 0) == []
+
+
+@on(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found=True)
+def test_the_first_acl_of_an_open_resource_needs_a_confirmation(scene):
+    manifest = "acls: [{user: %s, allow: read, resource: %s}]"
+    assert "open to all users" in scene.apply(manifest % ("ann", "topic:t"), status=1)
+    scene.apply(manifest % ("ann", "topic:t"), "--yes")
+    scene.apply(manifest % ("bob", "topic:t"))
+    for wider in ("group:t", "topic:*", "topic:t, prefix: true"):
+        scene.apply(manifest % ("bob", wider), status=1)
+    scene.apply(manifest % ("bob", "topic:t, prefix: true"), "--yes")
+    scene.apply(manifest % ("eve", "topic:t2, prefix: true"))
 
 
 def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):

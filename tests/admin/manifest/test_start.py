@@ -26,6 +26,12 @@ def test_the_advertised_address_need_not_be_reachable_at_the_start(tmp_path):
         assert cluster.applied[-1].endswith("11 changes")
 
 
+def test_a_start_creates_a_denial_without_a_confirmation(tmp_path):
+    path = write(tmp_path, "acls: [{user: ann, deny: read, resource: 'topic:t'}]")
+    with Cluster(1, settings={"authorization": "acl", "super_users": "User:ANONYMOUS"}, apply=path) as cluster:
+        assert cluster.applied[-1].endswith("1 change")
+
+
 def test_several_nodes_apply_the_same_file_at_once(tmp_path):
     path = write_shop(tmp_path)
 
