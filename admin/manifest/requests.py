@@ -67,11 +67,13 @@ def validate(admin: Admin, step: Step) -> None:
         case AlterQuotas(entity=entity, limits=limits):
             admin.quotas.alter(dict(entity), limits, validate_only=True)
         case DeleteTopic():
-            if not _has_cluster_permission(admin, Operation.DELETE):
-                check_topics(admin, [name], Operation.DELETE)
+            _check_deletion(admin, [name])
         case DeleteQueue():
+            # The group is deleted first. If a later request were refused, the queue would run its finished jobs again.
             with _unless_gone():
-                admin.queues.check_delete(name)
+                _check_deletion(admin, admin.queues.check_delete(name))
+                group = Resource.group(name)
+                admin.configs.alter(group, dict.fromkeys(admin.configs.describe(group)), validate_only=True)
         case ChangeAcl():  # there is no request that only validates an ACL
             if not _has_cluster_permission(admin, Operation.ALTER):
                 raise Refused(ErrorCode.cluster_authorization_failed, NOT_PERMITTED)
@@ -131,6 +133,11 @@ def _create_queue(admin: Admin, name: str, queue: DeclaredQueue, *, validate_onl
     options = {key: value for key, value in asdict(queue.options).items() if value not in (defaults[key], -1)}
     partitions = queue.partitions if queue.partitions and admin.topics.find(name) is None else 1
     admin.queues.create(name, partitions=partitions, validate_only=validate_only, **options)
+
+
+def _check_deletion(admin: Admin, topics: list[str]) -> None:
+    if topics and not _has_cluster_permission(admin, Operation.DELETE):
+        check_topics(admin, topics, Operation.DELETE)
 
 
 def _has_cluster_permission(admin: Admin, operation: Operation) -> bool:

@@ -1,14 +1,16 @@
 """Compares the schemas of a manifest with those of a registry. It changes nothing."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from quorumlog.admin.schemas.checking import BAD, NEW, UNCHANGED, Outcome, check, with_levels
 from quorumlog.admin.schemas.directory import Directory, SchemaFile, in_order
 from quorumlog.admin.schemas.earlier import of_registry, opinion_of
+from quorumlog.admin.schemas.importing import IMPORT
 from quorumlog.admin.schemas.levels import own_level
-from quorumlog.admin.schemas.registry import Registry, each
+from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import referring, request_body, schema_text
 from quorumlog.admin.wording import join_limited
 
@@ -17,6 +19,8 @@ from .reading.schemas import problems_text
 from .steps import CHANGE, CREATE, DELETE, SCHEMA, DeleteSubject, Difference, RegisterSchema, SetCompatibility, Step
 
 Body = Mapping[str, Any]  # one version of a subject, as the registry describes it
+
+READ_ONLY = ("READONLY", "READONLY_OVERRIDE")
 
 
 def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
@@ -40,7 +44,18 @@ def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
         refusal = f"the schema is {outcome.status}: {problems_text(outcome)}" if outcome.status in BAD else None
         action = CREATE if is_new else CHANGE
         steps.append(Step(action, SCHEMA, subject, declared.line, RegisterSchema(declared.file), differences, refusal=refusal))
-    return [*steps, *_undeclared(registry, manifest)]
+    return each([*steps, *_undeclared(registry, manifest)], partial(_refused_by_mode, registry))
+
+
+def _refused_by_mode(registry: Registry, step: Step) -> Step:
+    """Return the step, with a refusal if the mode of its subject forbids it."""
+    try:
+        mode = registry.get("mode", step.name, defaultToGlobal=True)["mode"]
+    except Refusal:  # some registries have no modes, or show them only to administrators
+        return step
+    if mode in READ_ONLY or (mode == IMPORT and isinstance(step.request, RegisterSchema)):
+        return replace(step, refusal=step.refusal or f"the registry has the mode {mode} for it")
+    return step
 
 
 def latest_version(registry: Registry, subject: str) -> Body | None:

@@ -340,6 +340,34 @@ def test_the_first_acl_of_an_open_resource_needs_a_confirmation(scene):
     scene.apply(manifest % ("eve", "topic:t2, prefix: true"))
 
 
+@on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
+@pytest.mark.parametrize(
+    ("operation", "resource"), [("delete", "topic:q"), ("delete", "topic:dlq.q"), ("alter-configs", "group:q")]
+)
+def test_a_queue_keeps_its_progress_if_the_user_may_not_delete_all_of_it(scene, operation, resource):
+    scene.cluster.create_queue("q")
+    acls = f"""\
+        acls:
+          - {{user: ANONYMOUS, allow: [describe, describe-configs], resource: cluster}}
+          - {{user: ANONYMOUS, allow: all, resource: "{resource}"}}
+          - {{user: ANONYMOUS, deny: {operation}, resource: "{resource}"}}
+    """
+    scene.apply(acls, "--yes")
+    assert "Nothing was changed" in scene.apply("claims: [q]\nqueues:", "--delete", "--yes", status=1)
+    assert scene.admin.groups.find("q") is not None and scene.cluster.topics() == ["dlq.q", "q"]
+
+
+@pytest.mark.parametrize("path", [("mode", "s"), ("mode",)])
+def test_a_read_only_subject_is_found_before_the_first_change(scene, path):
+    manifest = "schemas: {s: {text: '\"int\"'}}"
+    scene.apply(manifest)
+    target_of(scene.admin).registry().send("PUT", *path, body={"mode": "READONLY"})
+    assert scene.differences(manifest, 0) == []
+    for changed in (manifest.replace("int", "long"), "schemas:"):
+        assert "mode READONLY" in scene.apply(f"claims: [s]\ntopics: {{t: }}\n{changed}", "--delete", "--yes", status=1)
+    assert scene.cluster.topics() == []
+
+
 def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):
     for name in ("no", "010", "1e3"):
         scene.cluster.create_topic(name, configs={"retention.ms": 90_001, "retention.bytes": 5_000_000})

@@ -9,7 +9,9 @@ from quorumlog.admin.grants import TYPES, WORDS, Resource, acls_for, principal, 
 from quorumlog.admin.manifest.model import DeclaredQuotas, QuotaEntity
 from quorumlog.admin.quotas import as_node_knows, misspelling, value_of
 from quorumlog.admin.suggest import unknown
+from quorumlog.metadata.access.acls import check_acl
 from quorumlog.metadata.access.quotas import CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS
+from quorumlog.wire.errors import ClusterError
 
 from . import values
 from .document import Mistake, Node
@@ -48,8 +50,13 @@ def read_acls(node: Node) -> list[Acl]:
         deny=permission == "deny",
         host=values.text(entries["host"], "host") if "host" in entries else WILDCARD,
     )
-    for acl in () if is_as_written else acls:
-        _refuse_misspelling(acl_misspelling(acl), node.line)
+    for acl in acls:
+        try:
+            check_acl(acl)  # no request only validates an ACL, and ACLs are created after all other changes
+        except ClusterError as error:
+            raise Mistake(node.line, error.message) from None
+        if not is_as_written:
+            _refuse_misspelling(acl_misspelling(acl), node.line)
     return acls
 
 

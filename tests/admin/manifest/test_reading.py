@@ -65,6 +65,8 @@ OF_MEANING = [
     ("acls:\n- {user: ann, allow: read, resource: 'topic:shop.*'}", "with `prefix: true`"),
     ("acls:\n- {user: ann, allow: write, resource: 'group:g'}", "write has no meaning for a group"),
     ("acls:\n- {user: “ann”, allow: read, resource: 'topic:t'}", "typographic quotation marks"),
+    ("acls:\n- {user: ann, allow: read, resource: 'topic:t', host: 10.0.0.0/8, as_written: true}", "not a range"),
+    ("acls:\n- {user: ':ann', allow: read, resource: 'topic:t', as_written: true}", "is not TYPE:NAME"),
     ("acls:\n- user: ${USER}", "a variable, which is not replaced"),
     ("topics:\n  t: {partitions:\xa03}", "an invisible character"),
     ("#\n```yaml\ntopics:", "the fence of Markdown"),
