@@ -13,7 +13,6 @@ from quorumlog.admin.diagnosis.access import word_of
 from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.quotas import BYTE_RATES, as_node_knows, misspelling
 from quorumlog.admin.schemas.choice import NotNamed
-from quorumlog.admin.schemas.levels import own_level
 from quorumlog.admin.schemas.registry import each
 from quorumlog.admin.schemas.subjects import schema_text
 from quorumlog.wire.codes import ErrorCode
@@ -26,7 +25,7 @@ from .reading.document import SUSPICIOUS
 from .reading.file import parse_manifest
 from .settings import value_text
 from .state import UNCERTAIN, ClusterState, TopicState, read_quotas, read_topics_and_queues
-from .subjects import latest_version, references_of
+from .subjects import latest_version, levels_of, references_of
 from .visibility import hidden_subjects, hidden_topics
 
 YAML_WIDTH = 10_000
@@ -145,9 +144,10 @@ def _schemas(target: Target, selected: Claims) -> dict[str, Entry]:
         body = latest_version(registry, subject)
         if body is None:  # it was deleted meanwhile
             return None
+        level, default = levels_of(registry, subject)
         entry = {
             "type": body.get("schemaType") or "AVRO",
-            "compatibility": own_level(registry, subject),
+            "compatibility": None if level == default else level,
             "references": references_of(body),
             "text": f"{schema_text(body)}\n",
         }

@@ -9,7 +9,6 @@ from quorumlog.admin.schemas.checking import BAD, NEW, UNCHANGED, Outcome, check
 from quorumlog.admin.schemas.directory import Directory, SchemaFile, in_order
 from quorumlog.admin.schemas.earlier import of_registry, opinion_of
 from quorumlog.admin.schemas.importing import IMPORT
-from quorumlog.admin.schemas.levels import own_level
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import referring, request_body, schema_text
 from quorumlog.admin.wording import join_limited
@@ -27,14 +26,13 @@ def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
     """Return the steps for the declared subjects, and the deletions of the other claimed ones. Raises AdminError."""
     subjects = list(manifest.schemas)
     latest = dict(zip(subjects, each(subjects, partial(latest_version, registry)), strict=True))
-    own_levels = dict(zip(subjects, each(subjects, partial(own_level, registry)), strict=True))
+    level_steps = dict(zip(subjects, each(subjects, partial(_level_step, registry, manifest)), strict=True))
     differing = [subject for subject in subjects if not _is_latest(manifest.schemas[subject].file, latest[subject])]
     outcomes = _checked(registry, manifest, differing)
     steps = []
     for subject, declared in manifest.schemas.items():
-        if declared.compatibility != own_levels[subject]:  # first, because the new schema was checked with the new level
-            difference = Difference("compatibility", own_levels[subject], declared.compatibility)
-            steps.append(Step(CHANGE, SCHEMA, subject, declared.line, SetCompatibility(declared.compatibility), [difference]))
+        if level_step := level_steps[subject]:  # first, because the new schema was checked with the new level
+            steps.append(level_step)
         outcome = outcomes.get(subject)
         if outcome is None or outcome.status == UNCHANGED:
             continue
@@ -45,6 +43,28 @@ def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
         action = CREATE if is_new else CHANGE
         steps.append(Step(action, SCHEMA, subject, declared.line, RegisterSchema(declared.file), differences, refusal=refusal))
     return each([*steps, *_undeclared(registry, manifest)], partial(_refused_by_mode, registry))
+
+
+def _level_step(registry: Registry, manifest: Manifest, subject: str) -> Step | None:
+    """Return the step that gives a subject its declared compatibility level, or None if it has that."""
+    declared = manifest.schemas[subject]
+    current, default = levels_of(registry, subject)
+    wanted = declared.compatibility or default
+    if wanted == current:
+        return None
+    return Step(CHANGE, SCHEMA, subject, declared.line, SetCompatibility(wanted), [Difference("compatibility", current, wanted)])
+
+
+def levels_of(registry: Registry, subject: str) -> tuple[str | None, str | None]:
+    """Return the subject's own compatibility level, and the one that it gets if a file states none. None is no own level.
+
+    A registry removes a level only together with the subject's other configuration, such as an alias or rules for encryption.
+    So a subject that has any gets the global level as its own.
+    """
+    config = dict(registry.find("config", subject) or {})
+    level = config.pop("compatibilityLevel", None)
+    has_other_configuration = any(value is not None for value in config.values())
+    return level, registry.level() if level and has_other_configuration else None
 
 
 def _refused_by_mode(registry: Registry, step: Step) -> Step:

@@ -368,6 +368,18 @@ def test_a_read_only_subject_is_found_before_the_first_change(scene, path):
     assert scene.cluster.topics() == []
 
 
+def test_the_other_configuration_of_a_subject_stays(scene):
+    manifest = "schemas: {s: {text: '\"int\"'}}"
+    scene.apply(manifest)
+    registry = target_of(scene.admin).registry()
+    registry.send("PUT", "config", "s", body={"normalize": True})
+    assert scene.differences(manifest, 0) == [] and "compatibility" not in scene.command("export").stdout
+    registry.send("PUT", "config", "s", body={"compatibility": "FULL"})
+    assert "compatibility FULL -> BACKWARD" in scene.apply(manifest)
+    assert registry.get("config", "s") == {"compatibilityLevel": "BACKWARD", "normalize": True}
+    assert scene.differences(manifest, 0) == []
+
+
 def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):
     for name in ("no", "010", "1e3"):
         scene.cluster.create_topic(name, configs={"retention.ms": 90_001, "retention.bytes": 5_000_000})
