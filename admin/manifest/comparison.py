@@ -58,11 +58,13 @@ def _topic_steps(name: str, declared: DeclaredTopic, state: ClusterState) -> Ite
     current = state.topics[name]
     yield from _settings_steps(name, declared, current)
     yield from _partition_steps(TOPIC, name, declared, current)
-    if declared.replication_factor is not None and declared.replication_factor != current.replication_factor:
-        difference = Difference("replication_factor", str(current.replication_factor), str(declared.replication_factor))
+    if declared.replication_factor is not None and current.replica_counts != {declared.replication_factor}:
+        counts = " and ".join(map(str, sorted(current.replica_counts)))
+        difference = Difference("replication_factor", counts, str(declared.replication_factor))
+        alternative = f"write `replication_factor: {counts}`" if len(current.replica_counts) == 1 else "omit `replication_factor`"
         refusal = (
             f"another replication factor needs a reassignment. Run `quorumlog topics reassign {name} --to 1,2,3` with the ids "
-            f"of {counted(declared.replication_factor, 'node')}, or write `replication_factor: {current.replication_factor}`"
+            f"of {counted(declared.replication_factor, 'node')}, or {alternative}"
         )
         yield Step(CHANGE, TOPIC, name, declared.line, SetReplicas(declared.replication_factor), [difference], refusal=refusal)
 

@@ -79,7 +79,7 @@ def export_manifest(target: Target, claims: Claims) -> Export:
 
 def _topic(topic: TopicState) -> Entry:
     settings = {name: _plain(value_text(name, value)) for name, value in topic.own.items()}
-    numbers: Entry = {"partitions": len(topic.metadata.partitions), "replication_factor": topic.replication_factor}
+    numbers: Entry = {"partitions": len(topic.metadata.partitions), "replication_factor": max(topic.replica_counts)}
     return numbers | ({"settings": settings} if settings else {})
 
 

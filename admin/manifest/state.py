@@ -42,7 +42,7 @@ class TopicState:
     """
 
     metadata: Topic
-    replication_factor: int
+    replica_counts: frozenset[int]  # more than one if the partitions differ, as after a reassignment of some
     own: Mapping[str, str]
     values: Mapping[str, str]
     fallbacks: Mapping[str, str] = field(default_factory=dict)
@@ -160,11 +160,11 @@ def _read_topics(admin: Admin, manifest: Manifest, topics: list[Topic], tenants:
         removed = own.keys() - declared.settings.keys() if declared else ()
         fallbacks = _fallbacks(admin, topic.name, removed, _tenant_of(topic.name, tenants), defaults) if removed else {}
         # While a partition is reassigned, it has both its old and its new replicas.
-        replicas = max(
+        replica_counts = frozenset(
             len(moves[place].to if place in moves else partition.replicas)
             for place, partition in zip(topic.places(), topic.partitions, strict=True)
         )
-        return TopicState(topic, replicas, own, values_of(settings), fallbacks)
+        return TopicState(topic, replica_counts, own, values_of(settings), fallbacks)
 
     return {state.metadata.name: state for state in in_parallel(state_of, [topic for topic in topics if topic.name in described])}
 

@@ -380,6 +380,14 @@ def test_the_other_configuration_of_a_subject_stays(scene):
     assert scene.differences(manifest, 0) == []
 
 
+@on(3)
+def test_each_partition_must_have_the_replication_factor(scene):
+    scene.admin.topics.create("t", partitions=2, replication_factor=1)
+    scene.command("topics", "reassign", "t:0", "--to", "1,2,3", "--yes")
+    (change,) = scene.differences("topics: {t: {replication_factor: 3}}", 3)
+    assert change["differences"] == [{"key": "replication_factor", "old": "1 and 3", "new": "3"}]
+
+
 def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):
     for name in ("no", "010", "1e3"):
         scene.cluster.create_topic(name, configs={"retention.ms": 90_001, "retention.bytes": 5_000_000})
