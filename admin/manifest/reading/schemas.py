@@ -2,12 +2,13 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.manifest.model import DeclaredSchema
 from quorumlog.admin.schemas.checking import INVALID, Outcome, check
-from quorumlog.admin.schemas.directory import FILE_BYTES_MAX, SUFFIXES, Directory, SchemaFile, in_order, type_of
+from quorumlog.admin.schemas.directory import FILE_BYTES_MAX, SUFFIXES, Directory, SchemaFile, type_of
 from quorumlog.admin.schemas.levels import LEVELS
 from quorumlog.admin.schemas.references import owners_of
 from quorumlog.admin.text import read_text
@@ -62,9 +63,10 @@ def linked(schemas: Mapping[str, DeclaredSchema]) -> dict[str, DeclaredSchema]:
         subject: sorted({*schema.file.references.values()} & complete.keys() - {subject}) for subject, schema in complete.items()
     }
     try:
-        return {subject: complete[subject] for subject in in_order(uses)}
-    except InvalidInput as error:
-        raise Mistake(min(schema.line for schema in schemas.values()), str(error)) from None
+        return {subject: complete[subject] for subject in TopologicalSorter(uses).static_order()}
+    except CycleError as error:
+        cycle = error.args[1]
+        raise Mistake(schemas[cycle[0]].line, f"these schemas use each other: {' -> '.join(cycle)}") from None
 
 
 def invalid_schemas(schemas: Mapping[str, DeclaredSchema]) -> list[Mistake]:

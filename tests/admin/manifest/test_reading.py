@@ -77,7 +77,7 @@ OF_MEANING = [
     ("schemas:\n  s: {file: missing.avsc}", "cannot read"),
     ("schemas:\n  s: {file: .}", "no regular file"),
     ("schemas:\n  s: {text: '{'}", "not valid Avro"),
-    ("schemas:\n  {a: {text: x, references: {b: b}}, b: {text: x, references: {a: a}}}", "use each other"),
+    ("schemas: {z: {text: x},\n  a: {text: x, references: {b: b}}, b: {text: x, references: {a: a}}}", "use each other"),
     ("topics:\n\tt:", "not with tabs"),
     ("topics:\n  t: !!python/object:os.system {}", "tags such as"),
     ("topics:\n  t: &a {settings: *a}", "no anchor &a"),
