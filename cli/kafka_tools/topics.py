@@ -161,6 +161,8 @@ def _existing(admin: Admin, arguments: Arguments) -> list[Topic]:
 def _matching(admin: Admin, arguments: Arguments) -> list[Topic]:
     """Return the topics whose whole name matches --topic, or all. As in Kafka, a comma separates alternatives."""
     text = arguments.value("topic")
+    if text and "&&" in text.replace(" ", ""):  # Python would match the characters of both sides, and so more topics than Java
+        raise UsageError("--topic does not support &&, the intersection of character classes; list the characters instead")
     try:
         pattern = re.compile(".*" if text is None else text.strip().replace(",", "|").replace(" ", "").strip("\"'"))
     except re.error as error:

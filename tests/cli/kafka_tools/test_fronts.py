@@ -111,6 +111,7 @@ def test_an_address_without_a_host_is_this_machine(tool: Tool, cluster: Cluster)
         ("kafka-topics @ --create --topic a --topic b", "--topic is given more than once"),
         ("kafka-topics @ --create --topic a --partitions 0", "--partitions is '0'; expected a whole number from 1"),
         ("kafka-topics @ --delete --topic ''", "--topic is empty"),
+        ("kafka-topics @ --delete --topic '[a-z&&x-z]+'", "--topic does not support &&"),
         ("kafka-topics --bootstrap-server localhost --list", "'localhost' is not HOST:PORT"),
         ("kafka-topics --bootstrap-server SASL_SSL://ADDRESS --list", "needs the client property security.protocol=SASL_SSL"),
         ("kafka-topics @ --list --command-config no-such-file", "no-such-file"),
