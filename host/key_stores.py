@@ -114,7 +114,8 @@ def _read_pkcs12(content: bytes, password: str) -> _Entries:
         while certificate is not None:
             entries.chain.append(certificate.public_bytes(Encoding.DER))
             certificate = by_subject.pop(certificate.issuer, None) if certificate.issuer != certificate.subject else None
-        entries.trusted = [other for other in entries.trusted if other not in entries.chain]
+        for issuer in entries.chain[1:]:  # Java trusts a CA of the chain only if it is also an entry of its own
+            entries.trusted.remove(issuer)
     return entries
 
 

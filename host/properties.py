@@ -7,9 +7,9 @@ ESCAPED = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 CHARACTERS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 ENTRY = re.compile(r"((?:\\.|[^\\=:\s])*)\s*[=:]?\s*(.*)", re.DOTALL)  # key and value
 QUOTED = r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'"""
-LOGIN_COMMENT = re.compile(rf"({QUOTED})|/\*.*?\*/|(?<![^\s;])//.*", re.DOTALL)
+LOGIN_COMMENT = re.compile(rf"({QUOTED})|/\*.*?\*/|(?<![^\s;{{}}])//[^\n]*", re.DOTALL)
 LOGIN_MODULE = re.compile(r"[\w.$]+\s+(?:required|requisite|sufficient|optional)\b(.*)", re.DOTALL | re.IGNORECASE)
-LOGIN_OPTION = re.compile(rf"""\s*([\w.-]+)\s*=\s*(?:({QUOTED})|([^\s;"'][^\s;"]*))""", re.DOTALL)
+LOGIN_OPTION = re.compile(rf"""\s*([\w.$-]+|{QUOTED})\s*=\s*(?:({QUOTED})|([^\s;"'][^\s;"]*))""", re.DOTALL)
 LOGIN = "sasl.jaas.config"
 BLANKS = " \t\f"
 JAVA_ENCODING = "latin-1"  # of properties that are not UTF-8
@@ -67,12 +67,18 @@ def _unescaped(text: str) -> str:
 
 def parse_login_options(text: str) -> dict[str, str]:
     """Parse the options of a login module: `MODULE required username="alice" password="...";`. Raises ValueError."""
-    module = LOGIN_MODULE.fullmatch(LOGIN_COMMENT.sub(lambda match: match[1] or " ", text).strip())
+    module = LOGIN_MODULE.fullmatch(without_login_comments(text).strip())
     rest = module[1].removesuffix(";") if module else ""
     options = {}
     while option := LOGIN_OPTION.match(rest):
-        options[option[1]] = option[3] if option[2] is None else _unescaped(option[2][1:-1])
+        name = _unescaped(option[1][1:-1]) if option[1][0] in "\"'" else option[1]
+        options[name] = option[3] if option[2] is None else _unescaped(option[2][1:-1])
         rest = rest[option.end() :]
     if module is None or rest.strip():
         raise ValueError('sasl.jaas.config is not MODULE required username="..." password="...";')
     return options
+
+
+def without_login_comments(text: str) -> str:
+    """Replace each comment of JAAS with a blank. Quoted texts stay as they are."""
+    return LOGIN_COMMENT.sub(lambda match: match[1] or " ", text)

@@ -3,15 +3,16 @@
 import os
 import sys
 from collections.abc import Mapping
+from pathlib import Path
 
 import click
 
 from quorumlog.node.config import ConfigError, load_for_start
 from quorumlog.node.config.kafka.images import PROPERTIES_FILES, Machine
-from quorumlog.node.config.kafka.translation import broker_variables, describes_broker
+from quorumlog.node.config.kafka.survey import broker_variables, describes_broker
 from quorumlog.node.config.variables import describe_unknown
 
-from .development import is_chosen_for_development, run_for_development
+from .development import clusters_in, is_chosen_for_development, run_for_development
 from .first_topics import FirstTopics
 from .supervision import supervise
 
@@ -29,7 +30,8 @@ def main(file: str | None, format_for: str) -> None:
     has_file = bool(file or machine.first_file(*PROPERTIES_FILES))
     is_of_cluster = any(name in variables for name in OF_A_CLUSTER)
     try:
-        if not (is_of_cluster or file) and (not (has_file or describes_broker(variables)) or is_chosen_for_development(machine)):
+        is_of_kafka = (has_file or describes_broker(variables)) and not is_chosen_for_development(machine)
+        if not (is_of_cluster or is_of_kafka or file):
             sys.exit(run_for_development(machine))
         if not (has_file or broker_variables(variables)):
             _require_ids(variables)
@@ -51,6 +53,11 @@ def _require_ids(variables: Mapping[str, str]) -> None:
 def _run_configured(file: str | None, format_for: str) -> int:
     loaded = load_for_start(file=file)
     config = loaded.config
+    if loaded.from_kafka and clusters_in(Path(config.data_dir)):
+        raise click.ClickException(
+            f"{config.data_dir} has the records of a node for development, which a broker with Kafka's settings would not serve. "
+            "Use a new volume, or remove Kafka's ids and listeners"
+        )
     # Testcontainers and many scripts wait for one of these lines of Kafka's log.
     ready_line = (
         f"node {config.node_id} is ready. In Kafka's words: [KafkaServer id={config.node_id}] started, Kafka Server started, "

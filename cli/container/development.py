@@ -24,7 +24,7 @@ from quorumlog.local.layout import ALL_INTERFACES, DEFAULT_BASE_PORT, HOST, HTTP
 from quorumlog.node.config import ENVIRONMENT_PREFIX, load
 from quorumlog.node.config.kafka.images import OWN_VOLUME, PROPERTIES_FILES, Machine
 from quorumlog.node.config.kafka.storage import usual_directory
-from quorumlog.node.config.kafka.translation import broker_variables, describes_broker, secured_or_replicated, translate
+from quorumlog.node.config.kafka.survey import secured_or_replicated
 
 from .first_topics import FirstTopics
 from .supervision import supervise
@@ -36,7 +36,7 @@ INTERFACES = Path("/sys/class/net")
 def is_chosen_for_development(machine: Machine) -> bool:
     """Return whether the volume or a variable asks for this node, whatever Kafka's settings say."""
     own_volume = Path(os.environ.get("QUORUMLOG_DATA_DIR", machine.path(OWN_VOLUME)))
-    return "QUORUMLOG_KAFKA_ADVERTISED" in os.environ or "QUORUMLOG_LISTEN_HOST" in os.environ or bool(_clusters_in(own_volume))
+    return "QUORUMLOG_KAFKA_ADVERTISED" in os.environ or "QUORUMLOG_LISTEN_HOST" in os.environ or bool(clusters_in(own_volume))
 
 
 def run_for_development(machine: Machine) -> int:
@@ -48,11 +48,11 @@ def run_for_development(machine: Machine) -> int:
     listen_host = os.environ.get("QUORUMLOG_LISTEN_HOST") or (HOST if shares_host_network(INTERFACES) else ALL_INTERFACES)
     if listen_host not in (HOST, ALL_INTERFACES):
         raise click.ClickException(f"QUORUMLOG_LISTEN_HOST is {listen_host!r}; allowed are {HOST} and {ALL_INTERFACES}")
+    refuse_other_broker(os.environ, machine)
     volume = _volume(machine)
     refuse_foreign_data(volume)
     variables = {**os.environ, "QUORUMLOG_DATA_DIR": str(volume)}
     settings = node_settings(variables, listen_host=listen_host, own_address=HOST if listen_host == HOST else _own_address())
-    variables = with_kafkas_settings(variables, machine)
     variables = {"QUORUMLOG_AUTHORIZATION": "none"} | variables | _as_variables(settings)  # it starts also with users or ACLs
     loaded = load(environment=variables)
 
@@ -77,30 +77,17 @@ def run_for_development(machine: Machine) -> int:
 def _volume(machine: Machine) -> Path:
     """Return the image's volume, unless it is unused and another one is at a path of Kafka's images."""
     volume = Path(os.environ["QUORUMLOG_DATA_DIR"])
-    return volume if str(volume) != OWN_VOLUME or _clusters_in(volume) else usual_directory(machine)
+    return volume if str(volume) != OWN_VOLUME or clusters_in(volume) else usual_directory(machine, in_tmp=False)
 
 
-def with_kafkas_settings(variables: Mapping[str, str], machine: Machine) -> dict[str, str]:
-    """Return the variables of the node, with those of Kafka translated if they only tune a broker.
-
-    If they describe another broker, they stay, and the node logs that it does not read them. Raises ClickException if that
-    broker is secured or replicated, and ConfigError.
-    """
-    file = machine.first_file(*PROPERTIES_FILES)
-    if not (file or broker_variables(variables)):
-        return dict(variables)
-    if file or describes_broker(variables):
-        if serious := secured_or_replicated(file, variables):
-            raise click.ClickException(
-                f"the node for development is alone and open, unlike what {', '.join(serious)} say. For it, remove them. To use "
-                "Kafka's settings, remove QUORUMLOG_KAFKA_ADVERTISED and QUORUMLOG_LISTEN_HOST, and use a new volume"
-            )
-        return dict(variables)
-    translation = translate(file=None, variables=variables, own={"data_dir": "", "voters": f"1@{HOST}:1"}, machine=machine)
-    for message in translation.messages:
-        click.echo(f"warning: {message}", err=True)
-    tuning = {name: value for name, value in translation.settings.items() if name != "peer_advertised"}
-    return _as_variables(tuning) | {name: value for name, value in variables.items() if name not in broker_variables(variables)}
+def refuse_other_broker(variables: Mapping[str, str], machine: Machine) -> None:
+    """Raise ClickException if Kafka's settings, which this node does not read, are for a secured or replicated broker."""
+    if sources := secured_or_replicated(machine.first_file(*PROPERTIES_FILES), variables):
+        raise click.ClickException(
+            f"the node for development is alone and open, unlike what {', '.join(sources)} say. For it, remove them. Kafka's "
+            "settings are read if they have listeners, the volume is new, and neither QUORUMLOG_KAFKA_ADVERTISED nor "
+            "QUORUMLOG_LISTEN_HOST is set"
+        )
 
 
 def _as_variables(settings: Mapping[str, str]) -> dict[str, str]:
@@ -129,13 +116,14 @@ def refuse_foreign_data(volume: Path) -> None:
 
 def cluster_id_of(volume: Path) -> str:
     """Return the id of the cluster in a volume, or a new one. Commands recognize by the id that they reach another container."""
-    names = _clusters_in(volume)
+    names = clusters_in(volume)
     if len(names) > 1:
         raise click.ClickException(f"{volume} has several clusters: move all but one of {', '.join(names)} out of it")
     return names[0] if names else f"development-{secrets.token_hex(8)}"
 
 
-def _clusters_in(volume: Path) -> list[str]:
+def clusters_in(volume: Path) -> list[str]:
+    """Return the ids of the nodes for development that have their data in a volume."""
     return sorted(path.name for path in volume.glob("*") if CLUSTER_ID.fullmatch(path.name))
 
 

@@ -91,9 +91,9 @@ class FirstTopics:
 
 
 def parse_topics(setting: Given) -> list[NewTopic]:
-    """Parse `NAME:PARTITIONS:REPLICAS[:POLICY]`, separated by commas or blanks. Raises ConfigError."""
+    """Parse `NAME:PARTITIONS:REPLICAS[:POLICY]`, separated by commas, semicolons or blanks. Raises ConfigError."""
     topics = []
-    for entry in re.findall(r"""[^,\s"']+""", setting.value):
+    for entry in re.findall(r"""[^,;\s"']+""", setting.value):
         match = TOPIC.fullmatch(entry)
         if match is None:
             raise setting.refused(f"{entry[:100]!r} is not NAME:PARTITIONS:REPLICAS, or that with :compact or :delete")

@@ -84,6 +84,6 @@ def _watch_zookeeper(loaded: LoadedConfig, stack: ExitStack) -> list[Callable[[]
         return []
     from .zookeeper import SoleBrokerCheck  # kazoo is needed only here
 
-    sole_broker = SoleBrokerCheck(loaded.from_kafka.zookeeper, identity=loaded.config.kafka_advertised)
+    sole_broker = SoleBrokerCheck(loaded.from_kafka.zookeeper, name=loaded.config.kafka_advertised)
     stack.callback(sole_broker.close)
     return [sole_broker.check]

@@ -5,6 +5,7 @@ a container that finds another one's there stops. The node does not wait for thi
 """
 
 import logging
+import secrets
 import threading
 import time
 from contextlib import suppress
@@ -27,12 +28,12 @@ PAUSE_MAX_S = 30.0  # while ZooKeeper cannot be reached
 class SoleBrokerCheck:
     """Claims a ZooKeeper for this broker, in a thread. Its owner calls `check` periodically, and finally `close`."""
 
-    def __init__(self, setting: Given, *, identity: str) -> None:
-        """`identity` distinguishes this broker from others, and is the same after a restart."""
+    def __init__(self, setting: Given, *, name: str) -> None:
+        """`name` describes this broker in the message of another one. Scaled containers can have the same name."""
         hosts, _, chroot = setting.value.partition("/")
         logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # a ZooKeeper that is missing is no problem
         self._setting = setting
-        self._identity = identity.encode()
+        self._identity = f"{name} ({secrets.token_hex(4)})".encode()
         self._path = "-".join(["/quorumlog-broker", *filter(None, chroot.split("/"))])
         self._other_broker: str | None = None
         self._is_closed = threading.Event()

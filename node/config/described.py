@@ -17,7 +17,7 @@ def security_values(config: AccessSettings) -> dict[str, str]:
         "sasl.oauthbearer.clock.skew.seconds": str(config.oauth_clock_skew_s),
         "sasl.oauthbearer.expected.audience": config.oauth_audience,
         "sasl.oauthbearer.expected.issuer": config.oauth_issuer,
-        "sasl.oauthbearer.jwks.endpoint.url": _without_secrets(config.oauth_keys),
+        "sasl.oauthbearer.jwks.endpoint.url": without_secrets(config.oauth_keys),
         "sasl.oauthbearer.scope.claim.name": config.oauth_scope_claim,
         "sasl.oauthbearer.sub.claim.name": config.oauth_principal_claim,
         "ssl.client.auth": config.tls_client_auth,
@@ -25,7 +25,7 @@ def security_values(config: AccessSettings) -> dict[str, str]:
     }
 
 
-def _without_secrets(source: str) -> str:
+def without_secrets(source: str) -> str:
     """Return a URL without its user, password, query and fragment. A file path is returned unchanged."""
     if "://" not in source:
         return source

@@ -28,8 +28,9 @@ from .broker_settings import parse_broker_settings
 from .budgets import MEMORY_BYTES_MIN, ProcessLimits, with_shares
 from .kafka.images import IN_IMAGE, PROPERTIES_FILES, Machine
 from .kafka.result import Translation
+from .kafka.survey import broker_variables
 from .kafka.table import setting_for
-from .kafka.translation import broker_variables, translate, without_image_defaults
+from .kafka.translation import translate, without_image_defaults
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
 from .risks import check_risks
@@ -114,12 +115,13 @@ def load(
     translation = None
     messages = []
     kafka_variables = broker_variables(variables)
+    mounted_file = machine.first_file(*PROPERTIES_FILES)
     if all(name in values for name in REQUIRED) and not properties_file:
-        if kafka_variables:
-            messages.append(f"the node's own settings are complete, so it reads none of Kafka's: {', '.join(kafka_variables)}")
-    elif (properties_file := properties_file or machine.first_file(*PROPERTIES_FILES)) or kafka_variables:
+        if unread := ", ".join(filter(None, [mounted_file, *kafka_variables])):
+            messages.append(f"the node's own settings are complete, so it reads none of Kafka's: {unread}")
+    elif properties_file or mounted_file or kafka_variables:
         values = without_image_defaults(values, machine)
-        translation = translate(file=properties_file, variables=variables, own=values, machine=machine)
+        translation = translate(file=properties_file or mounted_file, variables=variables, own=values, machine=machine)
         messages = translation.messages
 
     given = (translation.settings if translation else {}) | values

@@ -4,7 +4,10 @@ import json
 from collections.abc import Iterator
 from dataclasses import fields
 
+from .described import without_secrets
 from .loading import ENVIRONMENT_PREFIX, LoadedConfig
+
+URLS = ("oauth_keys", "otlp_endpoint", "remote_storage_url")  # they may contain a login
 
 
 def as_toml(loaded: LoadedConfig) -> str:
@@ -20,7 +23,8 @@ def _lines(loaded: LoadedConfig) -> Iterator[str]:
     for spec in fields(loaded.config):
         if spec.name not in loaded.given:
             continue
-        if spec.repr:  # JSON's texts, numbers and booleans are also TOML
-            yield f"{spec.name} = {json.dumps(getattr(loaded.config, spec.name), ensure_ascii=False)}"
+        value = getattr(loaded.config, spec.name)
+        if spec.repr and not (spec.name in URLS and value != without_secrets(value)):
+            yield f"{spec.name} = {json.dumps(value, ensure_ascii=False)}"  # JSON's texts, numbers and booleans are also TOML
         else:
             yield f"# {spec.name} is a secret: add it here, or set {ENVIRONMENT_PREFIX}{spec.name.upper()}"

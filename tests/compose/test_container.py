@@ -15,14 +15,15 @@ from quorumlog.cli.container.development import (
     cluster_id_of,
     node_settings,
     refuse_foreign_data,
+    refuse_other_broker,
     shares_host_network,
-    with_kafkas_settings,
 )
 from quorumlog.cli.container.first_topics import NewTopic, parse_topics
 from quorumlog.host.disk import LOCK_NAME
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.node.config.kafka.given import Given
 from quorumlog.node.config.kafka.images import Machine
+from quorumlog.node.config.kafka.survey import describes_broker
 from tests.compose.stack import ROOT
 
 FAKE = f"""#!{sys.executable} -S
@@ -153,31 +154,36 @@ def test_a_volume_keeps_its_cluster_id(tmp_path):
     assert cluster_id_of(tmp_path) == settings["cluster_id"] != cluster_id_of(tmp_path / "other")
 
 
-def test_the_node_for_development_takes_kafkas_variables_that_only_tune_it(tmp_path):
-    variables = {"KAFKA_NUM_PARTITIONS": "7", "KAFKA_LOG_RETENTION_HOURS": "1", "KAFKA_MESSAGE_MAX_BYTES": "5"}
-    translated = with_kafkas_settings(variables | {"QUORUMLOG_MESSAGE_MAX_BYTES": "6"}, Machine(True, root=tmp_path))
-    assert translated["QUORUMLOG_NUM_PARTITIONS"] == "7"
-    assert translated["QUORUMLOG_BROKER_SETTINGS"] == "log.retention.ms=3600000"
-    assert translated["QUORUMLOG_MESSAGE_MAX_BYTES"] == "6"
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {"KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1", "KAFKA_SECURITY_PROTOCOL": "PLAINTEXT"},
+        {"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"},
+    ],
+)
+def test_the_node_for_development_tolerates_the_variables_of_an_open_single_broker(tmp_path, variables):
+    assert refuse_other_broker(variables, Machine(True, root=tmp_path)) is None
 
 
-def test_a_chosen_node_for_development_is_not_changed_by_the_variables_of_a_broker(tmp_path):
-    variables = {"KAFKA_LISTENERS": "PLAINTEXT://:9092", "KAFKA_LOG_RETENTION_HOURS": "1"}
-    variables["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL"
-    assert with_kafkas_settings(variables, Machine(True, root=tmp_path)) == variables
+def test_variables_that_only_tune_a_broker_leave_the_node_for_development_in_place():
+    assert not describes_broker({"KAFKA_LOG_RETENTION_HOURS": "1", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1"})
+    assert describes_broker({"KAFKA_CFG_NODE_ID": "0"})
 
 
 @pytest.mark.parametrize(
     "variables",
     [
         {"KAFKA_LISTENERS": "SASL_SSL://:9092"},
+        {"KAFKA_ADVERTISED_LISTENER": "SASL_SSL://a:9092"},
+        {"KAFKA_DEFAULT_REPLICATION_FACTOR": "3"},
+        {"KAFKA_INITIAL_CONTROLLERS": "1@a:1:x,2@b:1:y,3@c:1:z"},
         {"KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "A:PLAINTEXT,B:SASL_PLAINTEXT"},
         {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1,3@c:1"},
     ],
 )
 def test_the_node_for_development_never_stands_in_for_a_secured_or_replicated_broker(tmp_path, variables):
     with pytest.raises(click.ClickException, match=f"alone and open, unlike what {next(iter(variables))}"):
-        with_kafkas_settings(variables, Machine(True, root=tmp_path))
+        refuse_other_broker(variables, Machine(True, root=tmp_path))
 
 
 def test_the_node_for_development_refuses_the_volume_of_kafka(tmp_path):

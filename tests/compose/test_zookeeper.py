@@ -54,10 +54,12 @@ def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
     monkeypatch.setattr(zookeeper, "CONFLICT_S", 0.2)
     monkeypatch.setattr(zookeeper, "PAUSE_S", 0.05)
 
-    def broker(path, identity):
-        return closing(zookeeper.SoleBrokerCheck(Given(address + path, "KAFKA_ZOOKEEPER_CONNECT"), identity=identity))
+    def broker(path):
+        return closing(
+            zookeeper.SoleBrokerCheck(Given(address + path, "KAFKA_ZOOKEEPER_CONNECT"), name="PLAINTEXT://127.0.0.1:9092")
+        )
 
-    with broker("/shop", "a") as first, broker("/shop", "b") as second, broker("/other", "c") as unrelated:
+    with broker("/shop") as first, broker("/shop") as second, broker("/other") as unrelated:
         refusal = wait_until(lambda: refusal_of(first) or refusal_of(second), timeout_s=120)
         time.sleep(1)
         assert "They would be separate clusters" in refusal

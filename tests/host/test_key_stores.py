@@ -34,6 +34,10 @@ def test_a_key_store_as_a_trust_store_trusts_only_its_own_certificate_as_in_java
     assert trusted_certificates(files[store], STORE_PASSWORD) == files["server.pem"]
 
 
+def test_one_store_can_have_the_key_and_the_trusted_authority(files):
+    assert files["ca.pem"] in trusted_certificates(files["both.p12"], STORE_PASSWORD)
+
+
 def test_an_encrypted_pem_key_is_decrypted(files):
     key = load_pem_private_key(files["server.key"], None)
     encrypted = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"secret"))

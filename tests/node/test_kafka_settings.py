@@ -114,6 +114,8 @@ def test_a_setting_without_a_meaning_is_named_once_and_without_its_value(in_imag
         (ONE | {"BROKER_ID": "2"}, "KAFKA_NODE_ID: it differs from KAFKA_BROKER_ID"),
         (ONE | {"CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1"}, "KAFKA_CONTROLLER_QUORUM_VOTERS: voters names 2 nodes"),
         (ONE | {"CONTROLLER_QUORUM_VOTERS": "", "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "other:9093"}, "needs the ids"),
+        (ONE | {"CONTROLLER_QUORUM_VOTERS": "", "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "localhost:9094"}, "needs the ids"),
+        (ONE | {"CONTROLLER_QUORUM_VOTERS": "", "PROCESS_ROLES": "broker"}, "this broker has no controller"),
         (ZOOKEEPER | {"BROKER_ID": "2"}, "KAFKA_ZOOKEEPER_CONNECT: .* several brokers"),
         (ZOOKEEPER | {"OFFSETS_TOPIC_REPLICATION_FACTOR": "3"}, "KAFKA_ZOOKEEPER_CONNECT: .* several brokers"),
         (THREE | {"LISTENER_SECURITY_PROTOCOL_MAP": "HOST:PLAINTEXT,CONTROLLER:SSL"}, "only by certificates"),
@@ -200,17 +202,17 @@ def test_the_own_settings_win(in_image):
 
 
 def test_a_node_with_complete_settings_of_its_own_behaves_as_without_kafkas():
-    loaded = load(
-        environment=OWN | {"KAFKA_NUM_PARTITIONS": "9", "KAFKA_SASL_USERNAME": "a", "KAFKA_PORT": "tcp://10.0.0.1:9092"}
-    )
+    loaded = load(environment=OWN | {"KAFKA_NUM_PARTITIONS": "9", "KAFKA_TOPIC": "a", "KAFKA_PORT": "tcp://10.0.0.1:9092"})
     assert loaded.config == load_config(environment=OWN)
-    assert loaded.messages == ["the node's own settings are complete, so it reads none of Kafka's: KAFKA_NUM_PARTITIONS"]
+    assert loaded.messages == [
+        "the node's own settings are complete, so it reads none of Kafka's: KAFKA_NUM_PARTITIONS (use QUORUMLOG_NUM_PARTITIONS)"
+    ]
 
 
 def test_variables_override_the_file_and_the_printed_toml_is_equivalent(tmp_path):
-    file = write(tmp_path / "server.properties", "node.id = 3\nlog.dirs=/d\nnum.partitions=2\nlog.retention.hours=5\n")
+    file = write(tmp_path / "server.properties", "node.id = 0\nlog.dirs=/d\nnum.partitions=2\nlog.retention.hours=5\n")
     loaded = load(file=file, environment={"KAFKA_NUM_PARTITIONS": "4"})
-    assert (loaded.config.node_id, loaded.config.num_partitions) == (3, 4)
+    assert (loaded.config.node_id, loaded.config.num_partitions) == (0, 4)
     assert load_config(file=write(tmp_path / "node.toml", as_toml(loaded)), environment={}) == loaded.config
 
 
@@ -236,3 +238,39 @@ def test_the_command_prints_the_settings_and_does_not_start(tmp_path):
     file = write(tmp_path / "server.properties", f"log.dirs={tmp_path}/data\n")
     result = CliRunner().invoke(commands.run_command, ["--config", file, "--format=new-cluster", "--print-config"])
     assert tomllib.loads(result.output)["data_dir"] == f"{tmp_path}/data" and not (tmp_path / "data").exists()
+
+
+def test_a_stray_variable_of_bitnamis_image_brings_none_of_its_defaults(in_image):
+    stray = {"ALLOW_PLAINTEXT_LISTENER": "yes"}
+    assert not in_image(SASL | {"SASL_ENABLED_MECHANISMS": "SCRAM-SHA-512"}, **stray).first_users
+    assert in_image(ZOOKEEPER, **stray).config.kafka_listen == "PLAINTEXT://0.0.0.0:29092"
+    assert in_image(TLS, **stray).config.tls_client_auth == "none"
+
+
+def test_a_jaas_file_can_quote_names_but_not_refer_to_properties(in_image, tmp_path):
+    def with_options(options):
+        file = write(tmp_path / "jaas.conf", f"KafkaServer {{ {PLAIN_MODULE} {options}; }};")
+        return in_image(SASL | {"OPTS": f"-Djava.security.auth.login.config=file:{file}"})
+
+    assert with_options('"user_a@b.c"="1" user_a$b="2"').config.sasl_plain_users == "a@b.c:1\na$b:2"
+    with pytest.raises(ConfigError, match="refers to a property"):
+        with_options('user_a="${PASSWORD}"')
+
+
+def test_a_broker_listens_for_nodes_only_where_it_would_for_brokers(in_image):
+    settings = THREE | {"NODE_ID": "4", "PROCESS_ROLES": "broker", "LISTENERS": "PLAINTEXT://10.0.0.4:19092,HOST://10.0.0.4:9092"}
+    config = in_image(settings | {"LISTENER_NAME_CONTROLLER_SASL_ENABLED_MECHANISMS": "PLAIN"}).config
+    assert (config.peer_listen, config.http_listen) == ("10.0.0.4:19192", "127.0.0.1:9292")
+
+
+def test_an_empty_cleanup_policy_keeps_all_records(in_image):
+    assert in_image(ONE | {"LOG_CLEANUP_POLICY": ""}).config.broker_defaults["log.cleanup.policy"] == ""
+
+
+def test_a_volume_at_tmp_gets_kafkas_default_directory(in_image, tmp_path, monkeypatch):
+    monkeypatch.setattr(os.path, "ismount", lambda path: path == tmp_path / "tmp")
+    assert in_image(ONE).config.data_dir == f"{tmp_path}/tmp/kafka-logs"
+
+
+def test_a_url_with_a_login_is_not_printed():
+    assert "hunter2" not in as_toml(load(environment=OWN | {"QUORUMLOG_OAUTH_KEYS": "https://a:hunter2@127.0.0.1/keys"}))

@@ -3,9 +3,11 @@
 ca.pem, NAME.pem, NAME.key    for NAME = server (localhost, 127.0.0.1, kafka) and client
 server.jks, server.p12        the key and its chain; in JKS, the key has a password of its own
 trust.jks, trust.p12          the CA
+both.p12                      server.p12 with the CA as an entry of its own
 store-password, key-password
 """
 
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -38,6 +40,8 @@ def make_key_stores(directory: Path) -> Path:
     keytool(f"{source} -srcalias server -deststoretype JKS -destkeypass {KEY_PASSWORD}", "server.jks")
     keytool("-importcert -alias ca -file ca.pem -storetype JKS", "trust.jks")
     keytool("-importcert -alias ca -file ca.pem -storetype PKCS12", "trust.p12")
+    shutil.copy(directory / "server.p12", directory / "both.p12")
+    keytool("-importcert -alias root -file ca.pem", "both.p12")
     (directory / "store-password").write_text(f"{STORE_PASSWORD}\n")
     (directory / "key-password").write_text(f"{KEY_PASSWORD}\n")
     directory.chmod(0o755)

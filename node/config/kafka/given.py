@@ -51,9 +51,9 @@ class GivenSettings:
         return name in self._settings
 
     def set(self, name: str, given: Given) -> None:
-        """Set or replace a setting. An empty value removes it."""
+        """Set or replace a setting. An empty value removes it, unless that has a meaning."""
         self._settings.pop(name, None)
-        if given.value:
+        if given.value or name == "log.cleanup.policy":  # no policy: records are kept for ever
             self._settings[name] = given
 
     def set_default(self, name: str, given: Given) -> None:

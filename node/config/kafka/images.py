@@ -13,6 +13,7 @@ from pathlib import Path
 
 from quorumlog.host.text import TextError, read_text
 
+from ..address import ConfigError
 from .given import BITNAMI_PREFIX, Given, GivenSettings
 
 IN_IMAGE = "QUORUMLOG_IN_IMAGE"  # the Dockerfile sets it
@@ -30,8 +31,9 @@ PROPERTIES_FILES = (
     "/etc/kafka/kafka.properties",
 )
 BITNAMI_VARIABLES = ("ALLOW_PLAINTEXT_LISTENER", "KAFKA_ENABLE_KRAFT", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLIENT_USERS")
+BITNAMI_SCRIPTS = "/docker-entrypoint-initdb.d"
 BITNAMI = "the default of Bitnami's image"
-LOGIN_FILE_OPTION = re.compile(r"""-Djava\.security\.auth\.login\.config==?["']?([^\s"']+)""")
+LOGIN_FILE_OPTION = re.compile(r"""-Djava\.security\.auth\.login\.config==?["']?(?:file:(?://)?)?([^\s"']+)""")
 LOGIN_FILE = "java.security.auth.login.config"
 KEY_FILE = "ssl.keystore.key.location"  # only Bitnami has the key and the certificate in two files
 
@@ -58,6 +60,12 @@ def is_for_bitnami(variables: Mapping[str, str]) -> bool:
     return any(name.startswith(BITNAMI_PREFIX) or name in BITNAMI_VARIABLES for name in variables)
 
 
+def has_bitnamis_listeners(given: GivenSettings) -> bool:
+    """Return whether the listeners come from KAFKA_CFG_*. A stray variable of that image must not bring its defaults."""
+    settings = map(given.peek, ("listeners", "listener.security.protocol.map"))
+    return any(setting.source.startswith(BITNAMI_PREFIX) for setting in settings if setting)
+
+
 def expand_conventions(given: GivenSettings, variables: Mapping[str, str], machine: Machine, *, has_file: bool) -> None:
     """Add the ordinary settings that the scripts of Kafka's images would derive. Raises ConfigError."""
     for _, setting in given.remaining():
@@ -70,7 +78,8 @@ def expand_conventions(given: GivenSettings, variables: Mapping[str, str], machi
     _expand_secrets(given, machine)
     if is_for_bitnami(variables):
         _expand_bitnami(given, machine)
-    elif not has_file and (advertised := given.peek("advertised.listeners")):
+    advertised = given.peek("advertised.listeners")
+    if advertised is not None and not has_file and not advertised.source.startswith(BITNAMI_PREFIX):
         on_all_addresses = re.sub(r"://[^,]*:(\d+)", r"://:\1", advertised.value)
         given.set_default("listeners", Given(on_all_addresses, advertised.source))
 
@@ -96,10 +105,12 @@ def _expand_bitnami(given: GivenSettings, machine: Machine) -> None:
     for secret in ("client.users", "client.passwords", "inter.broker.password", "controller.password", "certificate.password"):
         if name := given.take(f"{secret}.file"):
             given.set(secret, _content(Path(name.value), name))
+    if (scripts := machine.first_file(BITNAMI_SCRIPTS)) and any(Path(scripts).glob("*")):
+        raise ConfigError(f"{scripts}: the image runs no scripts at its start; use an init container, or QUORUMLOG_APPLY")
     if login_file := machine.first_file(*(f"{folder}/kafka_jaas.conf" for folder in BITNAMI_CONFIG)):
         given.set_default(LOGIN_FILE, Given(login_file, login_file))
     listeners = " ".join(setting.value for setting in map(given.peek, ("listeners", "listener.security.protocol.map")) if setting)
-    if "SASL_" in listeners.upper():
+    if "SASL_" in listeners.upper() and (has_bitnamis_listeners(given) or "client.users" in given):
         given.set_default("sasl.enabled.mechanisms", Given("PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", BITNAMI))
     if "SSL" in listeners.upper():
         _expand_bitnami_tls(given, machine)
@@ -121,7 +132,10 @@ def _expand_bitnami_tls(given: GivenSettings, machine: Machine) -> None:
     if password := given.take("certificate.password"):
         for secret in ("keystore", "truststore", "key"):
             given.set_default(f"ssl.{secret}.password", password)
-    given.set_default("ssl.client.auth", given.take("tls.client.auth") or Given("required", BITNAMI))
+    if client_auth := given.take("tls.client.auth"):
+        given.set_default("ssl.client.auth", client_auth)
+    if has_bitnamis_listeners(given) or machine.first_file(*(f"{folder}/certs" for folder in BITNAMI_CONFIG)):
+        given.set_default("ssl.client.auth", Given("required", BITNAMI))
     for name, setting in given.remaining():
         if match := re.fullmatch(r"tls\.(.+)\.client\.auth", name):
             given.take(name)

@@ -24,6 +24,7 @@ class Listeners:
     inter_broker: ListenerConfig  # one of them
     controller: ListenerConfig | None  # None on a broker that is no controller
     controller_protocol: SecurityProtocol
+    controller_names: tuple[str, ...]
 
 
 def translate_listeners(given: GivenSettings, machine: Machine, result: Translation) -> Listeners:
@@ -61,6 +62,7 @@ def translate_listeners(given: GivenSettings, machine: Machine, result: Translat
         inter_broker,
         next((listeners[name] for name in controller_names if name in listeners), None),
         protocols[controller_names[0]] if controller_names else inter_broker.protocol,
+        tuple(controller_names),
     )
 
 
@@ -122,22 +124,23 @@ def prefix_of(listener: ListenerConfig) -> str:
 
 def merge_listener_settings(given: GivenSettings, listeners: Listeners, result: Translation) -> None:
     """Replace the settings of single listeners by settings for all of them. Raises ConfigError if the listeners differ."""
-    every_listener = [*listeners.of_clients, *filter(None, [listeners.controller])]
-    longest_first = sorted(every_listener, key=lambda listener: -len(listener.name))
+    longest_first = sorted(listeners.of_clients, key=lambda listener: -len(listener.name))
+    of_controllers = tuple(f"{PREFIX}{canonical(name)}." for name in listeners.controller_names)
     own_values: dict[str, dict[str, Given]] = {}  # by setting and listener
     for name, setting in given.remaining():
         if not name.startswith(PREFIX):
             continue
         listener = next((listener for listener in longest_first if name.startswith(prefix_of(listener))), None)
+        if listener is None and name.startswith(of_controllers):
+            result.skip(given.take(name), "nodes do not use Kafka's protocol with each other")
+            continue
         if listener is None:
-            raise setting.refused(f"no listener has this name; they are {', '.join(known.name for known in every_listener)}")
+            raise setting.refused(f"no listener has this name; they are {', '.join(known.name for known in longest_first)}")
         base = name.removeprefix(prefix_of(listener))
         base = next((base.removeprefix(prefix) for prefix in MECHANISM_PREFIXES if base.startswith(prefix)), base)
-        if listener is listeners.controller:
-            result.skip(given.take(name), "nodes do not use Kafka's protocol with each other")
-        elif base == "ssl.client.auth" and listener.protocol is SecurityProtocol.SASL_SSL and setting.value.lower() == "required":
+        if base == "ssl.client.auth" and listener.protocol is SecurityProtocol.SASL_SSL and setting.value.lower() == "required":
             raise setting.refused("a listener checks either passwords or certificates; use SSL, or remove the setting")
-        elif not _applies(base, listener):
+        if not _applies(base, listener):
             result.skip(given.take(name), f"the listener {listener.name} uses {listener.protocol}")
         elif base in RENAMED or row_for(base).effect is not Effect.NO_MEANING:
             if base not in OF_ONE_LISTENER:
@@ -150,7 +153,7 @@ def merge_listener_settings(given: GivenSettings, listeners: Listeners, result: 
 
 
 def _applies(setting: str, listener: ListenerConfig) -> bool:
-    if setting in ("ssl.client.auth", "ssl.principal.mapping.rules"):
+    if setting.startswith(("ssl.client.auth", "ssl.principal.mapping.rules", "ssl.truststore.")):
         return listener.protocol is SecurityProtocol.SSL
     if setting.startswith("ssl."):
         return listener.protocol.uses_tls

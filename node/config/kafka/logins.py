@@ -3,20 +3,19 @@
 import re
 from collections.abc import Mapping
 
-from quorumlog.host.properties import LOGIN, QUOTED, parse_login_options
+from quorumlog.host.properties import LOGIN, QUOTED, parse_login_options, without_login_comments
 from quorumlog.host.text import TextError, read_text
 from quorumlog.security.sasl.mechanisms import MECHANISMS, PLAIN, SCRAM
 
 from ..address import ConfigError
 from ..listeners import ListenerConfig
 from .given import Given, GivenSettings
-from .images import BITNAMI, LOGIN_FILE
+from .images import BITNAMI, LOGIN_FILE, has_bitnamis_listeners
 from .listeners import MECHANISM_PREFIXES, Listeners, prefix_of
 from .result import Translation
 
 AUTHORIZERS = ("StandardAuthorizer", "AclAuthorizer", "SimpleAclAuthorizer")
 TOKEN_VALIDATOR = "OAuthBearerValidatorCallbackHandler"  # Kafka's own, which verifies tokens as a node does
-COMMENT = re.compile(rf"({QUOTED})|/\*.*?\*/|//[^\n]*", re.DOTALL)  # or a quoted text, which stays
 SECTION = re.compile(rf"\s*([\w.-]+)\s*\{{((?:{QUOTED}|[^}}\"'])*)\}}\s*;?\s*")
 MODULE = re.compile(rf"(?:{QUOTED}|[^;\"'])+")
 SERVER_SECTION = "kafkaserver"
@@ -44,6 +43,9 @@ def translate_logins(given: GivenSettings, listeners: Listeners, result: Transla
     if (keys := given.peek("sasl.oauthbearer.jwks.endpoint.url")) and keys.value.startswith("file:"):
         given.set("sasl.oauthbearer.jwks.endpoint.url", Given(re.sub(r"^file:(//)?", "", keys.value), keys.source))
 
+    if (audience := given.peek("sasl.oauthbearer.expected.audience")) and len(audience.as_list()) > 1:
+        raise audience.refused("a node accepts one audience; name that of the brokers")
+
     mechanisms = {listener.name: _mechanisms(given, listener) for listener in sasl_listeners}
     if len({frozenset(names) - {PLAIN} for names in mechanisms.values()}) > 1:
         raise ConfigError(
@@ -54,7 +56,9 @@ def translate_logins(given: GivenSettings, listeners: Listeners, result: Transla
 
     login_file = given.take(LOGIN_FILE)
     in_file = _read_login_file(login_file) if login_file else {}
-    of_bitnami = _bitnami_users(given, result, needs_default=not login_file) if is_bitnami else {}
+    of_bitnami = (
+        _bitnami_users(given, result, needs_default=has_bitnamis_listeners(given) and not login_file) if is_bitnami else {}
+    )
     of_brokers = _bitnami_broker_user(given) if is_bitnami and listeners.inter_broker.protocol.uses_sasl else {}
     plain_users = {}
     for listener in sasl_listeners:
@@ -95,7 +99,7 @@ def _configured_users(
 def _read_login_file(setting: Given) -> dict[str, Passwords]:
     """Return the users of PLAIN in each of the broker's sections of a JAAS file, by the section's name in lower case."""
     try:
-        rest = COMMENT.sub(lambda match: match[1] or " ", read_text(setting.value)).strip()
+        rest = without_login_comments(read_text(setting.value)).strip()
     except TextError as error:
         raise setting.refused(str(error)) from error
     sections = {}
@@ -103,6 +107,8 @@ def _read_login_file(setting: Given) -> dict[str, Passwords]:
         if section[1].lower().endswith(SERVER_SECTION):
             sections[section[1].lower()] = _plain_users(section[2], Given("", f"{section[1]} in {setting.value}"))
         rest = rest[section.end() :]
+    if any("${" in password for users in sections.values() for password in users.values()):
+        raise setting.refused(f"a password in {setting.value} refers to a property of Java; write the password itself")
     if rest:
         raise setting.refused(f"{setting.value} is not a JAAS file: expected NAME {{ MODULE required ...; }};")
     return sections

@@ -43,6 +43,8 @@ def translate_quorum(
     voters = _parse_voters(named_voters) if named_voters else {}
     node_id = _node_id(given, voters, own, result)
 
+    if named_voters is None and roles is not None and "controller" not in roles.as_list():
+        raise roles.refused(f"this broker has no controller: {VOTERS_REMEDY}")
     if named_voters is None:
         _check_is_alone(given, listeners, machine, node_id, result)
         port = listeners.controller.listen.port if listeners.controller else _free_peer_port(listeners)
@@ -105,18 +107,20 @@ def _check_is_alone(given: GivenSettings, listeners: Listeners, machine: Machine
     if servers := given.take("controller.quorum.bootstrap.servers"):
         own_hosts = {machine.hostname, *(listener.advertised.host for listener in listeners.of_clients)}
         own_hosts |= {listeners.controller.advertised.host} if listeners.controller else set()
-        hosts = [parse_address(servers.source, entry).host for entry in servers.as_list()]
-        if listeners.controller is None or len(hosts) != 1 or not (hosts[0] in own_hosts or is_loopback(hosts[0])):
+        addresses = [parse_address(servers.source, entry) for entry in servers.as_list()]
+        ports = {listeners.controller.listen.port} if listeners.controller else set()
+        is_own = [address.port in ports and (address.host in own_hosts or is_loopback(address.host)) for address in addresses]
+        if is_own != [True]:
             raise servers.refused(f"a new quorum needs the ids of its voters: {VOTERS_REMEDY}")
         given.set("controller.quorum.bootstrap.servers", Given("", servers.source))
-    if zookeeper := given.peek("zookeeper.connect"):
-        factors = [factor.as_number() for factor in map(given.peek, REPLICATION_FACTORS) if factor]
-        if node_id > 1 or max(factors, default=1) > 1:
-            raise zookeeper.refused(
-                f"{ZOOKEEPER}, and the id or a replication factor shows that there are several brokers. They would not find each "
-                f"other: {VOTERS_REMEDY}. For a single broker, set controller.quorum.voters={node_id}@localhost:{PEER_PORT}"
-            )
-        result.zookeeper = zookeeper
+    result.zookeeper = given.peek("zookeeper.connect")
+    factors = [factor.as_number() for factor in map(given.peek, REPLICATION_FACTORS) if factor]
+    if listeners.controller is None and (node_id > 1 or max(factors, default=1) > 1):
+        cause = f"{result.zookeeper.source}: {ZOOKEEPER}" if result.zookeeper else "no voters are named"
+        raise ConfigError(
+            f"{cause}, and the id or a replication factor shows that there are several brokers. They would not find each "
+            f"other: {VOTERS_REMEDY}. For a single broker, set controller.quorum.voters={node_id}@localhost:{PEER_PORT}"
+        )
     result.notes.append(f"no voters are named, so this node is a cluster of one. For a cluster of three, {VOTERS_REMEDY}")
 
 
@@ -130,6 +134,8 @@ def _set_peer_addresses(
 ) -> None:
     is_local = all(is_loopback(address.host) for address in voters.values())
     advertised = as_voter or Address(LOOPBACK if is_local else listeners.inter_broker.advertised.host, _free_peer_port(listeners))
-    listen = listeners.controller.listen if listeners.controller and as_voter else Address(ANY_HOST, advertised.port)
+    listen = Address(listeners.inter_broker.listen.host, advertised.port)
+    if listeners.controller and as_voter:
+        listen = listeners.controller.listen
     result.set("peer_listen", Address(advertised.host, listen.port) if is_local else listen)
     result.set("peer_advertised", advertised)

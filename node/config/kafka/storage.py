@@ -11,14 +11,14 @@ from .given import GivenSettings
 from .images import OWN_VOLUME, Machine
 from .result import Translation
 
+KAFKA_DEFAULT = "/tmp/kafka-logs"
 USUAL_DIRECTORIES = (
     "/var/lib/kafka/data",  # cp-kafka, and the volume of apache/kafka
     "/bitnami/kafka/data",
     "/tmp/kraft-combined-logs",  # apache/kafka without variables
-    "/tmp/kafka-logs",  # Kafka's own default
+    KAFKA_DEFAULT,
     "/kafka",  # wurstmeister/kafka
 )
-NO_VOLUMES = (Path("/"), Path("/tmp"))
 
 
 def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, object], result: Translation) -> None:
@@ -37,21 +37,30 @@ def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, 
     if metadata is not None and not Path(metadata.value).is_relative_to(directory):
         raise metadata.refused(f"a node keeps its metadata in its data directory, {directory}; remove the setting")
     result.set("data_dir", directory, named)
-    if machine.is_image and not _is_in_volume(directory, machine):
+    if machine.is_image and _volume_of(directory, machine) is None:
         result.notes.append(f"the data directory {directory} is in no volume, so its records end with this container")
+    elif directory == machine.path(OWN_VOLUME):
+        result.notes.append(
+            f"the data is in {OWN_VOLUME}, because no volume is at /var/lib/kafka/data or another of Kafka's paths"
+        )
 
 
-def usual_directory(machine: Machine) -> Path:
-    """Return the usual directory that has a node's data, or else the one in a volume, or else the image's own volume."""
+def usual_directory(machine: Machine, *, in_tmp: bool = True) -> Path:
+    """Return the usual directory that has a node's data, or else the one in a volume, or else the image's own volume.
+
+    A volume at /tmp itself counts last, and only with `in_tmp`. Raises ConfigError if there are several candidates.
+    """
     usual = [machine.path(name) for name in USUAL_DIRECTORIES]
     used = [directory for directory in (*usual, machine.path(OWN_VOLUME)) if os.path.exists(directory / LOCK_NAME)]
-    candidates = used or [directory for directory in usual if _is_in_volume(directory, machine)]
+    candidates = used or [directory for directory in usual if _volume_of(directory, machine) not in (None, machine.path("/tmp"))]
     if len(candidates) > 1:
         raise ConfigError(f"log.dirs is not set, and the data could be in {' or '.join(map(str, candidates))}; name one of them")
-    return candidates[0] if candidates else machine.path(OWN_VOLUME)
+    if candidates:
+        return candidates[0]
+    return machine.path(KAFKA_DEFAULT if in_tmp and os.path.ismount(machine.path("/tmp")) else OWN_VOLUME)
 
 
-def _is_in_volume(directory: Path, machine: Machine) -> bool:
-    """Return whether a directory or one of its parents is mounted into the container."""
-    outside = {*NO_VOLUMES, machine.root, *machine.root.parents}
-    return any(os.path.ismount(path) for path in (directory, *directory.parents) if path not in outside)
+def _volume_of(directory: Path, machine: Machine) -> Path | None:
+    """Return the directory, or its nearest parent, that is mounted into the container; None if there is none."""
+    outside = {machine.root, *machine.root.parents}
+    return next((path for path in (directory, *directory.parents) if path not in outside and os.path.ismount(path)), None)

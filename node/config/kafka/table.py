@@ -129,7 +129,7 @@ ROWS = (
     Row(TRANSLATED, "transaction.state.log.min.isr", "`min_insync_replicas` applies. A higher value is refused."),
     Row(TRANSLATED, "log4j.root.loglevel", "`log_level`. DEBUG and TRACE count as INFO."),
     Row(TRANSLATED, "create.topics", "The image creates these topics: `NAME:PARTITIONS:REPLICAS[:POLICY]`, separated by commas."),
-    Row(NO_MEANING, "create.topics.separator", "commas and blanks separate the topics"),
+    Row(NO_MEANING, "create.topics.separator", "commas, semicolons and blanks separate the topics"),
     Row(TRANSLATED, "remote.log.storage.system.enable", "`true` needs `remote_storage_url`."),
     Row(REFUSED, "ssl.cipher.suites", "a node offers the secure ciphers of OpenSSL; remove the setting to accept them"),
     Row(
@@ -224,11 +224,6 @@ def row_for(name: str) -> Row:
     if name in NOT_ALTERABLE and not SERIOUS.search(name.removeprefix("controller.quorum.")):
         return TUNING
     return UNKNOWN_AND_SERIOUS if SERIOUS.search(name) else UNKNOWN
-
-
-def takes_effect(name: str) -> bool:
-    """Return whether a canonical name is a broker setting that a node would translate."""
-    return name in RENAMED or row_for(name).effect in (Effect.TRANSLATED, Effect.DEFAULT)
 
 
 def setting_for(kafka_name: str) -> str | None:

@@ -1,10 +1,8 @@
 """Decides whether a node starts from Kafka's settings, and translates all of them."""
 
 import os
-import re
 from collections.abc import Mapping
 
-from quorumlog.host.peer_identity import is_loopback
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
 
 from ..address import ConfigError
@@ -12,12 +10,12 @@ from ..broker_settings import SEPARATOR, parse_broker_settings
 from ..listeners import SecurityProtocol
 from .given import Given, GivenSettings, read_file, read_variables
 from .images import IMAGE_DEFAULTS, OWN_CERTIFICATES, Machine, expand_conventions, is_for_bitnami
-from .listeners import Listeners, merge_listener_settings, translate_listeners
+from .listeners import ANY_HOST, Listeners, merge_listener_settings, translate_listeners
 from .logins import translate_authorizer, translate_logins
 from .quorum import translate_quorum
 from .result import Translation
 from .storage import translate_storage
-from .table import NO_JAVA, RENAMED, SERIOUS, Effect, row_for, takes_effect
+from .table import NO_JAVA, RENAMED, Effect, row_for
 from .tls import translate_tls
 
 MILLISECONDS = {"hours": 3_600_000, "minutes": 60_000}
@@ -26,36 +24,7 @@ KAFKA_SESSION = {"broker.session.timeout.ms": "9000", "broker.heartbeat.interval
 REQUEST_BYTES_MAX = MESSAGE_BYTES_MAX - (2 << 20)  # beside the default replication_message_bytes and the margin
 LOG_LEVELS = {"WARN": "warning", "WARNING": "warning", "ERROR": "error", "FATAL": "error", "OFF": "error"}
 DEFAULT_MIN_ISR = 2
-IDENTITY = ("node.id", "broker.id", "process.roles", "zookeeper.connect", "port", "host.name", "initial.controllers")
-
-
-def broker_variables(variables: Mapping[str, str]) -> list[str]:
-    """Return the names of the variables that are settings of a Kafka broker, and that a node could translate."""
-    settings = read_variables(variables)
-    return [given.source for name, given in settings if given.value and given.source != "CLUSTER_ID" and _is_of_broker(name)]
-
-
-def describes_broker(variables: Mapping[str, str]) -> bool:
-    """Return whether Kafka's variables say who the broker is, or how to reach it, and do not only tune it."""
-    names = [name for name, given in read_variables(variables) if given.source in broker_variables(variables)]
-    return any(SERIOUS.search(name) or name in IDENTITY for name in names)
-
-
-def secured_or_replicated(file: str | None, variables: Mapping[str, str]) -> list[str]:
-    """Return the sources of those of Kafka's settings that ask for TLS, logins, ACLs or other brokers. Raises ConfigError."""
-    signs = {
-        "listeners": r"(SSL|SASL_PLAINTEXT)://",
-        "advertised.listeners": r"(SSL|SASL_PLAINTEXT)://",
-        "listener.security.protocol.map": r"(^|,)\s*(?!SSL:|SASL_)\w+:(SSL|SASL)",  # many maps also list the defaults
-        "authorizer.class.name": r".",
-        "controller.quorum.voters": r",",
-    }
-    settings = dict([*(read_file(file) if file else ()), *read_variables(variables)])
-    return [given.source for name, given in settings.items() if name in signs and re.search(signs[name], given.value.upper())]
-
-
-def _is_of_broker(name: str) -> bool:
-    return name.startswith("listener.name.") or (name != "opts" and takes_effect(name))
+CENTURY_MS = 100 * 365 * 86_400_000
 
 
 def without_image_defaults(own: Mapping[str, object], machine: Machine) -> dict[str, object]:
@@ -98,7 +67,7 @@ def _http_address(listeners: Listeners, result: Translation) -> str:
     is_open = result.settings["authorization"] == "none" and all(
         listener.protocol is SecurityProtocol.PLAINTEXT for listener in listeners.of_clients
     )
-    is_on_network = any(not is_loopback(listener.listen.host) for listener in listeners.of_clients)
+    is_on_network = any(listener.listen.host in (ANY_HOST, "::") for listener in listeners.of_clients)
     address = IMAGE_DEFAULTS["http_listen"]
     return address if is_open and is_on_network else address.replace("0.0.0.0", "127.0.0.1")
 
@@ -115,6 +84,8 @@ def _convert_values(given: GivenSettings, own: Mapping[str, object], result: Tra
     if (limit := given.peek("socket.request.max.bytes")) and limit.as_number() > REQUEST_BYTES_MAX:
         given.set("socket.request.max.bytes", Given(str(REQUEST_BYTES_MAX), limit.source))
         result.notes.append(f"{limit.source} is lowered to {REQUEST_BYTES_MAX}, the largest request that nodes can replicate")
+    if (idle := given.peek("connections.max.idle.ms")) and idle.as_number() < 0:  # never
+        given.set("connections.max.idle.ms", Given(str(CENTURY_MS), idle.source))
     if (rebalancing := given.take("auto.leader.rebalance.enable")) and not rebalancing.as_boolean():
         given.set("leader.imbalance.check.interval.seconds", Given("0", rebalancing.source))
     if (level := given.take("log4j.root.loglevel")) and level.value.upper() in LOG_LEVELS:
