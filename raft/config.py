@@ -30,6 +30,8 @@ class QuorumConfig:
     node_id: NodeId
     voters: tuple[NodeId, ...]
     """The voters with which a new cluster begins. Later voter sets are in the log."""
+    stays_alone: bool = False
+    """The only voter refuses to add others. So it cannot have lost the disk of a larger quorum, and need not wait for one."""
     election_timeout_min_s: float = 0.5
     election_timeout_max_s: float = 1.0
     heartbeat_s: float = 0.1
@@ -59,6 +61,7 @@ class QuorumConfig:
         has_valid_ids = len(set(self.voters)) == len(self.voters) and all(0 <= voter < 1 << 31 for voter in self.voters)
         rules = (
             (bool(self.voters), "voters must name at least one node"),
+            (not self.stays_alone or self.voters == (self.node_id,), "stays_alone is only for the only voter"),
             (has_valid_ids, f"voters {self.voters} must be distinct ids in 0..2^31-1"),
             (0 < self.heartbeat_s * 3 < low, f"heartbeat_s {self.heartbeat_s} must be above 0 and under a third of {low}"),
             (low < high, f"election_timeout_max_s {high} must exceed election_timeout_min_s {low}"),

@@ -241,6 +241,8 @@ def _to_bool(value: Any) -> bool:
 def _check_together(config: NodeConfig) -> None:
     """Check the syntax of compound settings, and the rules that involve several settings. Raises ConfigError."""
     parse_voters(config.voters)
+    if config.quorum_stays_alone and list(config.voter_addresses) != [config.node_id]:
+        raise ConfigError("quorum_stays_alone is true, but this node is not the only voter")
     parse_address("peer_listen", config.peer_listen)
     _ = config.http_addresses  # raises ConfigError
     if not config.listeners:

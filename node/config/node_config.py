@@ -34,6 +34,11 @@ class NodeConfig(StreamsSettings):
         "`quorumlog quorum add ID`.",
         False,
     )
+    quorum_stays_alone: bool = setting(
+        "Whether the only voter refuses to add others. Its first start is then faster, because it need not wait to see whether "
+        "it has lost the disk of a quorum that has grown.",
+        False,
+    )
     peer_listen: str = setting("Address on which the node listens for other nodes (gRPC), `host:port`.", "127.0.0.1:19192")
     peer_advertised: str = setting(
         "Address that other nodes use for this node, `host:port`. Default: the value of peer_listen.", ""

@@ -18,6 +18,7 @@ def quorum_config(config: NodeConfig) -> QuorumConfig:
     return QuorumConfig(
         node_id=config.node_id,
         voters=tuple(config.voter_addresses),
+        stays_alone=config.quorum_stays_alone,
         election_timeout_min_s=config.election_timeout_min_ms / 1000,
         election_timeout_max_s=config.election_timeout_max_ms / 1000,
         heartbeat_s=config.raft_heartbeat_ms / 1000,

@@ -58,6 +58,7 @@ class VoterChanges:
         self._node_id = parts.config.node_id
         self._journal = parts.journal
         self._clock = parts.clock
+        self._config = parts.config
         self._core = core
         self._transmitter = transmitter
         self._voter_set = voter_set
@@ -133,6 +134,8 @@ class VoterChanges:
                 storage = self._learners.storage_of(node)
                 if node in voter_ids:
                     return ChangeOutcome.IS_VOTER, f"node {node} is a voter already; the voters are {_listed(voter_ids)}"
+                if self._config.stays_alone:
+                    return ChangeOutcome.REFUSED, "the only voter has quorum_stays_alone=true: restart it with false first"
                 if change.storage and storage not in (None, change.storage):
                     return ChangeOutcome.REFUSED, f"node {node} has the storage id {storage}, not {change.storage}"
             case RemoveVoter() | UpdateVoter():

@@ -81,7 +81,7 @@ class Engine:
         self._addresses: tuple[tuple[int, str], ...] = ()
         core.set_voters(voter_set.voter_ids)  # the core counts this node as a voter at first, which it may not be
         self._sync_voter_set()
-        if not voter_set.others and not parts.journal.is_blank:
+        if not voter_set.others and (config.stays_alone or not parts.journal.is_blank):
             # A sole voter need not wait. With an empty disk it does: it may belong to an existing cluster with a leader.
             core.schedule_election(AT_ONCE)
         self._applying.start()

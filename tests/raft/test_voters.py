@@ -244,6 +244,14 @@ def test_the_first_voter_returns_with_an_empty_disk() -> None:
     assert cluster.items(1) == [f"v{number}" for number in range(5)]
 
 
+def test_a_voter_that_stays_alone_leads_at_once_and_adds_no_other():
+    for stays_alone in (False, True):
+        cluster = RaftCluster(1, strangers=True, stays_alone=stays_alone).start_all()
+        cluster.run(0.2)
+        assert bool(cluster.leaders()) == stays_alone
+    assert "quorum_stays_alone" in reason(cluster, AddVoter(2), ChangeOutcome.REFUSED)
+
+
 def test_a_learner_forgets_a_silent_leader() -> None:
     """An isolated learner forgets its leader, because it may have to search for a changed set of voters."""
     cluster, leader = begun(1, learners=1)

@@ -59,6 +59,8 @@ def translate_quorum(
     if list(voters) == [node_id] and not is_open and not has_certificates:  # no other node could prove who it is
         voters = {node_id: Address(LOOPBACK, voters[node_id].port)}
     result.set("voters", ",".join(f"{voter}@{address}" for voter, address in voters.items()), named_voters)
+    if list(voters) == [node_id] and "voters" not in own:
+        result.set("quorum_stays_alone", "true")  # as Kafka's static quorum does
     _set_peer_addresses(voters.get(node_id), voters, listeners, result)
 
     if all(is_loopback(address.host) for address in voters.values()) or has_certificates or "allow_anonymous_peers" in own:
