@@ -45,7 +45,7 @@ case ${QUORUMLOG_REPLACED_DISK:-no} in
   *) echo "warning: QUORUMLOG_REPLACED_DISK is ignored, because only the value 'yes' confirms a replaced disk" >&2 ;;
 esac
 
-# A second Python process is only for what the node cannot do alone.
+# A node of our own cluster that needs no first topics starts directly.
 if [ -z "${QUORUMLOG_CLUSTER_ID:-}" ] || [ -z "${QUORUMLOG_NODE_ID:-}" ] || [ -z "${QUORUMLOG_VOTERS:-}" ] \
   || [ -n "${QUORUMLOG_APPLY:-}${KAFKA_CREATE_TOPICS:-}$*" ]; then
   run python -P -m quorumlog.cli.container --format "$format_for" "$@"

@@ -3,6 +3,7 @@
 import os
 import sys
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 import click
@@ -14,7 +15,7 @@ from quorumlog.node.config.variables import describe_unknown
 
 from .development import clusters_in, is_chosen_for_development, run_for_development
 from .first_topics import FirstTopics
-from .supervision import supervise
+from .supervision import become_node, supervise
 
 IDS = ("QUORUMLOG_CLUSTER_ID", "QUORUMLOG_NODE_ID")
 OF_A_CLUSTER = (*IDS, "QUORUMLOG_VOTERS", "QUORUMLOG_KAFKA_LISTEN", "QUORUMLOG_KAFKA_PROTOCOLS", "QUORUMLOG_PEER_LISTEN")
@@ -63,13 +64,12 @@ def _run_configured(file: str | None, format_for: str) -> int:
         f"node {config.node_id} is ready. In Kafka's words: [KafkaServer id={config.node_id}] started, Kafka Server started, "
         "Transitioning from RECOVERY to RUNNING"
     )
-    return supervise(
-        loaded,
-        ["--format", format_for, *(["--config", file] if file else [])],
-        os.environ,
-        first_topics=FirstTopics.of(loaded, os.environ),
-        on_ready=lambda: click.echo(ready_line if loaded.from_kafka else f"node {config.node_id} is ready"),
-    )
+    announce = partial(click.echo, ready_line if loaded.from_kafka else f"node {config.node_id} is ready")
+    options = ["--format", format_for, *(["--config", file] if file else [])]
+    first_topics = FirstTopics.of(loaded, os.environ)
+    if first_topics is None and not (loaded.from_kafka and loaded.from_kafka.zookeeper):
+        become_node(loaded, options, on_ready=announce)
+    return supervise(loaded, options, os.environ, first_topics=first_topics, on_ready=announce)
 
 
 if __name__ == "__main__":

@@ -1,12 +1,15 @@
-"""Runs the node of a container as a child process, and prepares its topics when it is ready."""
+"""Runs the node of a container: as a child process if there is work beside it, such as its first topics, or else in this one."""
 
 import os
+import runpy
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from typing import NoReturn
 
 import click
 
@@ -19,8 +22,26 @@ from quorumlog.node.config import LoadedConfig
 from .first_topics import FirstTopics, from_this_machine
 
 PREPARED = Path("/dev/shm/quorumlog-prepared")  # for deploy/healthcheck.sh; writable also in a read-only container
-STARTING_S = 0.02  # between two checks, until the node is ready
+STARTING_S = 0.05  # between two checks, until the node is ready
 WATCH_S = 0.2
+
+
+def become_node(loaded: LoadedConfig, options: Sequence[str], *, on_ready: Callable[[], None]) -> NoReturn:
+    """Run `quorumlog node` in this process, which has part of its modules already, and exit with its status.
+
+    `on_ready` is called once, in another thread.
+    """
+
+    def announce() -> None:
+        while unready_reason(_http_address(loaded)):
+            time.sleep(STARTING_S)
+        on_ready()
+
+    _require_writable(loaded.config.data_dir)
+    threading.Thread(target=announce, name="announce", daemon=True).start()
+    sys.argv[1:] = ["run", *options]
+    runpy.run_module("quorumlog.node", run_name="__main__")
+    raise AssertionError("the command exits")
 
 
 def supervise(
@@ -40,7 +61,6 @@ def supervise(
     _require_writable(loaded.config.data_dir)
     with suppress(OSError):
         PREPARED.unlink()
-    http_address = str(from_this_machine(loaded.config.http_addresses["http_listen"]))
 
     def prepare() -> None:
         if first_topics is not None:
@@ -55,12 +75,16 @@ def supervise(
         checks = [check, *_watch_zookeeper(loaded, stack)]
         is_ready = False
         while not signals.is_set() and not _has_ended(node, WATCH_S if is_ready else STARTING_S):
-            if not is_ready and not unready_reason(http_address):
+            if not is_ready and not unready_reason(_http_address(loaded)):
                 is_ready = True
                 threading.Thread(target=prepare, name="prepare", daemon=True).start()
             for run_check in checks:
                 run_check()
     return node.returncode if node.returncode >= 0 else 128 - node.returncode
+
+
+def _http_address(loaded: LoadedConfig) -> str:
+    return str(from_this_machine(loaded.config.http_addresses["http_listen"]))
 
 
 def _has_ended(node: "subprocess.Popen[bytes]", wait_s: float) -> bool:
