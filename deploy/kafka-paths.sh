@@ -3,8 +3,8 @@
 set -euo pipefail
 root=$1
 
-script() { # PATH BODY
-  printf '#!/bin/sh\n%s\n' "$2" | install -D -m 0755 /dev/stdin "$root$1"
+script() { # PATH BODY; for bash, which passes on variables with a dot or a hyphen in their names
+  printf '#!/bin/bash\n%s\n' "$2" | install -D -m 0755 /dev/stdin "$root$1"
 }
 
 # Kafka's tools, with and without .sh, where cp-kafka, apache/kafka and bitnami/kafka have them.
@@ -18,7 +18,7 @@ ln -s /opt/kafka/bin "$root/opt/bitnami/kafka/bin"
 for name in $(/opt/quorumlog/bin/python -P -m quorumlog.cli.kafka_tools --names); do
   tool "$name" "exec /opt/quorumlog/bin/python -P -m quorumlog.cli.kafka_tools $name \"\$@\""
 done
-start='exec sh /opt/quorumlog/container.sh'
+start='exec bash /opt/quorumlog/container.sh'
 tool kafka-server-start "$start \"\$@\""
 tool kafka-storage 'exec /opt/quorumlog/bin/python -P -m quorumlog.cli.container.storage "$@"'
 
@@ -36,4 +36,4 @@ script /etc/confluent/docker/run 'cd /etc/confluent/docker && ./configure && ./e
 chown -R quorumlog "$root/etc/confluent/docker" # set-ups append their own commands to these scripts
 
 # A named volume inherits the mode of the directory that it covers, and set-ups choose their own `user:`.
-install -d -m 1777 "$root"/{tmp,var/lib/kafka{,/data},bitnami{,/kafka{,/data}},kafka,tmp/{kafka-logs,kraft-combined-logs}}
+install -d -m 1777 "$root"/{tmp,opt/kafka,var/lib/kafka{,/data},bitnami{,/kafka{,/data}},kafka,tmp/{kafka-logs,kraft-combined-logs}}

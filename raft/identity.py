@@ -164,7 +164,10 @@ def require_voters(identity: StorageIdentity, configured: Sequence[int]) -> None
     Before a new cluster begins, its voters must agree on who they are.
     """
     if identity.node_id in identity.voters and set(identity.voters) != set(configured):
-        raise StorageRefused(f"the storage was formatted for the voters {sorted(identity.voters)}, not for {sorted(configured)}")
+        raise StorageRefused(
+            f"the storage was formatted for the voters {sorted(identity.voters)}, not for {sorted(configured)}. Name the former "
+            "voters again. If the node's data is not needed, give it an empty directory or a new volume instead"
+        )
 
 
 def _encode(identity: StorageIdentity) -> bytes:

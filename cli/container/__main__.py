@@ -3,13 +3,15 @@
 import os
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import click
 
-from quorumlog.node.config import ConfigError, load_for_start
+from quorumlog.node.config import ConfigError, LoadedConfig, load_for_start
 from quorumlog.node.config.kafka.images import PROPERTIES_FILES, Machine
+from quorumlog.node.config.kafka.quorum import VotersUnknown
 from quorumlog.node.config.kafka.survey import broker_variables, describes_broker
 from quorumlog.node.config.variables import describe_unknown
 
@@ -17,6 +19,7 @@ from .development import clusters_in, is_chosen_for_development, run_for_develop
 from .first_topics import FirstTopics
 from .supervision import become_node, supervise
 
+FIRST_ENVIRONMENT = Path("/proc/1/environ")
 IDS = ("QUORUMLOG_CLUSTER_ID", "QUORUMLOG_NODE_ID")
 OF_A_CLUSTER = (*IDS, "QUORUMLOG_VOTERS", "QUORUMLOG_KAFKA_LISTEN", "QUORUMLOG_KAFKA_PROTOCOLS", "QUORUMLOG_PEER_LISTEN")
 
@@ -26,6 +29,7 @@ OF_A_CLUSTER = (*IDS, "QUORUMLOG_VOTERS", "QUORUMLOG_KAFKA_LISTEN", "QUORUMLOG_K
 @click.option("--format", "format_for", type=click.Choice(["new-cluster", "any-cluster"]), default="new-cluster")
 def main(file: str | None, format_for: str) -> None:
     """Run one node until SIGTERM, and exit with its status. FILE is Kafka's server.properties."""
+    _restore_dropped_variables()
     variables = os.environ
     machine = Machine(is_image=True)
     has_file = bool(file or machine.first_file(*PROPERTIES_FILES))
@@ -41,6 +45,15 @@ def main(file: str | None, format_for: str) -> None:
         raise click.ClickException("\n".join([str(error), *describe_unknown(variables)])) from error
 
 
+def _restore_dropped_variables() -> None:
+    """Take Kafka's variables with a dot or a hyphen in their names from the container's first process. `sh` drops them."""
+    with suppress(OSError):
+        for entry in FIRST_ENVIRONMENT.read_bytes().split(b"\0"):
+            name, _, value = os.fsdecode(entry).partition("=")
+            if name.startswith("KAFKA_") and not name.isidentifier():
+                os.environ.setdefault(name, value)
+
+
 def _require_ids(variables: Mapping[str, str]) -> None:
     if missing := [name for name in IDS if not variables.get(name)]:
         click.echo(
@@ -51,8 +64,20 @@ def _require_ids(variables: Mapping[str, str]) -> None:
         sys.exit(2)
 
 
+def _load(file: str | None) -> LoadedConfig:
+    """Load the node's settings. Brokers that share a ZooKeeper agree on their voters there."""
+    try:
+        return load_for_start(file=file)
+    except VotersUnknown as broker:
+        from .zookeeper import find_voters  # kazoo is needed only here
+
+        os.environ["QUORUMLOG_VOTERS"] = find_voters(broker)
+    click.echo(f"the voters are {os.environ['QUORUMLOG_VOTERS']!r}", err=True)
+    return load_for_start(file=file)
+
+
 def _run_configured(file: str | None, format_for: str) -> int:
-    loaded = load_for_start(file=file)
+    loaded = _load(file)
     config = loaded.config
     if loaded.from_kafka and clusters_in(Path(config.data_dir)):
         raise click.ClickException(

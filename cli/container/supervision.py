@@ -97,8 +97,8 @@ def _require_writable(data_dir: str) -> None:
     if not os.access(existing, os.W_OK):
         raise click.ClickException(
             f"cannot write to {data_dir}. The image runs as user 10001, unless --user names another. For a bind mount, run "
-            "'sudo chown -R 10001 DIRECTORY' on the host, and do not mount it read-only. Or use a named volume at "
-            "/var/lib/kafka/data, and set KAFKA_LOG_DIRS to that."
+            "'sudo chown -R 10001 DIRECTORY' on the host, or give the service the directory's owner as its `user:`, and do not "
+            "mount it read-only. Or use a named volume at /var/lib/kafka/data, and set KAFKA_LOG_DIRS to that."
         )
 
 

@@ -1,13 +1,17 @@
-"""Notices that several containers were meant to form one cluster through ZooKeeper.
+"""What a container does with the ZooKeeper of Kafka's settings: it learns there whether it has other brokers, and which.
 
-Their settings need not show it, and each would run as a cluster of one. So each creates the same ephemeral node in ZooKeeper, and
-a container that finds another one's there stops. The node does not wait for this, and ZooKeeper has no other use.
+    /quorumlog-members/ID    ephemeral: the address of a broker whose replication factor shows that it has others
+    /quorumlog-voters        the voters that the first of these brokers has chosen among them
+    /quorumlog-broker        ephemeral: a broker that runs as a cluster of one. A second one finds it, and stops
+
+A path in `zookeeper.connect` is appended to these names. The nodes themselves never use ZooKeeper.
 """
 
 import logging
 import secrets
 import threading
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 
 import click
@@ -16,13 +20,58 @@ from kazoo.exceptions import KazooException, NodeExistsError
 from kazoo.handlers.threading import KazooTimeoutError
 
 from quorumlog.node.config.kafka.given import Given
-from quorumlog.node.config.kafka.quorum import VOTERS_REMEDY
+from quorumlog.node.config.kafka.quorum import VOTERS_REMEDY, VotersUnknown
 from quorumlog.node.config.kafka.table import ZOOKEEPER
 
 SESSION_S = 4.0  # the shortest that ZooKeeper allows by default
 CONFLICT_S = 3 * SESSION_S  # the node of a killed container is gone by then
 PAUSE_S = 1.0
-PAUSE_MAX_S = 30.0  # while ZooKeeper cannot be reached
+PAUSE_MAX_S = 5.0  # while ZooKeeper cannot be reached
+FIND_TIMEOUT_S = 180.0
+SETTLE_S = 5.0  # for a third broker, if the replication factor needs only two
+VOTER_COUNT = 3
+
+
+def find_voters(broker: VotersUnknown) -> str:
+    """Wait for the other brokers at the ZooKeeper, and return the setting `voters`, which is the same for all of them.
+
+    Raises ConfigError after FIND_TIMEOUT_S.
+    """
+    click.echo(f"waiting at {broker.zookeeper.value!r} for {broker.count_min} brokers, as the replication factor needs", err=True)
+    client = _connect(broker.zookeeper)
+    deadline = time.monotonic() + FIND_TIMEOUT_S
+    enough_since = None
+    members: dict[int, str] = {}
+    try:
+        while time.monotonic() < deadline:
+            with suppress(KazooException, KazooTimeoutError):
+                members = _join(client, broker) if client.connected else {}
+                enough_since = (enough_since or time.monotonic()) if len(members) >= broker.count_min else None
+                is_complete = enough_since and (len(members) >= VOTER_COUNT or time.monotonic() - enough_since > SETTLE_S)
+                proposal = choose_voters(members).encode() if is_complete else None
+                if members and (voters := _first_value(client, _path("voters", broker.zookeeper), proposal, is_ephemeral=False)):
+                    return voters.decode(errors="replace")
+            time.sleep(PAUSE_S / 5)
+    finally:
+        _disconnect(client)
+    raise broker.zookeeper.refused(
+        f"after {FIND_TIMEOUT_S:g} s, {len(members)} of at least {broker.count_min} brokers with different ids have reached "
+        f"ZooKeeper. Start it and them, or lower the replication factors. Or, without ZooKeeper, {VOTERS_REMEDY}"
+    )
+
+
+def choose_voters(members: Mapping[int, str]) -> str:
+    """Return the setting `voters` for brokers by id and address: the first three, or the first if there are only two."""
+    chosen = sorted(members)[: VOTER_COUNT if len(members) >= VOTER_COUNT else 1]
+    return ",".join(f"{node_id}@{members[node_id]}" for node_id in chosen)
+
+
+def _join(client: KazooClient, broker: VotersUnknown) -> dict[int, str]:
+    """Register this broker, and return the addresses of all registered ones by id."""
+    folder = _path("members", broker.zookeeper)
+    _first_value(client, f"{folder}/{broker.node_id}", str(broker.address).encode(), is_ephemeral=True)
+    names = filter(str.isdecimal, client.get_children_async(folder).get(timeout=SESSION_S))
+    return {int(name): client.get_async(f"{folder}/{name}").get(timeout=SESSION_S)[0].decode(errors="replace") for name in names}
 
 
 class SoleBrokerCheck:
@@ -30,18 +79,12 @@ class SoleBrokerCheck:
 
     def __init__(self, setting: Given, *, name: str) -> None:
         """`name` describes this broker in the message of another one. Scaled containers can have the same name."""
-        hosts, _, chroot = setting.value.partition("/")
-        logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # a ZooKeeper that is missing is no problem
         self._setting = setting
         self._identity = f"{name} ({secrets.token_hex(4)})".encode()
-        self._path = "-".join(["/quorumlog-broker", *filter(None, chroot.split("/"))])
+        self._path = _path("broker", setting)
         self._other_broker: str | None = None
         self._is_closed = threading.Event()
-        try:
-            self._client = KazooClient(hosts, timeout=SESSION_S, connection_retry={"max_tries": -1, "max_delay": PAUSE_MAX_S})
-        except ValueError as error:
-            raise setting.refused("expected HOST:PORT, separated by commas") from error
-        self._client.start_async()
+        self._client = _connect(setting)
         threading.Thread(target=self._watch, name="zookeeper", daemon=True).start()
 
     def check(self) -> None:
@@ -54,22 +97,47 @@ class SoleBrokerCheck:
 
     def close(self) -> None:
         self._is_closed.set()
-        if self._client.connected:
-            self._client.stop()
+        _disconnect(self._client)
 
     def _watch(self) -> None:
         conflict_since = None
         while not self._is_closed.wait(PAUSE_S):
             with suppress(KazooException, KazooTimeoutError):
-                owner = self._claim() if self._client.connected else self._identity
+                owner = self._identity
+                if self._client.connected:
+                    owner = _first_value(self._client, self._path, self._identity, is_ephemeral=True)
                 conflict_since = None if owner == self._identity else conflict_since or time.monotonic()
                 if conflict_since is not None and time.monotonic() - conflict_since > CONFLICT_S:
                     self._other_broker = owner.decode(errors="replace")
 
-    def _claim(self) -> bytes:
-        """Create the ephemeral node unless it exists, and return the identity in it."""
-        if self._client.exists_async(self._path).get(timeout=SESSION_S) is None:
-            with suppress(NodeExistsError):
-                self._client.create_async(self._path, self._identity, ephemeral=True).get(timeout=SESSION_S)
-        owner, _ = self._client.get_async(self._path).get(timeout=SESSION_S)
-        return bytes(owner)
+
+def _connect(setting: Given) -> KazooClient:
+    """Return a client that connects in the background, and tries again for ever. Raises ConfigError."""
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it would log each attempt
+    retries = {"max_tries": -1, "max_delay": PAUSE_MAX_S}
+    try:
+        client = KazooClient(setting.value.partition("/")[0], timeout=SESSION_S, connection_retry=retries)
+    except ValueError as error:
+        raise setting.refused("expected HOST:PORT, separated by commas") from error
+    client.start_async()
+    return client
+
+
+def _disconnect(client: KazooClient) -> None:
+    if client.connected:  # otherwise, it has no session to end
+        client.stop()
+
+
+def _path(name: str, setting: Given) -> str:
+    return "-".join([f"/quorumlog-{name}", *filter(None, setting.value.split("/")[1:])])
+
+
+def _first_value(client: KazooClient, path: str, proposal: bytes | None, *, is_ephemeral: bool) -> bytes:
+    """Return the value at a path. If there is none, store the proposal first; without a proposal, return no bytes."""
+    if client.exists_async(path).get(timeout=SESSION_S) is None:
+        if proposal is None:
+            return b""
+        with suppress(NodeExistsError):
+            client.create_async(path, proposal, ephemeral=is_ephemeral, makepath=True).get(timeout=SESSION_S)
+    value, _ = client.get_async(path).get(timeout=SESSION_S)
+    return bytes(value)

@@ -161,7 +161,10 @@ def _format(
             allow_old_cluster(store)
         ignored = ", so --add-scram has no effect" if users else ""
         return f"{data_dir} is formatted for node {node_id} of cluster {cluster_id!r} already{ignored}"
-    raise StorageRefused(f"{data_dir} is formatted already, for node {identity.node_id} of cluster {identity.cluster_id!r}")
+    remedy = ": give the node these ids, or an empty directory" if ignore_formatted else ""
+    raise StorageRefused(
+        f"{data_dir} is formatted already, for node {identity.node_id} of cluster {identity.cluster_id!r}{remedy}"
+    )
 
 
 @click.command("voters")

@@ -1,7 +1,8 @@
-"""Tests of the check that notices several brokers at one ZooKeeper, with a real one."""
+"""Tests of how containers find each other at a ZooKeeper, with a real one."""
 
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -11,7 +12,9 @@ import pytest
 from quorumlog.cli.container import zookeeper
 from quorumlog.local.layout import ReservedPorts
 from quorumlog.local.processes import spawn
+from quorumlog.node.config import Address, ConfigError
 from quorumlog.node.config.kafka.given import Given
+from quorumlog.node.config.kafka.quorum import VotersUnknown
 from tests.clients import cache
 from tests.clients.kafka_peer import LOGGING, QUICK_JVM
 from tests.support.waiting import wait_until
@@ -64,3 +67,25 @@ def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
         time.sleep(1)
         assert "They would be separate clusters" in refusal
         assert [refusal_of(first), refusal_of(second)].count(None) == 1 and refusal_of(unrelated) is None
+
+
+@pytest.mark.parametrize(("node_ids", "voters"), [((7, 5, 6), "5@k5:1,6@k6:1,7@k7:1"), ((2, 1), "1@k1:1")])
+def test_brokers_agree_on_their_voters_and_a_late_one_gets_the_same(address, monkeypatch, node_ids, voters):
+    monkeypatch.setattr(zookeeper, "SETTLE_S", 0.5)
+
+    def find(node_id):
+        place = {"zookeeper": Given(address, "KAFKA_ZOOKEEPER_CONNECT"), "address": Address(f"k{node_id}", 1)}
+        return zookeeper.find_voters(VotersUnknown("", node_id=node_id, count_min=len(node_ids), **place))
+
+    with ThreadPoolExecutor(3) as pool:
+        assert set(pool.map(find, node_ids)) == {voters}
+    assert find(0) == voters
+
+
+def test_a_broker_that_stays_alone_gives_up_with_the_cause(address, monkeypatch):
+    monkeypatch.setattr(zookeeper, "FIND_TIMEOUT_S", 3)
+    broker = VotersUnknown(
+        "", zookeeper=Given(address, "KAFKA_ZOOKEEPER_CONNECT"), node_id=1, address=Address("k", 1), count_min=3
+    )
+    with pytest.raises(ConfigError, match="of at least 3 brokers"):
+        zookeeper.find_voters(broker)

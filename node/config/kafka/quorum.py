@@ -16,12 +16,27 @@ from .table import ZOOKEEPER
 DEFAULT_CLUSTER_ID = "quorumlog"
 PEER_PORT = 19192  # of a node that has no controller's listener
 LOOPBACK = "127.0.0.1"
-VOTERS_REMEDY = "give each broker its own id, and controller.quorum.voters=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093 with their ids"
+FIRST_IDS = (0, 1, 1001)  # ZooKeeper's brokers are numbered from 1001 if they have no id
+VOTERS_REMEDY = (
+    "give each broker its own id, and all of them controller.quorum.voters (KAFKA_CONTROLLER_QUORUM_VOTERS) with those ids: "
+    f"1@HOST1:{PEER_PORT},2@HOST2:{PEER_PORT},3@HOST3:{PEER_PORT}. The port is the controller's, or one that no listener has"
+)
 REPLICATION_FACTORS = (
     "default.replication.factor",
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
 )
+
+
+class VotersUnknown(ConfigError):
+    """The error for one of several brokers at a ZooKeeper, which knows how many they are at least. The image finds the others."""
+
+    def __init__(self, message: str, *, zookeeper: Given, node_id: int, address: Address, count_min: int) -> None:
+        super().__init__(message)
+        self.zookeeper = zookeeper
+        self.node_id = node_id
+        self.address = address  # at which the others would reach this node
+        self.count_min = count_min
 
 
 def translate_quorum(
@@ -117,13 +132,18 @@ def _check_is_alone(given: GivenSettings, listeners: Listeners, machine: Machine
         given.set("controller.quorum.bootstrap.servers", Given("", servers.source))
     result.zookeeper = given.peek("zookeeper.connect")
     factors = [factor.as_number() for factor in map(given.peek, REPLICATION_FACTORS) if factor]
-    if listeners.controller is None and (node_id > 1 or max(factors, default=1) > 1):
+    count_min = max(factors, default=1)
+    if listeners.controller is None and (node_id not in FIRST_IDS or count_min > 1):
         cause = f"{result.zookeeper.source}: {ZOOKEEPER}" if result.zookeeper else "no voters are named"
-        raise ConfigError(
+        message = (
             f"{cause}, and the id or a replication factor shows that there are several brokers. They would not find each "
-            f"other: {VOTERS_REMEDY}. For a single broker, set controller.quorum.voters={node_id}@localhost:{PEER_PORT}"
+            f"other: {VOTERS_REMEDY}. For a single broker, set it to {node_id}@localhost:{PEER_PORT}"
         )
-    result.notes.append(f"no voters are named, so this node is a cluster of one. For a cluster of three, {VOTERS_REMEDY}")
+        address = Address(listeners.inter_broker.advertised.host, _free_peer_port(listeners))
+        if result.zookeeper and count_min > 1 and "node_id" in result.sources and not is_loopback(address.host):
+            raise VotersUnknown(message, zookeeper=result.zookeeper, node_id=node_id, address=address, count_min=count_min)
+        raise ConfigError(message)
+    result.notes.append("no voters are named, so this node is a cluster of one")
 
 
 def _free_peer_port(listeners: Listeners) -> int:

@@ -48,7 +48,8 @@ def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, 
 def usual_directory(machine: Machine, *, in_tmp: bool = True) -> Path:
     """Return the usual directory that has a node's data, or else the one in a volume, or else the image's own volume.
 
-    A volume at /tmp itself counts last, and only with `in_tmp`. Raises ConfigError if there are several candidates.
+    With `in_tmp`, Kafka's default takes the place of the own volume if /tmp is a volume, or if this user cannot write there.
+    Raises ConfigError if there are several candidates.
     """
     usual = [machine.path(name) for name in USUAL_DIRECTORIES]
     used = [directory for directory in (*usual, machine.path(OWN_VOLUME)) if os.path.exists(directory / LOCK_NAME)]
@@ -57,7 +58,9 @@ def usual_directory(machine: Machine, *, in_tmp: bool = True) -> Path:
         raise ConfigError(f"log.dirs is not set, and the data could be in {' or '.join(map(str, candidates))}; name one of them")
     if candidates:
         return candidates[0]
-    return machine.path(KAFKA_DEFAULT if in_tmp and os.path.ismount(machine.path("/tmp")) else OWN_VOLUME)
+    own_volume = machine.path(OWN_VOLUME)
+    is_foreign_user = own_volume.exists() and not os.access(own_volume, os.W_OK)
+    return machine.path(KAFKA_DEFAULT) if in_tmp and (is_foreign_user or os.path.ismount(machine.path("/tmp"))) else own_volume
 
 
 def _volume_of(directory: Path, machine: Machine) -> Path | None:

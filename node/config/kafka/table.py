@@ -2,6 +2,7 @@
 
 A setting is looked up in this order: `RENAMED`, the first row of `ROWS` that matches, the dynamic broker settings, and Kafka's
 other known names. A name that is in none of them is refused if it may concern security, replication or the place of the data.
+`CLIENTS_NEED` marks the settings that the preview of a mirror compares.
 """
 
 import re
@@ -10,7 +11,9 @@ from enum import Enum
 from fnmatch import fnmatchcase
 
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
+from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.configs.unknown import NOT_ALTERABLE
+from quorumlog.metadata.mirrors import FOLLOWED
 
 from ..broker_settings import can_have_default
 from ..node_config import NodeConfig
@@ -23,6 +26,14 @@ class Effect(Enum):
     DEFAULT = "default"  # it goes into `broker_settings`
     NO_MEANING = "no meaning"
     REFUSED = "refused"
+
+
+class Need(Enum):
+    """How a setting here must compare with that of a client's former cluster, so that the client works as before."""
+
+    SAME = "the same"
+    AT_LEAST = "at least as much"
+    AT_MOST = "at most as much"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +76,39 @@ COMPUTED = {
     "controller.quorum.voters": "voters",
 }
 
+# Kafka's name -> the topic setting whose default it is, if a mirror copies that setting.
+TOPIC_DEFAULTS = {TOPIC_SETTINGS[key].broker_name: key for key in FOLLOWED if TOPIC_SETTINGS[key].broker_name}
+
+# The settings that clients depend on. Each is in `RENAMED`, or is a dynamic broker setting.
+CLIENTS_NEED: dict[str, Need] = {
+    **dict.fromkeys(TOPIC_DEFAULTS, Need.SAME),
+    **{name: Need.AT_LEAST for name in RENAMED if name.startswith("group.") and ".max." in name},
+    **{name: Need.AT_MOST for name in RENAMED if name.startswith("group.") and ".min." in name},
+    "auto.create.topics.enable": Need.SAME,
+    "connections.max.idle.ms": Need.AT_LEAST,
+    "default.replication.factor": Need.AT_LEAST,
+    "delete.topic.enable": Need.SAME,
+    "fetch.max.bytes": Need.AT_LEAST,
+    "group.consumer.assignors": Need.SAME,
+    "group.consumer.migration.policy": Need.SAME,
+    "group.consumer.session.timeout.ms": Need.SAME,
+    "group.share.delivery.count.limit": Need.SAME,
+    "group.share.record.lock.duration.ms": Need.SAME,
+    "group.share.session.timeout.ms": Need.SAME,
+    "group.streams.num.standby.replicas": Need.SAME,
+    "group.streams.session.timeout.ms": Need.SAME,
+    "min.insync.replicas": Need.AT_LEAST,
+    "num.partitions": Need.SAME,
+    "offset.metadata.max.bytes": Need.AT_LEAST,
+    "offsets.retention.minutes": Need.AT_LEAST,
+    "socket.request.max.bytes": Need.AT_LEAST,
+    "transaction.max.timeout.ms": Need.AT_LEAST,
+    "transactional.id.expiration.ms": Need.AT_LEAST,
+}
+
 TRANSLATED, NO_MEANING, REFUSED = Effect.TRANSLATED, Effect.NO_MEANING, Effect.REFUSED
 NO_JAVA = "a node runs no Java"
-ZOOKEEPER = "nodes do not use ZooKeeper"
+ZOOKEEPER = "nodes keep no metadata in ZooKeeper"
 
 ROWS = (
     Row(TRANSLATED, "node.id broker.id", "`node_id`. Default: the id of the only voter, or 1."),

@@ -9,7 +9,7 @@
     keeps_records   whether the records survive `down` and `up`
     stops           a text with which the service `kafka` must end, instead of all that
 
-The files get ${IMAGE}, ${SECRETS}, and the free ports ${PORT_1} to ${PORT_3}.
+The files get ${IMAGE}, ${SECRETS}, the free ports ${PORT_1} to ${PORT_3}, and the paths of a ZooKeeper.
 """
 
 import json
@@ -22,7 +22,8 @@ from string import Template
 import yaml
 
 from quorumlog.local.layout import ReservedPorts
-from tests.compose.stack import IMAGE, EngineError, run
+from tests.clients import cache
+from tests.compose.stack import IMAGE, ROOT, EngineError, run
 from tests.support.waiting import wait_until
 
 CLIENT = Path(__file__).with_name("client.py")
@@ -34,6 +35,7 @@ class Project:
         self.name = f"quorumlog-kafka-image-{base_port}"
         self._secrets = secrets
         self._variables = {"IMAGE": IMAGE, "SECRETS": str(secrets), **{f"PORT_{n + 1}": str(base_port + n) for n in range(3)}}
+        self._variables |= _zookeeper_variables()
         self._command = [*compose, "--project-name", self.name, "--file", str(file)]
         self.content = yaml.safe_load(Template(file.read_text()).safe_substitute(self._variables))
 
@@ -49,6 +51,8 @@ class Project:
     def _is_done(self, service: str) -> bool:
         state = self.state(service)
         assert state["Running"] or state["ExitCode"] == 0, f"{service} has failed"
+        if service == "zookeeper":
+            return state["Running"]
         if not service.startswith("kafka"):
             return not state["Running"]
         if "healthcheck" in self.content["services"][service]:
@@ -66,6 +70,17 @@ class Project:
         container = ["docker", "run", "--rm", "--no-healthcheck", f"--network={self.name}_default"]
         python = [*container, f"--volume={self._secrets}:{self._secrets}:ro", IMAGE, "python"] if is_inside else [sys.executable]
         return json.loads(run([*python, *arguments], 120))
+
+
+def _zookeeper_variables() -> dict[str, str]:
+    """Return the paths with which a container of our image runs ZooKeeper: this machine's Java, and the pinned jars."""
+    java_home = Path(cache.java()).resolve().parents[1]
+    return {
+        "JAVA": str(java_home),
+        "JAVA_SETTINGS": str((java_home / "conf" / "net.properties").resolve().parent),  # Debian has them in /etc
+        "JARS": str(cache.cache_directory() / "jars"),
+        "ZOOKEEPER_CLASSPATH": cache.classpath(ROOT / "tests" / "mirror" / "kafka_2_8"),
+    }
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 services:
   kafka:
     image: ${IMAGE}
+    user: "1000670000:0"
     ports: ["127.0.0.1:${PORT_1}:${PORT_1}"]
     environment:
       KAFKA_ADVERTISED_HOST_NAME: 127.0.0.1
