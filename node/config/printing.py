@@ -19,7 +19,7 @@ def _lines(loaded: LoadedConfig) -> Iterator[str]:
     for message in loaded.messages:
         yield f"# {json.dumps(message, ensure_ascii=False)[1:-1]}"
     if loaded.from_kafka is not None and loaded.from_kafka.first_users:
-        yield "# The users of SCRAM are not settings: `quorumlog format` takes them with --add-scram."
+        yield "# The users of SCRAM are not settings: the option --add-scram creates them when the disk is formatted."
     for spec in fields(loaded.config):
         if spec.name not in loaded.given:
             continue

@@ -10,10 +10,9 @@ from dataclasses import dataclass, fields
 from enum import Enum
 from fnmatch import fnmatchcase
 
-from quorumlog.metadata.configs.broker import BROKER_SETTINGS
-from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
+from quorumlog.metadata.configs.broker import BROKER_SETTINGS, Need
 from quorumlog.metadata.configs.unknown import NOT_ALTERABLE
-from quorumlog.metadata.mirrors import FOLLOWED
+from quorumlog.metadata.mirrors import FOLLOWED_DEFAULTS
 
 from ..broker_settings import can_have_default
 from ..node_config import NodeConfig
@@ -26,14 +25,6 @@ class Effect(Enum):
     DEFAULT = "default"  # it goes into `broker_settings`
     NO_MEANING = "no meaning"
     REFUSED = "refused"
-
-
-class Need(Enum):
-    """How a setting here must compare with that of a client's former cluster, so that the client works as before."""
-
-    SAME = "the same"
-    AT_LEAST = "at least as much"
-    AT_MOST = "at most as much"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +67,9 @@ COMPUTED = {
     "controller.quorum.voters": "voters",
 }
 
-# Kafka's name -> the topic setting whose default it is, if a mirror copies that setting.
-TOPIC_DEFAULTS = {TOPIC_SETTINGS[key].broker_name: key for key in FOLLOWED if TOPIC_SETTINGS[key].broker_name}
-
 # The settings that clients depend on. Each is in `RENAMED`, or is a dynamic broker setting.
 CLIENTS_NEED: dict[str, Need] = {
-    **dict.fromkeys(TOPIC_DEFAULTS, Need.SAME),
+    **dict.fromkeys(FOLLOWED_DEFAULTS, Need.SAME),
     **{name: Need.AT_LEAST for name in RENAMED if name.startswith("group.") and ".max." in name},
     **{name: Need.AT_MOST for name in RENAMED if name.startswith("group.") and ".min." in name},
     "auto.create.topics.enable": Need.SAME,
