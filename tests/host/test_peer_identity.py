@@ -39,6 +39,12 @@ def test_without_certificates_only_loopback_is_accepted(address: str, accepted: 
             check_caller(Hello("c", 1, 2), certificates=None, host=address)
 
 
+def test_trust_in_the_network_admits_any_address_but_does_not_replace_a_certificate() -> None:
+    check_caller(Hello("c", 1, 2), certificates=None, host="10.0.0.1", trusts_network=True)
+    with pytest.raises(PeerRefused, match="no certificate"):
+        check_caller(Hello("c", 1, 2), certificates=[], host="10.0.0.1", trusts_network=True)
+
+
 def test_a_caller_without_certificate_or_with_rubbish_is_refused() -> None:
     """If certificates are in use, a caller without a valid certificate is refused even on loopback."""
     for proven in ((), (b"rubbish",)):

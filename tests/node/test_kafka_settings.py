@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.configs import Resource
 from quorumlog.host.ports import StorageError
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 from quorumlog.metadata.configs.unknown import NOT_ALTERABLE
@@ -19,6 +21,7 @@ from quorumlog.node.config.mechanisms import parse_plain_users
 from quorumlog.node.config.printing import as_toml
 from quorumlog.node.controller.first_users import parse_users
 from quorumlog.node.storage.opening import open_storage
+from quorumlog.testing import Cluster
 
 ONE = {
     "NODE_ID": "1",
@@ -274,3 +277,12 @@ def test_a_volume_at_tmp_gets_kafkas_default_directory(in_image, tmp_path, monke
 
 def test_a_url_with_a_login_is_not_printed():
     assert "hunter2" not in as_toml(load(environment=OWN | {"QUORUMLOG_OAUTH_KEYS": "https://a:hunter2@127.0.0.1/keys"}))
+
+
+def test_a_cluster_follows_the_translated_defaults():
+    with Cluster(nodes=1, settings={"broker_settings": "log.retention.ms=5000", "delete_topics": "false"}) as cluster:
+        cluster.create_topic("orders")
+        with Admin(cluster.bootstrap_servers) as admin:
+            assert admin.configs.describe(Resource.topic("orders"))["retention.ms"].value == "5000"
+            with pytest.raises(AdminError, match=r"delete\.topic\.enable is false"):
+                admin.topics.delete("orders")

@@ -153,3 +153,10 @@ def test_a_link_is_cut_only_on_request_in_the_container_of_one_end(engine):
     )
     engine.containers["ours-node-2"]["NetworkSettings"]["Networks"]["ours"]["GlobalIPv6Address"] = "2001:db8::2"
     assert "cut" not in compose.compose_target("ours", needs_servers=False).possible_kinds
+
+
+def test_a_node_is_recognized_by_kafkas_variables_only_in_our_image():
+    variables = ("KAFKA_CFG_NODE_ID=0", "CLUSTER_ID=shop", "KAFKA_ADVERTISED_LISTENERS=A://kafka:9092,B://localhost:9092")
+    ours = compose.Container(container("shop", "kafka", "QUORUMLOG_IN_IMAGE=yes", *variables, port=9092))
+    assert (ours.setting("NODE_ID"), ours.setting("CLUSTER_ID"), ours.addresses_for(None)[0]) == ("0", "shop", "localhost:9092")
+    assert compose.Container(container("shop", "kafka", *variables)).setting("NODE_ID") == ""
