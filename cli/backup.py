@@ -132,7 +132,10 @@ def list_generations(directory: BackupPath, output: str) -> None:
     history = History(catalogue)
     if history.newest(catalogue.load()) is None:
         notify("the last run has left no generation: it was interrupted, or made by version 0.4 or earlier")
-    rows = [asdict(entry) | {"time": utc_text(entry.time_ms)} for entry in history.index.entries]
+    rows = [
+        asdict(entry) | {"time": utc_text(entry.time_ms), "is_complete": entry.is_complete and entry.is_consistent}
+        for entry in history.index.entries
+    ]
     print_rows(rows, output, columns=("number", "time", "is_complete", "topics", "groups", "acls", "quotas"))
 
 

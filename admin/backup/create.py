@@ -17,7 +17,9 @@ from quorumlog.admin.records import targets
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.shares import SHARE
+from quorumlog.admin.topics import EARLIEST
 from quorumlog.admin.units import size_text
+from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
@@ -40,11 +42,13 @@ from .catalogue import (
     chosen,
 )
 from .continuation import next_offsets
+from .cut import Offsets
 from .cutting import Commits, Cut, take_cut
 from .files import TopicWriter
 from .history import Generation, History, TopicState, present_state
 from .objects import StoreError
 from .positions import groups_of, update_positions
+from .purges import REPARTITION, MissedRecords, missed_records, streams_applications
 from .retention import CLUSTER_NAMES
 from .rules import add_rules
 from .settings import read_settings
@@ -126,6 +130,8 @@ class Creation:
         self._works: dict[str, Work] = {}  # of the topics that this run has read without a problem
         self._records_before: dict[str, int] = {}
         self._copied_again: set[str] = set()  # the topics that this run began again, because it may have missed a tombstone
+        self._deleted: dict[TopicPartition, list[range]] = {}  # offsets that the cluster deleted before this run read them
+        self._is_consistent = True
         self.names = chosen(list(self._replicas), patterns)
         self.problems: list[str] = []
         self.left_out: dict[str, list[Omission]] = {CLUSTER: []}
@@ -251,10 +257,12 @@ class Creation:
         """Take a cut, and copy the records that were written between the first pass and the cut.
 
         A record after the cut lets compaction remove one before it. So the cut comes last, compacted topics are read first, and
-        another cut is taken if that took long and offsets are missing.
+        another cut is taken if that took long and offsets are missing. Another one is also taken if the cluster has deleted
+        records that the groups of the cut need. Topics in which that is likely are read before all others.
         """
         for _ in range(CUTS_MAX):
             self._copy_new_topics()
+            log_starts = self._log_starts()
             cut = take_cut(self._admin, set(self._works), self._commits)
             cut_s = time.monotonic()
             ends: dict[str, dict[int, int]] = {name: {} for name in self._works}
@@ -262,19 +270,50 @@ class Creation:
                 ends[name][number] = end
             self._drop_deleted([name for name in ends if not ends[name]])
             doubtful = []
-            for name, work in sorted(self._works.items(), key=lambda item: not item[1].is_compacted):
+            purged = {partition.topic for partition in self._deleted} | {name for name in ends if name.endswith(REPARTITION)}
+            for name, work in sorted(self._works.items(), key=lambda item: (item[0] not in purged, not item[1].is_compacted)):
                 with self._reporting(name):
                     has_gaps = self._read_up_to(work, ends[name])
                     if has_gaps and work.is_compacted and time.monotonic() - cut_s >= PASS_S:
                         doubtful.append(name)
-            if not doubtful:
+            missed = self._missed_records(cut, log_starts)
+            if not doubtful and not missed:
                 break
+        for records in missed:
+            self._note(Omission("deleted records", str(records), is_loss=True), self.left_out[records.partition.topic])
+        if missed:
+            self.problems.append(
+                f"the generation is not complete: {CUTS_MAX} cuts have failed, the last because records were deleted before they "
+                "were read. Repeat the command, stop the application, or raise its repartition.purge.interval.ms"
+            )
         for name in doubtful:
             message = f"{name}: keys may be missing if they were updated and compacted while the run read its last records"
             self._note(Omission("compacted values", message), self.left_out[name])
         if cut.doubt:
             self._note(Omission("transactions", f"{TORN}: {cut.doubt}"), self.left_out[CLUSTER])
+        if cut.doubt or doubtful:
+            self._note_running_streams(list(self._works) if cut.doubt else doubtful)
         return cut
+
+    def _log_starts(self) -> Offsets:
+        """Fetch the first offset of each partition that the run has read, if the partition still has a leader."""
+        topics = self._admin.metadata().topics
+        partitions = [partition for name in self._works.keys() & topics.keys() for partition in topics[name].leaders()]
+        starts, _ = partly(lambda: self._admin.topics.offsets(partitions, EARLIEST))
+        return {partition: start or 0 for partition, start in starts.items()}
+
+    def _missed_records(self, cut: Cut, log_starts: Offsets) -> list[MissedRecords]:
+        """Return the records that the groups of the cut need, and that were deleted before the run could read them."""
+        deleted = {partition: ranges for partition, ranges in self._deleted.items() if partition.topic in self._works}
+        return missed_records(cut, deleted, log_starts=log_starts, later_commits=self._commits()) if deleted else []
+
+    def _note_running_streams(self, uncertain_topics: Sequence[str]) -> None:
+        """Mark the generation as inconsistent if a running Kafka Streams application has its state in one of these topics."""
+        running = [group.id for group in self._admin.groups.all().values() if group.state not in ("empty", "dead")]
+        if applications := streams_applications(running, uncertain_topics):
+            self._is_consistent = False
+            message = f"the generation is not complete: the state of {join_limited(applications)} may not match its offsets"
+            self._note(Omission("transactions", message), self.left_out[CLUSTER])
 
     def _drop_deleted(self, names: Sequence[str]) -> set[str]:
         """Return those of these topics that the cluster has deleted, and continue the run without them."""
@@ -309,6 +348,9 @@ class Creation:
         wanted = {
             number: Span(spans[number].start, max(spans[number].start, end), spans[number].epoch) for number, end in ends.items()
         }
+        for number, span in wanted.items():
+            if unread := range(topic.partitions[number].next, span.start):
+                self._deleted.setdefault(TopicPartition(topic.name, number), []).append(unread)
         return self._read(replace(work, wanted=wanted, replaces=False, began_ms=began_ms))
 
     def _add_generation(self, previous_states: Mapping[str, TopicState], cut: Cut, starts: Commits) -> None:
@@ -342,7 +384,7 @@ class Creation:
             self.backup.finished_ms = now_ms
         generation = Generation(self.backup, self._settings, states, cut.has_transactions, topic_ids.get(SCHEMAS_TOPIC))
         self._history.index.source = self._pinned
-        self._history.add(generation, now_ms, is_complete=not self.problems)
+        self._history.add(generation, now_ms, is_complete=not self.problems, is_consistent=self._is_consistent)
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
 
@@ -505,6 +547,8 @@ class Creation:
                 if not work.replaces and time.monotonic() - saved_s > SAVE_S:
                     writer.save()
                     saved_s = time.monotonic()
+        for partition, unread in reading.deleted:
+            self._deleted.setdefault(partition, []).append(unread)
         for number, span in work.wanted.items():
             copied = work.topic.partitions[number]
             if span.end > copied.next:

@@ -47,7 +47,11 @@ class Generation:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A generation in the list. `is_complete` is false if its run had problems."""
+    """A generation in the list. `is_complete` is false if its run had problems.
+
+    `is_consistent` is false if the run had to accept an uncertain cut while a Kafka Streams application was running. Such a
+    generation is not listed as complete, but it replaces earlier ones, because the cause can be permanent.
+    """
 
     number: int
     time_ms: int
@@ -56,6 +60,7 @@ class Entry:
     groups: int
     acls: int
     quotas: int
+    is_consistent: bool = True
 
 
 @dataclass(slots=True)
@@ -97,14 +102,15 @@ class History:
         self.index.source = source
         self._save()
 
-    def add(self, generation: Generation, time_ms: int, *, is_complete: bool) -> None:
+    def add(self, generation: Generation, time_ms: int, *, is_complete: bool, is_consistent: bool = True) -> None:
         """Store a generation, and make it the newest."""
         backup = generation.backup
         number = self.index.entries[-1].number + 1 if self.index.entries else 1
         write_document(self._folder / _file_name(number), msgspec.to_builtins(generation))
         topics = sum(not state.is_deleted for state in generation.topics.values())
         groups = len({*backup.groups, *(row[0] for row in generation.settings.share_starts)})
-        self.index.entries.append(Entry(number, time_ms, is_complete, topics, groups, len(backup.acls), len(backup.quotas)))
+        entry = Entry(number, time_ms, is_complete, topics, groups, len(backup.acls), len(backup.quotas), is_consistent)
+        self.index.entries.append(entry)
         self.index.finished_ms = [self._catalogue.load().finished_ms, backup.finished_ms]
         self._save()
 

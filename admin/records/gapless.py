@@ -41,7 +41,8 @@ def stable_spans(admin: Admin, topic: str, notify: Callable[[str], None], start:
 class TopicReading:
     """Reads given spans of a topic's partitions once, as blocks of committed records.
 
-    `epochs` has the leader epoch of the last record of each partition.
+    `epochs` has the leader epoch of the last record of each partition. `deleted` has the offsets that the cluster deleted before
+    they were read.
     """
 
     def __init__(self, admin: Admin, topic: str, wanted: Mapping[int, Span], notify: Callable[[str], None]) -> None:
@@ -51,6 +52,7 @@ class TopicReading:
         self._wanted = {TopicPartition(topic, number): span for number, span in wanted.items() if span.start < span.end}
         self._topic_id = admin.topics.describe(topic).id if self._wanted else ""
         self.epochs: dict[int, int | None] = {number: span.epoch for number, span in wanted.items()}
+        self.deleted: list[tuple[TopicPartition, range]] = []
 
     def blocks(self) -> Iterator[Block]:
         """Yield all records of the spans, in blocks of one partition each. Raises AdminError."""
@@ -77,6 +79,7 @@ class TopicReading:
         number = gap.partition.partition
         self._notify(f"{self._topic}-{number}: the cluster deleted offsets {gap.offset} to {start - 1} before they were read")
         self.epochs[number] = None
+        self.deleted.append((gap.partition, range(gap.offset, start)))
         return start
 
     def _block(self, number: int, messages: Sequence[Message]) -> Block:
