@@ -9,6 +9,7 @@ import click
 from quorumlog.admin import Admin, Servers
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.mirrors import control, ending, transactions, verifying
+from quorumlog.admin.mirrors.broker_settings import SettingsComparison, compare_settings
 from quorumlog.admin.mirrors.final_report import FinalMirrorReport, stored_report
 from quorumlog.admin.mirrors.plan import MirrorPlan, MirrorSpec, plan_mirror
 from quorumlog.admin.mirrors.standby import StandbyPlan, make_standby, plan_standby
@@ -37,6 +38,8 @@ from quorumlog.cli.seconds import Seconds
 
 PARTITION_COLUMNS = ("topic", "partition", "state", "high_watermark", "source_end", "lag_records", "lag_seconds")
 DIFFERS = "this differs from the source:"
+NOT_COPIED = "this is not copied:"
+KEPT = "these settings are inherited at the source, but stay on the topics here:"
 name_argument = click.argument("name")
 throttle_option = click.option(
     "--throttle", type=rate, metavar="RATE", help="Maximum bytes per second that each node copies, such as 20MB."
@@ -111,7 +114,7 @@ def create(
     source_admin = _source(source, source_config)
     spec = MirrorSpec(**selection, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
     plan = plan_mirror(admin, source_admin, name, spec, TERMINAL)
-    _print_plan(plan, output)
+    _print_plan(plan, _compare_settings(admin, source_admin), output)
     if dry_run:
         return
     if plan.deletes and truncate:
@@ -163,7 +166,7 @@ def standby(
     source_admin = _source(source, source_config)
     spec = MirrorSpec(topics, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
     plan = plan_standby(admin, source_admin, name, spec, TERMINAL, discards_takeover=discards_takeover)
-    _print_standby_plan(plan, output)
+    _print_standby_plan(plan, _compare_settings(admin, source_admin), output)
     plan.check(truncate=truncate or dry_run)
     if dry_run:
         return
@@ -217,6 +220,8 @@ def status(name: str | None, admin: Admin, output: str) -> None:
             for line in (*mirror_status.stop_reasons(), *mirror_status.other_problems(), *mirror_status.differences)
         )
     )
+    if name is not None:
+        say(*_listed(NOT_COPIED, statuses[0].omissions), *_listed(KEPT, statuses[0].kept_settings))
     if report is not None:
         say("", f"it was last ended by a {'failover' if report.may_be_missing else 'promotion'}", *_ending_lines(report))
 
@@ -318,7 +323,9 @@ def verify(name: str, topics: Sequence[str], stalled_s: float, admin: Admin, out
     result = verifying.verify(admin, name, topics, stalled_s=stalled_s, observer=TERMINAL)
     offsets = counted(sum(partition.offset - partition.start_offset for partition in result.partitions), "offset")
     lag = f"; {result.lag_records} more are not copied yet" if result.lag_records else ""
-    verdict = _listed(DIFFERS, result.differences) or [f"mirror {name} agrees with its source"]
+    scope = " in what was compared" if result.omissions else ""
+    verdict = _listed(DIFFERS, result.differences) or [f"mirror {name} agrees with its source{scope}"]
+    verdict += [*_listed("this was not compared:", result.omissions), *_listed(KEPT, result.kept_settings)]
     print_result(output, plain(result), f"compared {offsets} in {counted(len(result.partitions), 'partition')}{lag}", *verdict)
     if result.differences:
         raise click.ClickException(f"mirror {name} has {counted(len(result.differences), 'difference')}")
@@ -342,7 +349,7 @@ def promote(
     mirror_status = read_status(admin, name, topics)
     subject = f"mirror {name}" + (f" of {join_limited(topics)}" if topics else "")
     if not dry_run:
-        for line in _listed(DIFFERS, mirror_status.differences) if will_ask(yes=yes) else ():
+        for line in _findings(mirror_status) if will_ask(yes=yes) else ():
             notify(line)
         confirm(f"Promote {subject}? It cannot copy again afterwards.", yes=yes)
         ended = ending.promote(admin, name, topics=topics, verifies=not no_verify, stalled_s=stalled_s, observer=TERMINAL)
@@ -352,9 +359,15 @@ def promote(
     reasons = ending.preview_promotion(admin, name, topics, verifies=not no_verify, stalled_s=stalled_s, observer=TERMINAL)
     print_result(
         output,
-        {"name": name, "waits_for": reasons, "differences": mirror_status.differences},
+        {
+            "name": name,
+            "waits_for": reasons,
+            "differences": mirror_status.differences,
+            "omissions": mirror_status.omissions,
+            "kept_settings": mirror_status.kept_settings,
+        },
         *_listed("a promotion would wait:", reasons) or ["no record is missing at present"],
-        *_listed(DIFFERS, mirror_status.differences),
+        *_findings(mirror_status),
     )
 
 
@@ -405,6 +418,12 @@ def _source(source_addresses: str | None, config: str | None) -> Admin:
     return admin_of(servers_of(properties))
 
 
+def _compare_settings(admin: Admin, source: Admin) -> SettingsComparison:
+    from quorumlog.node.config.kafka.table import CLIENTS_NEED, RENAMED  # late: it imports the settings of a node
+
+    return compare_settings(admin, source, CLIENTS_NEED, RENAMED)
+
+
 def _row(item: MirrorStatus | Copy) -> dict[str, Any]:
     """Return the status of a mirror, or of one of its partitions, as a table row."""
     row = {**plain(item), "lag_seconds": round(max(0, item.lag_ms or 0) / 1000, 1)}
@@ -416,26 +435,35 @@ def _row(item: MirrorStatus | Copy) -> dict[str, Any]:
     return row
 
 
-def _print_standby_plan(plan: StandbyPlan, output: str) -> None:
+def _print_standby_plan(plan: StandbyPlan, settings: SettingsComparison, output: str) -> None:
     dropped = [
         *(f"topic {topic}" for topic in plan.dropped_topics),
         *(f"the offsets of group {group} in {join_limited(partitions)}" for group, partitions in plan.dropped_offsets.items()),
         *plan.dropped_rules,
     ]
     if output != "table":
-        print_data(output, _plan_data(plan.mirror) | {"dropped": dropped, "obstacles": plan.obstacles})
+        print_data(output, _plan_data(plan.mirror, settings) | {"dropped": dropped, "obstacles": plan.obstacles})
         return
-    _print_plan(plan.mirror, output, if_empty="the source has no topic that is not copied yet")
+    _print_plan(plan.mirror, settings, output, if_empty="the source has no topic that is not copied yet")
     say(*_listed("only this cluster has these, and a standby deletes them:", dropped))
 
 
-def _plan_data(plan: MirrorPlan) -> dict[str, Any]:
-    return {"name": plan.name, "topics": plain(plan.topics), "omissions": plan.omissions, "warnings": plan.warnings}
+def _plan_data(plan: MirrorPlan, settings: SettingsComparison) -> dict[str, Any]:
+    return {
+        "name": plan.name,
+        "topics": plain(plan.topics),
+        "omissions": plan.omissions,
+        "warnings": plan.warnings,
+        "settings": plain(settings.differing),
+        "not_compared": settings.not_compared,
+    }
 
 
-def _print_plan(plan: MirrorPlan, output: str, if_empty: str = "no topic of the source matches at present") -> None:
+def _print_plan(
+    plan: MirrorPlan, settings: SettingsComparison, output: str, if_empty: str = "no topic of the source matches at present"
+) -> None:
     if output != "table":
-        print_data(output, _plan_data(plan))
+        print_data(output, _plan_data(plan, settings))
         return
     print_rows(plain(plan.topics), output, ("topic", "partitions", "offsets", "action"))
     losses = [
@@ -447,7 +475,12 @@ def _print_plan(plan: MirrorPlan, output: str, if_empty: str = "no topic of the 
     say(*(f"{topic} is deleted here, and copied again" for topic in plan.replaced))
     if not plan.topics:
         say(if_empty)
-    for line in (*_listed("this is not copied:", plan.omissions), *_listed("this is not guaranteed:", plan.warnings)):
+    for line in (
+        *_listed(NOT_COPIED, plan.omissions),
+        *_listed("this is not guaranteed:", plan.warnings),
+        *_listed("clients depend on these settings, which differ:", [str(setting) for setting in settings.differing]),
+        *_listed("this was not compared:", settings.not_compared),
+    ):
         notify(line)
 
 
@@ -462,7 +495,7 @@ def _ending_lines(result: FinalMirrorReport) -> list[str]:
     ]
     return [
         *_listed("this may be missing:", result.may_be_missing),
-        *_listed(DIFFERS, result.differences),
+        *_findings(result),
         *_listed("open transactions are aborted:", still_open),
         *_listed(
             "these transactions may be here only in part:", list(transactions.describe_transactions(result.doubtful_transactions))
@@ -479,6 +512,11 @@ def _ending_lines(result: FinalMirrorReport) -> list[str]:
         ),
         *(["the report was too long, and only this part is stored"] if result.is_shortened else []),
     ]
+
+
+def _findings(mirror: MirrorStatus | FinalMirrorReport) -> list[str]:
+    """Return the lines about what differs from the source, what stays there, and the settings that topics keep."""
+    return [*_listed(DIFFERS, mirror.differences), *_listed(NOT_COPIED, mirror.omissions), *_listed(KEPT, mirror.kept_settings)]
 
 
 def _listed(title: str, lines: Sequence[str]) -> list[str]:

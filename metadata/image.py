@@ -225,6 +225,7 @@ class Mirrored:
     source_epochs: tuple[LeaderEpoch, ...] = ()  # by partition: the copy is a prefix of the source's log in this leader epoch
     beginning: tuple[int, ...] = ()  # sorted; partitions that have never had all records of the source
     deferred: tuple[DeferredSetting, ...] = ()
+    inherited: tuple[str, ...] = ()  # sorted; own settings that are defaults in both clusters, and are removed at the end
 
     def source_epoch(self, partition: int) -> LeaderEpoch:
         """Return the source's leader epoch in which the partition's copy is a prefix of the source's log, or -1 if unknown."""

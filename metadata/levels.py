@@ -53,5 +53,6 @@ KEPT_TAILS = 6  # each node saves what it truncates after an outage, so two repl
 SHARD_SNAPSHOTS = 6  # each replica of the coordinators' topics keeps a snapshot in a file
 LINKS = 6  # nodes probe each other, and the metadata has the broken links between them
 DRAINS_IN_PARTS = 6  # a new controller completes a drain that has too many changes for one decision
+INHERITED_SETTINGS = 6  # a mirrored topic remembers which settings it inherits at its source, and loses them at its end
 SUPPORTED = Levels(FIRST, RECEIPTS)
 OF_UNSTATED = Levels(FIRST, FIRST)  # assumed for a node that reports no levels

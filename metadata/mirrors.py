@@ -30,7 +30,8 @@ from .features.conflicts import needed_settings
 from .features.mirror import MIRRORS
 from .features.state_kind import CopyMethod, CopyOutcome
 from .image import Image, Mirrored, MirrorStop
-from .levels import DISASTER_RECOVERY, STANDBYS
+from .levels import DISASTER_RECOVERY, INHERITED_SETTINGS, STANDBYS
+from .mirrored_settings import remove_inherited
 from .records import ConfigRecord, CopiedRecord, LineageRecord, MirroredRecord, ResourceKind
 from .requests import (
     AlterConfigs,
@@ -56,6 +57,8 @@ _COPIED_NAMES = {
 }
 FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _COPIED_NAMES)
 """The settings that a mirror copies."""
+FOLLOWED_DEFAULTS = {TOPIC_SETTINGS[key].broker_name: key for key in FOLLOWED if TOPIC_SETTINGS[key].broker_name}
+"""Those that have a default at the brokers, by the name of that broker setting."""
 
 
 def followed_value(key: str, value: str) -> str | None:
@@ -74,7 +77,7 @@ def is_followed(image: Image, request: MirrorTopic) -> bool:
     mirrored = image.mirrored.get(request.name)
     if mirrored is None or mirrored.mirror != request.mirror or request.source_id not in (mirrored.source_id, NO_TOPIC_ID):
         return False
-    if mirrored.deferred != request.deferred:
+    if mirrored.deferred != request.deferred or mirrored.inherited != request.inherited:
         return False
     has_settings = all(_held(image, request.name, entry.key) == entry.value for entry in request.configs)
     has_lineage = image.lineages.get(request.name, ()) == _lineage(image, request)
@@ -103,7 +106,8 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
         draft.add(MirroredRecord(draft.image.topics[name].topic_id, new))
     unsettled = draft.image
     for entry in request.configs:
-        value = normalize_value(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value)
+        setting = setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC)
+        value = None if entry.value is None else normalize_value(setting, entry.value)
         if value != _held(draft.image, name, entry.key):
             draft.add(ConfigRecord(ResourceKind.TOPIC, name, entry.key, value))
     enforce_tenant_policy(draft, unsettled, name)
@@ -117,6 +121,8 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
         draft.add(MirroredRecord(topic_id, replace(mirrored, beginning=(*mirrored.beginning, *added))))
     if request.deferred != mirrored.deferred and draft.image.level >= STANDBYS:
         draft.add(MirroredRecord(topic_id, replace(draft.image.mirrored[name], deferred=request.deferred)))
+    if request.inherited != mirrored.inherited and draft.image.level >= INHERITED_SETTINGS:
+        draft.add(MirroredRecord(topic_id, replace(draft.image.mirrored[name], inherited=request.inherited)))
     if (lineage := _lineage(draft.image, request)) != draft.image.lineages.get(name, ()):
         draft.add(LineageRecord(topic_id, lineage))
     return Done()
@@ -187,8 +193,10 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
         _end_lineage(draft, name, ended.values())
     if new != old:
         draft.add(MirroredRecord(request.topic_id, None if len(new.ended) == len(states) else new))
-    if name not in draft.image.mirrored and mirror_config(draft.image.mirror_configs[old.mirror]).standby:
-        _take_over(draft, name, old)
+    if name not in draft.image.mirrored:
+        remove_inherited(draft, name, old.inherited)
+        if mirror_config(draft.image.mirror_configs[old.mirror]).standby:
+            _take_over(draft, name, old)
     return Done()
 
 

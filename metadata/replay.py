@@ -18,7 +18,18 @@ from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecor
 from .features.mirror import STANDBY_SETTINGS
 from .features.tiering import TIERS
 from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic, collision_key
-from .levels import DISASTER_RECOVERY, FIRST, HOSTS, INCARNATIONS, LINKS, PROBATIONS, RECEIPTS, STANDBYS, UNCLEAN_EPOCHS
+from .levels import (
+    DISASTER_RECOVERY,
+    FIRST,
+    HOSTS,
+    INCARNATIONS,
+    INHERITED_SETTINGS,
+    LINKS,
+    PROBATIONS,
+    RECEIPTS,
+    STANDBYS,
+    UNCLEAN_EPOCHS,
+)
 from .links.broken import Links, LinksRecord
 from .persistent import PersistentMap
 from .receipts import ReceiptRecord, Receipts
@@ -191,6 +202,9 @@ def _with_level(image: Image, level: int) -> Image:
         image = replace(image, receipts=Receipts())
     if level < LINKS:
         image = replace(image, links=Links())
+    if level < INHERITED_SETTINGS <= image.level:
+        mirrored = {name: replace(state, inherited=()) for name, state in sorted(image.mirrored.items())}
+        image = replace(image, mirrored=PersistentMap(mirrored))
     if level < INCARNATIONS:
         image = replace(image, incarnation="")
     if level < STANDBYS <= image.level:

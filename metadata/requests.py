@@ -424,9 +424,10 @@ class MirrorTopic(Value, frozen=True):
     name: str
     source_id: UUID
     partitions: int
-    configs: tuple[ConfigEntry, ...]
+    configs: tuple[ConfigEntry, ...]  # an entry without a value removes the setting
     lineage: tuple[Fork, ...] = ()
     deferred: tuple[DeferredSetting, ...] = ()
+    inherited: tuple[str, ...] = ()  # see `Mirrored`
 
 
 class MirrorReport(Value, frozen=True):

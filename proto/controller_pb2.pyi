@@ -710,7 +710,7 @@ class TrimRemote(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
 
 class MirrorTopic(_message.Message):
-    __slots__ = ("mirror", "name", "source_id", "partitions", "configs", "lineage", "deferred")
+    __slots__ = ("mirror", "name", "source_id", "partitions", "configs", "lineage", "deferred", "inherited")
     MIRROR_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -718,6 +718,7 @@ class MirrorTopic(_message.Message):
     CONFIGS_FIELD_NUMBER: _ClassVar[int]
     LINEAGE_FIELD_NUMBER: _ClassVar[int]
     DEFERRED_FIELD_NUMBER: _ClassVar[int]
+    INHERITED_FIELD_NUMBER: _ClassVar[int]
     mirror: str
     name: str
     source_id: bytes
@@ -725,7 +726,8 @@ class MirrorTopic(_message.Message):
     configs: _containers.RepeatedCompositeFieldContainer[ConfigEntry]
     lineage: _containers.RepeatedCompositeFieldContainer[_metadata_pb2.Fork]
     deferred: _containers.RepeatedCompositeFieldContainer[_metadata_pb2.DeferredSetting]
-    def __init__(self, mirror: _Optional[str] = ..., name: _Optional[str] = ..., source_id: _Optional[bytes] = ..., partitions: _Optional[int] = ..., configs: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ..., lineage: _Optional[_Iterable[_Union[_metadata_pb2.Fork, _Mapping]]] = ..., deferred: _Optional[_Iterable[_Union[_metadata_pb2.DeferredSetting, _Mapping]]] = ...) -> None: ...
+    inherited: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, mirror: _Optional[str] = ..., name: _Optional[str] = ..., source_id: _Optional[bytes] = ..., partitions: _Optional[int] = ..., configs: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ..., lineage: _Optional[_Iterable[_Union[_metadata_pb2.Fork, _Mapping]]] = ..., deferred: _Optional[_Iterable[_Union[_metadata_pb2.DeferredSetting, _Mapping]]] = ..., inherited: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MirrorReport(_message.Message):
     __slots__ = ("partition", "leader_epoch", "stop", "caught_up_ms", "has_ended", "source_epoch", "has_caught_up", "copied_end")

@@ -399,7 +399,7 @@ class DeferredSetting(_message.Message):
     def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class Mirrored(_message.Message):
-    __slots__ = ("mirror", "source_id", "ended", "stops", "caught_up_ms", "source_epochs", "beginning", "deferred")
+    __slots__ = ("mirror", "source_id", "ended", "stops", "caught_up_ms", "source_epochs", "beginning", "deferred", "inherited")
     MIRROR_FIELD_NUMBER: _ClassVar[int]
     SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
@@ -408,6 +408,7 @@ class Mirrored(_message.Message):
     SOURCE_EPOCHS_FIELD_NUMBER: _ClassVar[int]
     BEGINNING_FIELD_NUMBER: _ClassVar[int]
     DEFERRED_FIELD_NUMBER: _ClassVar[int]
+    INHERITED_FIELD_NUMBER: _ClassVar[int]
     mirror: str
     source_id: bytes
     ended: _containers.RepeatedScalarFieldContainer[int]
@@ -416,7 +417,8 @@ class Mirrored(_message.Message):
     source_epochs: _containers.RepeatedScalarFieldContainer[int]
     beginning: _containers.RepeatedScalarFieldContainer[int]
     deferred: _containers.RepeatedCompositeFieldContainer[DeferredSetting]
-    def __init__(self, mirror: _Optional[str] = ..., source_id: _Optional[bytes] = ..., ended: _Optional[_Iterable[int]] = ..., stops: _Optional[_Iterable[_Union[MirrorStop, _Mapping]]] = ..., caught_up_ms: _Optional[_Iterable[int]] = ..., source_epochs: _Optional[_Iterable[int]] = ..., beginning: _Optional[_Iterable[int]] = ..., deferred: _Optional[_Iterable[_Union[DeferredSetting, _Mapping]]] = ...) -> None: ...
+    inherited: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, mirror: _Optional[str] = ..., source_id: _Optional[bytes] = ..., ended: _Optional[_Iterable[int]] = ..., stops: _Optional[_Iterable[_Union[MirrorStop, _Mapping]]] = ..., caught_up_ms: _Optional[_Iterable[int]] = ..., source_epochs: _Optional[_Iterable[int]] = ..., beginning: _Optional[_Iterable[int]] = ..., deferred: _Optional[_Iterable[_Union[DeferredSetting, _Mapping]]] = ..., inherited: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MirroredRecord(_message.Message):
     __slots__ = ("topic_id", "mirrored")

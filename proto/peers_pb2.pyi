@@ -343,6 +343,19 @@ class MirroredEnds(_message.Message):
     stopped: _containers.RepeatedCompositeFieldContainer[MirroredEnds.End]
     def __init__(self, ends: _Optional[_Iterable[_Union[MirroredEnds.End, _Mapping]]] = ..., lag_s: _Optional[float] = ..., led_count: _Optional[int] = ..., stopped: _Optional[_Iterable[_Union[MirroredEnds.End, _Mapping]]] = ...) -> None: ...
 
+class TopicDefaults(_message.Message):
+    __slots__ = ("settings",)
+    class Setting(_message.Message):
+        __slots__ = ("name", "value")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        value: str
+        def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    settings: _containers.RepeatedCompositeFieldContainer[TopicDefaults.Setting]
+    def __init__(self, settings: _Optional[_Iterable[_Union[TopicDefaults.Setting, _Mapping]]] = ...) -> None: ...
+
 class GroupOffset(_message.Message):
     __slots__ = ("group_id", "topic", "partition", "offset", "metadata")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]

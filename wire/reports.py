@@ -400,6 +400,8 @@ class MirrorState:
     cut_id: str | None = None  # the cut of the source at which the node's partitions and groups are
     completed_cut_id: str | None = None  # the last cut that the node has applied on all nodes
     is_applying_cut: bool = False
+    omissions: Sequence[str] = ()  # the source's topics and groups that the mirror leaves out or cannot see
+    kept_settings: Sequence[str] = ()  # that topics inherit at the source, but keep as their own here
 
 
 @dataclass(frozen=True, slots=True)

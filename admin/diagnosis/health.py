@@ -53,6 +53,7 @@ class MirrorLag:
     records: int
     seconds: float
     can_take_over: bool = False
+    omissions: Sequence[str] = ()  # the source's topics and groups that `can_take_over` does not cover
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +130,10 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
         "find it with `pidstat -d 5` on that machine, and stop it or move its files to another disk"
         for node, disk in contended.items()
     ]
-    lags = {mirror.name: MirrorLag(mirror.lag_records, mirror.lag_ms / 1000, mirror.can_take_over) for mirror in mirrors}
+    lags = {
+        mirror.name: MirrorLag(mirror.lag_records, mirror.lag_ms / 1000, mirror.can_take_over, mirror.omissions)
+        for mirror in mirrors
+    }
     reasons = grouped_by_host(reasons, hosts)
     warnings = grouped_by_host(warnings, hosts)
     return replace(health, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags, contended_disks=contended)

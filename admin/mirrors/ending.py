@@ -287,7 +287,8 @@ def _ending(
         for subscription in subscriptions
         if subscription.topic in status.topics and subscription.state == PAUSED
     ]
-    return FinalMirrorReport(status.name, status.partitions, aborted, missing, status.differences, doubtful, paused)
+    report = FinalMirrorReport(status.name, status.partitions, aborted, missing, status.differences, doubtful, paused)
+    return replace(report, omissions=status.omissions, kept_settings=status.kept_settings)
 
 
 def _end_of(topics: Sequence[str]) -> list[Change]:

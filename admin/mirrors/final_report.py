@@ -35,6 +35,8 @@ class FinalMirrorReport:
     may_be_repeated: Sequence[str] = ()  # sentences about transactions that are newer than the copied offsets of groups
     is_shortened: bool = False  # the lists were too long to be stored whole
     is_exactly_once: bool = False  # of a failover: each transaction is here with its offsets, or is aborted
+    omissions: Sequence[str] = ()  # see `MirrorStatus`
+    kept_settings: Sequence[str] = ()
 
 
 def encode_report(report: FinalMirrorReport) -> str:

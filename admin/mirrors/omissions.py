@@ -4,39 +4,74 @@ from collections.abc import Collection, Iterator, Sequence
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Resource
-from quorumlog.admin.errors import InvalidInput, if_offered, if_permitted, partly
+from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted, partly
 from quorumlog.admin.subscriptions.stored import read_secrets, read_subscriptions
 from quorumlog.admin.wording import counted, join_limited
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.metadata.configs.mirror import HIDDEN_GROUPS, RULES_TYPES, copied_acls
-from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC, is_internal
+from quorumlog.metadata.mirror_omissions import (
+    ACLS_UNREADABLE,
+    ANY_TOPIC,
+    ONLY_GRANTED,
+    TENANTS_UNREADABLE,
+    hidden_topics,
+    topic_probes,
+    unselected_groups,
+)
+from quorumlog.metadata.mirror_omissions import omitted_topics as omitted_topics  # noqa: PLC0414 (exported with the others)
 from quorumlog.wire.acls import EVERYBODY, Operation, PatternType, Permission, is_unauthorized
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.regex import compiled
 
-KAFKAS_SHARE_STATE = "__share_group_state"
+PROBES_AT_ONCE = 200
 
 
-def omitted_topics(unselected: Collection[str], pattern: str | None) -> Iterator[str]:
-    """Yield a sentence for each topic that is not copied although an operator may expect it.
+def invisible_topics(source: Admin, visible: Collection[str]) -> Iterator[str]:
+    """Yield sentences about the topics that the source may hide from its user. Raises AdminError."""
+    try:
+        acls = source.acls.describe()
+    except AdminError as error:
+        if error.is_retriable:
+            raise
+        if error.is_not_permitted:
+            yield ACLS_UNREADABLE
+        return  # otherwise, the source has no authorizer
+    if _refused(source, [ANY_TOPIC]):
+        yield ONLY_GRANTED
+        return
+    is_quorumlog = source.features.is_quorumlog()
+    probes = topic_probes(acls, [tenant.prefix for tenant in source.tenants.visible()] if is_quorumlog else (), visible)
+    yield from hidden_topics([probes[name] for name in _refused(source, list(probes))])
+    if is_quorumlog and if_permitted(lambda: source.configs.describe(ALL_BROKERS)) is None:
+        yield TENANTS_UNREADABLE
 
-    A pattern selects no name that begins with `_`, where Kafka Connect and Debezium often keep their positions.
-    """
-    matching = filter(compiled(pattern, "the pattern").fullmatch, unselected) if pattern else ()
-    names = sorted(name for name in matching if not is_internal(name) and name != KAFKAS_SHARE_STATE)
-    if SCHEMAS_TOPIC in unselected and SCHEMAS_TOPIC not in names:
-        yield "the schemas of the registry; --schemas copies them"
-    for name in names:
-        yield f"topic {name}, because its name begins with _; {'--schemas' if name == SCHEMAS_TOPIC else '--topic'} copies it"
+
+def _refused(source: Admin, names: Sequence[str]) -> list[str]:
+    """Return those of the names that the user may not describe as topics."""
+    refused = []
+    for start in range(0, len(names), PROBES_AT_ONCE):
+        errors = source.metadata(names[start : start + PROBES_AT_ONCE]).errors
+        refused += [name for name, error in errors.items() if error.is_not_permitted]
+    return refused
 
 
-def omitted_groups(source: Admin, pattern: str) -> Iterator[str]:
-    """Yield sentences about the parts of the selected groups that the user at the source may not read. Raises AdminError."""
+def omitted_groups(source: Admin, pattern: str | None) -> Iterator[str]:
+    """Yield sentences about the groups that are not selected, or that the user at the source may not read. Raises AdminError."""
     body = {"include_cluster_authorized_operations": True}
     cluster = if_offered(lambda: source.transport.request(ApiKey.DESCRIBE_CLUSTER, body))
     if cluster is not None and is_unauthorized(cluster.cluster_authorized_operations, Operation.DESCRIBE):
         yield HIDDEN_GROUPS
-    names = sorted(filter(compiled(pattern, "the pattern").fullmatch, source.groups.all()))
+    try:
+        groups = source.groups.all()
+    except AdminError as error:
+        if pattern:
+            raise
+        yield f"any groups; the search for them has failed: {error}"
+        return
+    yield from unselected_groups(groups, pattern)
+    if not pattern:
+        return
+    names = sorted(filter(compiled(pattern, "the pattern").fullmatch, groups))
     if source.transport.version_of(ApiKey.CONSUMER_GROUP_DESCRIBE):  # groups have settings since Kafka 4.0
         _, errors = partly(lambda: source.configs.describe_all(map(Resource.group, names)))
         if hidden := [group.name for group, error in errors.items() if error.is_not_permitted]:

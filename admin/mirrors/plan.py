@@ -37,7 +37,7 @@ from quorumlog.wire.regex import compiled
 
 from .comparing import check_formats, check_readable, find_divergence
 from .credentials import connection_settings
-from .omissions import omitted_groups, omitted_rules, omitted_topics
+from .omissions import invisible_topics, omitted_groups, omitted_rules, omitted_topics
 from .replacing import check_replaceable
 from .status import RUNNING, mirror_names, resource_of, visible_mirrors
 
@@ -137,9 +137,9 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
         raise AdminError(f"cannot use the source: {error}") from error
     _refuse_mirrored(admin, source, [topic.name for topic in chosen if topic.name in here.topics])
     names = {topic.name for topic in chosen}
-    omissions = [*omitted_topics(there.topics.keys() - names, spec.topics_pattern)]
+    omissions = [*omitted_topics(there.topics.keys() - names, spec.topics_pattern), *invisible_topics(source, there.topics)]
     omissions += omitted_rules(admin, source, names, spec.groups_pattern, copies_acls=spec.acls, copies_rules=spec.rules)
-    omissions += omitted_groups(source, spec.groups_pattern) if spec.groups_pattern else ()
+    omissions += omitted_groups(source, spec.groups_pattern)
     omissions += left_behind(source, CopyMethod.MIRROR, names)
     topics = [plan_topic(admin, source, topic, here.topics.get(topic.name), watermarks, observer) for topic in chosen]
     plan = MirrorPlan(name, spec, topics, omissions, pin_of(admin, identity), warnings_of(admin, source, spec, identity))

@@ -32,7 +32,7 @@ from . import plan as planning
 from .control import check_same_source, wait_until_started
 from .credentials import connection_settings
 from .kinship import Ancestry, shared_ancestries
-from .omissions import omitted_groups, omitted_rules, omitted_topics
+from .omissions import invisible_topics, omitted_groups, omitted_rules, omitted_topics
 from .plan import SCHEMAS, MirrorPlan, MirrorSpec, PlannedTopic
 from .replacing import check_replaceable
 from .rules import rules_only_here
@@ -100,6 +100,7 @@ def plan_standby(
     dropped_rules: list[str] = []
     dropped_offsets: dict[str, list[TopicPartition]] = {}
     with _noting_refusal(obstacles, "the topics cannot be compared"):
+        omissions += invisible_topics(source, there.topics)
         uncopied = [topic for topic in source_topics.values() if topic.name not in copied]
         topics = _plan_topics(admin, source, uncopied, local_topics, status.topics if status else (), observer)
         omissions += (omission.message for omission in find(source, CopyMethod.MIRROR, STORAGE_SETTINGS, source_topics))

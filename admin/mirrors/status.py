@@ -50,6 +50,8 @@ class MirrorStatus:
     can_take_over: bool = False  # all nodes copy, lag less than a minute, and have the source's rules
     is_at_cut: bool = False  # each transaction is here with all its records and offsets, or is not committed here
     is_applying_cut: bool = False
+    omissions: Sequence[str] = ()  # the source's topics and groups that the mirror leaves out or cannot see
+    kept_settings: Sequence[str] = ()  # that topics inherit at the source, but keep as their own here; each with its remedy
 
     def for_topics(self, topics: Sequence[str]) -> "MirrorStatus":
         """Return the status restricted to these topics, or the whole status if none are given."""
@@ -153,14 +155,21 @@ def status_of(admin: Admin, name: str) -> MirrorStatus:
         silent_nodes=[node for node in nodes if node not in states],
         lag_records=sum(max(0, copy.lag_records) for copy in partitions),
         lag_ms=max((max(0, copy.lag_ms or 0) for copy in partitions), default=0),
-        differences=sorted({difference for report in states.values() for difference in report.get("differences", ())}),
+        differences=_merged(states.values(), "differences"),
         positions_ms_ago={node: report.get("positions_ms_ago", report["synced_ms_ago"]) for node, report in states.items()},
         source_change=next(filter(None, (report.get("source_change") for report in states.values())), None),
         is_standby=settings.get("standby") == "true",
         can_take_over=is_complete and all(report.get("is_ready") for report in states.values()),
         is_at_cut=is_complete and _is_at_cut(states.values()),
         is_applying_cut=any(report.get("is_applying_cut") for report in states.values()),
+        omissions=_merged(states.values(), "omissions"),
+        kept_settings=_merged(states.values(), "kept_settings"),
     )
+
+
+def _merged(node_reports: Iterable[Mapping[str, Any]], key: str) -> list[str]:
+    """Return the sentences that the nodes report under this key, sorted and each once. An older node may lack the key."""
+    return sorted({sentence for report in node_reports for sentence in report.get(key, ())})
 
 
 def _is_at_cut(node_reports: Collection[Mapping[str, Any]]) -> bool:

@@ -10,6 +10,7 @@ from quorumlog.admin.errors import InvalidInput, Unsupported
 from quorumlog.admin.json_values import typed
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.waiting import STALLED_S, Stalled, Standstill
+from quorumlog.admin.wording import join_limited
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import MIRROR_VERIFICATION, VerifiedPartitionReport
 
@@ -29,6 +30,8 @@ class MirrorVerification:
     partitions: Sequence[VerifiedPartitionReport]
     lag_records: int
     differences: Sequence[str]
+    omissions: Sequence[str] = ()  # what was not compared, because it is not selected or not visible
+    kept_settings: Sequence[str] = ()  # see `MirrorStatus`
 
 
 def verify(
@@ -41,10 +44,14 @@ def verify(
     shown = set[str]()
     while True:
         age_ms = 1000 * (time.monotonic() - began_s)
-        status = status_of(admin, name).for_topics(topics)
+        whole = status_of(admin, name)
+        status = whole.for_topics(topics)
         if status.stop_reasons() or status.is_synced_within(age_ms):
             differences = [*record_differences(partitions), *status.stop_reasons(), *status.other_problems(), *status.differences]
-            return MirrorVerification(name, partitions, status.lag_records, differences)
+            omissions = list(status.omissions)
+            if others := sorted(whole.topics.keys() - status.topics.keys()):
+                omissions.append(f"the records of the mirror's other topics: {join_limited(others)}")
+            return MirrorVerification(name, partitions, status.lag_records, differences, omissions, status.kept_settings)
         _show_troubles(status, shown, observer)
         if standstill.is_over(None):
             reasons = status.other_problems() or ["the offsets of groups wait for records that are not copied yet"]

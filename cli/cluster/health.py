@@ -72,11 +72,11 @@ def _lines(result: Health) -> list[str]:
         else "not healthy:"
     )
     moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in result.moving.items()]
-    lags = [
-        f"mirror {name}: lag of {counted(lag.records, 'record')}, {lag.seconds:.1f} s; "
-        f"{'ready' if lag.can_take_over else 'not ready'} to take over"
-        for name, lag in result.mirrors.items()
-    ]
+    lags = []
+    for name, lag in result.mirrors.items():
+        readiness = f"{'ready' if lag.can_take_over else 'not ready'} to take over{' what it copies' if lag.omissions else ''}"
+        lags.append(f"mirror {name}: lag of {counted(lag.records, 'record')}, {lag.seconds:.1f} s; {readiness}")
+        lags += (f"mirror {name} does not copy {omission}" for omission in lag.omissions)
     return [
         verdict,
         *(f"- {reason}" for reason in result.reasons),

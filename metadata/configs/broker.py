@@ -5,6 +5,7 @@ Read-only ones come from each node's own configuration and are shown here under 
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from enum import Enum
 
 from quorumlog.wire.ids import NodeId
 
@@ -45,6 +46,14 @@ THROTTLE_RATES = (
     "follower.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 )
+
+
+class Need(Enum):
+    """How a setting here must compare with that of a client's former cluster, so that the client works as before."""
+
+    SAME = "the same"
+    AT_LEAST = "at least as much"
+    AT_MOST = "at most as much"
 
 
 def _default_of_topics(setting: SettingDefinition) -> SettingDefinition:

@@ -158,3 +158,12 @@ def test_a_snapshot_has_the_state_of_a_standby_and_level_4_has_none():
     assert image.mirrored["events"].deferred and image.incarnation == "formatted-1"
     image = replay(image, LevelRecord(4))
     assert (dict(image.mirror_configs["west"]), image.mirrored["events"].deferred, image.incarnation) == (WEST, (), "")
+
+
+def test_a_snapshot_has_the_inherited_settings_and_level_5_has_none():
+    controller = controller_of(level=6)
+    alter(controller, WEST)
+    controller.decide(structs.replace(EVENTS, inherited=("retention.ms",)), 0.0, NO_DATA)
+    image = load_image(dump_image(controller.image))
+    assert image.mirrored["events"].inherited == ("retention.ms",)
+    assert replay(image, LevelRecord(5)).mirrored["events"].inherited == ()

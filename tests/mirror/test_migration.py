@@ -74,6 +74,7 @@ def test_a_preview_names_what_stays_behind(old, new):
     assert plan["omissions"] == [
         "topic _connect-offsets, because its name begins with _; --topic copies it",
         "2 ACLs of other resources than the mirrored topics and groups: topic:future-*, transactional-id:till-*",
+        "groups that are not selected: billing",
     ]
 
 

@@ -40,7 +40,7 @@ class AclCopier:
         """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""
         response = await sync_round.source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
         check(response.error_code, "its ACLs")
-        at_source = set(_acls_in(response))
+        at_source = set(acls_in(response))
         at_source -= await _acls_exposing_tenants(sync_round, at_source)
         theirs = _selected(sync_round, at_source)
         ours = _selected(sync_round, sync_round.image.access.acls)
@@ -112,7 +112,7 @@ def _names_any_topic(acl: Acl, topics: set[str]) -> bool:
     return (acl.resource_type, acl.pattern_type) == (ResourceType.TOPIC, PatternType.LITERAL) and acl.resource_name in topics
 
 
-def _acls_in(response: Struct) -> Iterator[Acl]:
+def acls_in(response: Struct) -> Iterator[Acl]:
     """Yield the ACLs of a DescribeAcls response, for the resource types that a mirror can copy.
 
     Raises SourceError if an ACL has a value that is unknown here.

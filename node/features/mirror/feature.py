@@ -40,6 +40,8 @@ from .copier import Copier
 from .cut_driver import CutDriver
 from .cut_follower import METHOD as STEP_METHOD
 from .cut_follower import CutFollower
+from .inheritance import METHOD as DEFAULTS_METHOD
+from .inheritance import encode_topic_defaults
 from .led import LedCopy
 from .passwords import report_versions
 from .pinning import SourcePin
@@ -113,6 +115,7 @@ class Mirrors(NodeFeature):
         leading.cluster.subscribe(self._on_image)
         parts.peers.serve_call(METHOD, self._on_call)
         parts.peers.serve_call(STEP_METHOD, self._on_step)
+        parts.peers.serve_call(DEFAULTS_METHOD, self._on_defaults_call)
 
     async def stop(self) -> None:
         self._is_closed = True
@@ -166,6 +169,8 @@ class Mirrors(NodeFeature):
             cut_id=None if cuts is None else cuts.cut_id,
             completed_cut_id=None if cuts is None else cuts.completed_cut_id,
             is_applying_cut=cuts is not None and cuts.is_applying,
+            omissions=[] if running is None else running.sync.omissions,
+            kept_settings=[] if running is None else running.sync.kept_settings,
         )
 
     def _cut_findings(self, mirror: str) -> list[str]:
@@ -289,6 +294,9 @@ class Mirrors(NodeFeature):
         except StorageError as error:  # as for any batch that cannot be appended: this node must stop
             self._tasks.on_fatal(error)
             raise
+
+    async def _on_defaults_call(self, _source: NodeId, _request: bytes) -> bytes:
+        return encode_topic_defaults(self._parts.config.broker_defaults)
 
     # --- reports to the controller
 

@@ -59,11 +59,15 @@ class Round:
         self.began_at = parts.host.clock.now()
         self.problems: list[str] = []  # failures that may be temporary; a promotion waits until there are none
         self.differences: list[str] = []  # differences from the source that the mirror does not remove
+        self.omissions: list[str] = []  # the source's topics and groups that the mirror leaves out or cannot see
+        self.kept_settings: list[str] = []  # settings that topics inherit at the source, but keep as their own here
         self.metadata_differences = 0  # the number of those that are not about the positions of groups
         self.source_change: SourceReplaced | None = None  # why the source is taken for another cluster
         self._pattern = compiled(config.groups_pattern, "groups.pattern")
         self._groups: dict[str, SourceGroup] | None = None
         self._source_level: int | None = None
+        self._source_topics: dict[str, Struct] | None = None
+        self._cluster_operations: int | None = None
 
     @contextmanager
     def recording_problems(self, subject: str) -> Iterator[None]:
@@ -110,6 +114,12 @@ class Round:
             self._source_level = await level_of(self.source.send_to_contact)
         return self._source_level
 
+    async def source_topics(self) -> dict[str, Struct]:
+        """Return the metadata of all topics that the source shows, by name. They are listed once per round."""
+        if self._source_topics is None:
+            self._source_topics = await self.source.topics(None)
+        return self._source_topics
+
     async def groups(self) -> dict[str, SourceGroup]:
         """Return the source's groups that match `groups.pattern`, by id. They are listed once per round."""
         if self._groups is None:
@@ -121,18 +131,18 @@ class Round:
                     check(listed.error_code, "the list of groups")
                     selected = (group for group in listed.groups if self.selects(group.group_id))
                     self._groups |= {group.group_id: SourceGroup(endpoint, group.protocol_type) for group in selected}
-            if self.parts.is_controller() and await self._may_hide_groups():
+            if self.parts.is_controller() and await self.lacks_on_cluster(Operation.DESCRIBE):
                 self.differences.append(HIDDEN_GROUPS)
         return self._groups
 
-    async def _may_hide_groups(self) -> bool:
-        """Return whether the source may list only some groups, because the mirror's user lacks DESCRIBE on the cluster."""
+    async def lacks_on_cluster(self, operation: Operation) -> bool:
+        """Return whether the source says that the mirror's user lacks this permission on the cluster."""
         if not await self.source.offers(ApiKey.DESCRIBE_CLUSTER):
             return False
-        response = await self.source.send_to_contact(
-            OutgoingRequest(ApiKey.DESCRIBE_CLUSTER, {"include_cluster_authorized_operations": True})
-        )
-        return is_unauthorized(response.cluster_authorized_operations, Operation.DESCRIBE)
+        if self._cluster_operations is None:
+            request = OutgoingRequest(ApiKey.DESCRIBE_CLUSTER, {"include_cluster_authorized_operations": True})
+            self._cluster_operations = int((await self.source.send_to_contact(request)).cluster_authorized_operations)
+        return is_unauthorized(self._cluster_operations, operation)
 
     async def settings(self, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> dict[str, Struct]:
         """Describe the settings of these resources at the source, and return the results by name, with unchecked error codes."""

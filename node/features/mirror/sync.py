@@ -20,6 +20,7 @@ from .acls import AclCopier
 from .cut_follower import CutFollower
 from .led import MISSING_RECORDS_GRACE_S
 from .offsets import ConsumerOffsets, SharePositions
+from .omissions import OmissionFinder
 from .pinning import SourcePin
 from .quotas import copy_quotas
 from .resources import copy_group_settings, copy_subscriptions, copy_tenants
@@ -63,6 +64,7 @@ class Sync:
         self._ends = partial(ends, name)
         self._source = SourceCluster(config, dialer)
         self._pin = SourcePin(name, parts)
+        self._omission_finder = OmissionFinder()
         self._positions = offsets, positions = ConsumerOffsets(cuts), SharePositions()
         has_groups = bool(config.groups_pattern)
         self.steps: Mapping[StateKind, SyncStep] = {
@@ -80,6 +82,8 @@ class Sync:
         self._changed_at: float | None = None  # since when each round has done so
         # From the last round without a problem; other rounds may have missed parts of the source.
         self.differences: list[str] = []
+        self.omissions: list[str] = []
+        self.kept_settings: list[str] = []
         self.metadata_differences = 0
         self.synced_at: float | None = None  # when that round began
         self.positions_at: float | None = None  # when the group positions were read that were copied by the end of that round
@@ -99,6 +103,7 @@ class Sync:
             SyncStep("the source", True, self._refresh_pin),
             *(self.steps[state_kind] for state_kind in state_kinds(CopyMethod.MIRROR, CopyOutcome.CARRIED)),
             SyncStep("the users", self._config.standby, compare_users),
+            SyncStep("what is not copied", True, self._omission_finder.find),
         ]
         for step in (step for step in steps if step.is_selected and (step.is_on_each_node or is_controller)):
             known_differences = len(sync_round.differences)
@@ -137,9 +142,15 @@ class Sync:
             self._source.distrust_contact()
             return
         self.synced_at = last_round.began_at
-        self.differences = last_round.differences
+        self.differences = self._limited(last_round.differences)
+        self.omissions = self._limited(last_round.omissions)
+        self.kept_settings = self._limited(last_round.kept_settings)
         self.metadata_differences = last_round.metadata_differences
-        if (excess := len(self.differences) - DIFFERENCES_MAX) > 0:
-            self.differences[DIFFERENCES_MAX:] = [f"node {self._parts.config.node_id} has found {excess} more"]
         times = [copier.read_at for copier in self._positions] if self._config.groups_pattern else [last_round.began_at]
         self.positions_at = None if None in times else min(read_at for read_at in times if read_at is not None)
+
+    def _limited(self, findings: list[str]) -> list[str]:
+        """Return the first DIFFERENCES_MAX findings, and a sentence that counts the others."""
+        if (excess := len(findings) - DIFFERENCES_MAX) <= 0:
+            return findings
+        return [*findings[:DIFFERENCES_MAX], f"node {self._parts.config.node_id} has found {excess} more"]

@@ -6,15 +6,18 @@ from collections.abc import Mapping
 from msgspec import ValidationError
 
 from quorumlog.metadata.configs.mirror import RUNNING, state_of
+from quorumlog.metadata.configs.setting import SettingSource
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features import tiering
+from quorumlog.metadata.features.conflicts import needed_settings
 from quorumlog.metadata.features.declaration import TopicView
 from quorumlog.metadata.features.deduplication import BY_CONTENT, CONTENT_COMPARISON
 from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
+from quorumlog.metadata.features.mirror import MIRRORS
 from quorumlog.metadata.features.schemas import STRATEGY_SETTINGS, VALIDATION
 from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps_text, truncated_steps
 from quorumlog.metadata.image import DeferredSetting
-from quorumlog.metadata.levels import DISASTER_RECOVERY
+from quorumlog.metadata.levels import DISASTER_RECOVERY, INHERITED_SETTINGS
 from quorumlog.metadata.mirrors import FOLLOWED, followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
 from quorumlog.wire.codec import Struct
@@ -22,22 +25,28 @@ from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in, text_in
 
+from .inheritance import Inheritance, read_static_defaults
 from .round import RESOURCES_AT_ONCE, Round
 from .source import SourceError, check
 
 TOPIC = 2  # the resource type in DescribeConfigs
 DEFERRED = tuple(setting.name for setting in tiering.SETTINGS)
+SWITCHED_OFF = needed_settings(MIRRORS)  # the controller sets these on a topic that it creates for a mirror
 
 
 async def copy_topics(sync_round: Round) -> None:
     """Create or update each mirrored topic here with the source's partition count, settings and lineage."""
     named = sorted({*sync_round.config.named_topics, *sync_round.topics()})
-    topics = await sync_round.source.topics(None if sync_round.config.topics_pattern else named)
+    topics = await (sync_round.source_topics() if sync_round.config.topics_pattern else sync_round.source.topics(named))
     names = sorted(
         topic
         for topic in {*named, *sync_round.config.select_topics(topics)}
         if state_of(sync_round.image, sync_round.mirror, topic) == RUNNING
     )
+    inheritance = None
+    if names and sync_round.image.level >= INHERITED_SETTINGS:
+        static_defaults = await read_static_defaults(sync_round.parts)
+        inheritance = Inheritance(sync_round.image, static_defaults)
     for start in range(0, len(names), RESOURCES_AT_ONCE):
         part = names[start : start + RESOURCES_AT_ONCE]
         settings = await sync_round.settings(
@@ -45,10 +54,14 @@ async def copy_topics(sync_round: Round) -> None:
         )
         for name in part:
             with sync_round.recording_problems(f"topic {name}"):
-                await _copy_topic(sync_round, name, topics.get(name), settings.get(name))
+                await _copy_topic(sync_round, name, topics.get(name), settings.get(name), inheritance)
+    if inheritance is not None:
+        sync_round.kept_settings = inheritance.kept_settings()
 
 
-async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Struct | None) -> None:
+async def _copy_topic(
+    now: Round, name: str, topic: Struct | None, settings: Struct | None, inheritance: Inheritance | None
+) -> None:
     """Create or update one topic from the source's metadata and settings. Raises SourceError if it cannot be mirrored."""
     if topic is None or settings is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
         remedy = ". If it was dropped on purpose, delete it here too" if name in now.image.mirrored else ""
@@ -62,13 +75,30 @@ async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Str
         raise SourceError(
             f"it has {DELAY_ENABLE}=true, and a mirror of waiting records needs level {DISASTER_RECOVERY} in both clusters"
         )
-    entries = tuple(ConfigEntry(key, value) for key, value in (await _followed(now, name, values)).items())
+    followed = await _followed(now, name, values)
+    unneeded = []
+    if inheritance is not None:
+        own = followed.keys() & {entry.name for entry in settings.configs if entry.config_source == SettingSource.TOPIC}
+        followed = _switched_off(now, name) | followed
+        unneeded = inheritance.inheritable(name, {key: value for key, value in followed.items() if key not in own})
+    # A broker's default can change while the topic is mirrored, so such a setting stays until the end.
+    inherited = tuple(key for key in unneeded if TOPIC_SETTINGS[key].broker_name)
+    removed = set(unneeded) - set(inherited)
+    entries = tuple(ConfigEntry(key, None if key in removed else value) for key, value in followed.items())
     deferred = _deferred(now, name, values)
-    request = MirrorTopic(now.mirror, name, topic.topic_id, len(topic.partitions), entries, _lineage(values), deferred)
+    request = MirrorTopic(now.mirror, name, topic.topic_id, len(topic.partitions), entries, _lineage(values), deferred, inherited)
     if not is_followed(now.image, request):
         await now.request_controller(request)
     if not (now.config.schemas or now.config.standby) and VALIDATION.is_on(TopicView(now.image, name, {})):
         now.differences.append(f"topic {name} validates schemas, and this mirror copies none, so it may refuse producers")
+
+
+def _switched_off(sync_round: Round, topic: str) -> dict[str, str]:
+    """Return the settings by which the controller has switched features off for the topic, or will do so when it creates it."""
+    if topic not in sync_round.image.topics:
+        return SWITCHED_OFF
+    own: Mapping[str, str] = sync_round.image.topic_configs.get(topic, {})
+    return {key: value for key, value in SWITCHED_OFF.items() if own.get(key) == value}
 
 
 def _deferred(sync_round: Round, topic: str, values: Mapping[str, str]) -> tuple[DeferredSetting, ...]:

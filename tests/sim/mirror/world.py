@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
+from quorumlog.metadata.image import Image
 from quorumlog.partitions.mirroring import ABSENCE_MS_MIN
 from tests.fakes.loop import Process
 from tests.sim.clients.byte_reader import read_committed
@@ -17,6 +18,7 @@ from tests.sim.clients.client import Client
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import End, find_victim
 from tests.sim.invariants.logs import SequencesAreContiguous
+from tests.sim.invariants.mirrored_settings import check_ended_settings
 from tests.sim.invariants.mirrors import LocalBatch, MirrorIsAPrefix
 from tests.sim.invariants.sight import Violation
 from tests.sim.invariants.source_logs import NamedPartition
@@ -51,6 +53,7 @@ class MirrorWorld(SimulatedCluster):
         ]
         self._changes: list[asyncio.Task[None]] = []
         self._is_created = False
+        self._before_end: Image | None = None
         self._wall_starts = {machine.clock.wall_start_ms for machine in self.machines.values()}  # also after jumps
 
     def more_ports(self, node_id: int) -> dict[str, Any]:
@@ -188,6 +191,9 @@ class MirrorWorld(SimulatedCluster):
         await self._eventually(self._not_ended, "the mirror has not ended")
         await self._group_offsets()
         await self.until_whole()
+        if self._before_end is not None:
+            node = next(machine.node for machine in self.machines.values() if machine.node is not None)
+            check_ended_settings(self._before_end, self.image(), node.config.broker_defaults)
         for place in self.copied.places():
             try:
                 async with asyncio.timeout(FINISH_WITHIN_S):
@@ -229,6 +235,7 @@ class MirrorWorld(SimulatedCluster):
     async def _end_mirror(self) -> None:
         self.note("the operator ends the mirror")
         self.copied.may_end = True
+        self._before_end = self.image()
         await self._mirror_operator.change({"state": "ended"})
 
     async def _not_ended(self) -> str | None:

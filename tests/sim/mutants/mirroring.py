@@ -190,6 +190,14 @@ MIRRORING: tuple[Mutant, ...] = (
         judge="everything",
     ),
     Mutant(
+        name="keeps-inherited-settings",
+        breaks="The end of a mirror removes the settings that a topic inherits in both clusters.",
+        needs="A mirror that ends at level 6.",
+        edits=(edit("quorumlog.metadata.mirrors:on_report", ("name, old.inherited)", "name, ())")),),
+        seeds=8,
+        judge="mirror",
+    ),
+    Mutant(
         name="trusts-a-new-connection",
         breaks="Each connection to the source is checked before it is used.",
         needs="A source that is replaced during a round.",
