@@ -4,6 +4,7 @@ from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from typing import Self
 
 from quorumlog.metadata.growth import parse_steps, steps_text
 
@@ -27,6 +28,25 @@ class Numbering:
         self._olds, self._news = array("q", [0]), array("q", [end])  # where each run of adjacent offsets begins
         self._old_end = 0
         self._end = end
+
+    @classmethod
+    def from_runs(cls, runs: Iterable[tuple[int, int]], end: int) -> Self:
+        """Return the numbering that has these `runs`, and whose next record gets the new offset `end`."""
+        numbering = cls(end)
+        numbering._olds, numbering._news = array("q"), array("q")
+        for old, new in runs:
+            numbering._olds.append(old)
+            numbering._news.append(new)
+        numbering._old_end = numbering._olds[-1] + end - numbering._news[-1]
+        return numbering
+
+    @property
+    def run_count(self) -> int:
+        return len(self._olds)
+
+    def runs(self, start: int, stop: int) -> list[tuple[int, int]]:
+        """Return the first old and the first new offset of the runs of adjacent offsets with these indexes."""
+        return list(zip(self._olds[start:stop], self._news[start:stop], strict=True))
 
     def add(self, offsets: Iterable[int]) -> None:
         """Assign the next new offsets to the records at these old offsets, which must be ascending."""

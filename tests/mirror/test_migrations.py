@@ -38,7 +38,7 @@ def test_the_migration_tutorial_copies_all_records_from_kafka(kafka, new, tmp_pa
     kafka.client.topics.create("orders", partitions=3)
     assert write(kafka, "orders", "the first order", "the second order", "the last order") == []
     kafka.client.groups.commit("billing", {TopicPartition("orders", 0): 2})
-    page = (ROOT / "docs" / "features" / "migration.md").read_text().partition("## Without a connection")[0]
+    page = (ROOT / "docs" / "features" / "migration.md").read_text().partition("## Return to Kafka")[0]
     follow(page, tmp_path, {"OLD": kafka.bootstrap_servers, "NEW": new.bootstrap_servers})
     assert read(new, "orders") == read(kafka, "orders")
     assert write(new, "orders", "an order in the new cluster") == []
