@@ -2,5 +2,7 @@
 
     WayBack.run -> Planner.plan -> for each round: Journal.save -> send_block -> move_groups
 
-`checks.py` and `progress.py` decide, and have no I/O. docs/architecture/way-back.md explains why no record is lost or doubled.
+docs/architecture/way-back.md explains why no record is lost or doubled.
+
+Change here: which topics are refused (`checks.py`), how offsets are translated (`progress.py`), when groups move (`groups.py`).
 """
