@@ -7,6 +7,7 @@ import pytest
 from celery import Celery
 
 from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Resource
 from quorumlog.admin.mirrors.status import resource_of, status_of
 from quorumlog.testing import LocalCluster
 from tests.clients.jobs.processes import worker
@@ -80,6 +81,8 @@ def test_a_standby_continues_and_takes_over(release, tmp_path: Path) -> None:
             wait_until(lambda: len(values(upgraded, "orders")) == 2, "the second record", timeout_s=TIMEOUT_S)
             wait_until(lambda: status_of(admin, "shop").can_take_over, "the upgraded standby", timeout_s=TIMEOUT_S)
             run(upgraded, "mirror", "promote", "shop")
+            settings = admin.configs.describe(Resource.topic("orders")).values()
+            assert [setting.name for setting in settings if setting.source == "topic"] == []
             assert write(upgraded, "orders", "c") == []
             assert [value for _, value in values(upgraded, "orders")] == ["a", "b", "c"]
             assert admin.groups.offsets("billing") == {ORDERS: 1}
