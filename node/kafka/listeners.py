@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from ssl import SSLContext
 
+from quorumlog.host.network.listen import NOT_HERE, listen
 from quorumlog.host.renewal import ReloadedValue
 from quorumlog.metadata.access.records import CredentialRecord, TokenRecord
 from quorumlog.metadata.image import Image
@@ -63,11 +64,16 @@ class KafkaListeners:
             return self._start_tls(listener, tls, make)
         loop = asyncio.get_running_loop()
         buffer = receive_buffer()
-        server = await loop.create_server(
-            lambda: Delivery(make(), self._clients.requests, buffer), listener.listen.host, listener.listen.port, backlog=BACKLOG
-        )
-        self._servers.append(server)
-        port: int = server.sockets[0].getsockname()[1]
+        create_server = partial(loop.create_server, lambda: Delivery(make(), self._clients.requests, buffer), backlog=BACKLOG)
+        try:
+            self._servers.append(await create_server(listener.listen.host, listener.listen.port))
+        except OSError as error:
+            if error.errno not in NOT_HERE:
+                raise
+            # The loop insists on all addresses of a name, but a container has `::1 localhost` also without IPv6.
+            for bound in listen(listener.listen.host, listener.listen.port, backlog=BACKLOG):
+                self._servers.append(await create_server(sock=bound))
+        port: int = self._servers[-1].sockets[0].getsockname()[1]
         return port
 
     def _start_tls(self, listener: ListenerConfig, tls: ReloadedValue[SSLContext], make: Callable[[], KafkaConnection]) -> int:
