@@ -17,7 +17,7 @@ from quorumlog.node.config.variables import describe_unknown
 
 from .development import clusters_in, is_chosen_for_development, run_for_development
 from .first_topics import FirstTopics
-from .supervision import become_node, supervise
+from .supervision import become_node, require_writable, supervise
 
 FIRST_ENVIRONMENT = Path("/proc/1/environ")
 IDS = ("QUORUMLOG_CLUSTER_ID", "QUORUMLOG_NODE_ID")
@@ -69,9 +69,10 @@ def _load(file: str | None) -> LoadedConfig:
     try:
         return load_for_start(file=file)
     except VotersUnknown as broker:
-        from .zookeeper import find_voters  # kazoo is needed only here
+        from .zookeeper import voters_of  # kazoo is needed only here
 
-        os.environ["QUORUMLOG_VOTERS"] = find_voters(broker)
+        require_writable(broker.data_dir)
+        os.environ["QUORUMLOG_VOTERS"] = voters_of(broker)
     click.echo(f"the voters are {os.environ['QUORUMLOG_VOTERS']!r}", err=True)
     return load_for_start(file=file)
 

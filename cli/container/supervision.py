@@ -37,7 +37,7 @@ def become_node(loaded: LoadedConfig, options: Sequence[str], *, on_ready: Calla
             time.sleep(STARTING_S)
         on_ready()
 
-    _require_writable(loaded.config.data_dir)
+    require_writable(loaded.config.data_dir)
     threading.Thread(target=announce, name="announce", daemon=True).start()
     sys.argv[1:] = ["run", *options]
     runpy.run_module("quorumlog.node", run_name="__main__")
@@ -58,7 +58,7 @@ def supervise(
     `on_ready` is called once, when the node is ready and has its first topics. `check` is called periodically, and raises an
     exception to stop the node.
     """
-    _require_writable(loaded.config.data_dir)
+    require_writable(loaded.config.data_dir)
     with suppress(OSError):
         PREPARED.unlink()
 
@@ -92,7 +92,8 @@ def _has_ended(node: "subprocess.Popen[bytes]", wait_s: float) -> bool:
     return node.poll() is not None
 
 
-def _require_writable(data_dir: str) -> None:
+def require_writable(data_dir: str) -> None:
+    """Raise ClickException, with the remedies for a container, unless this user can create or write the directory."""
     existing = next(path for path in (Path(data_dir).absolute(), *Path(data_dir).absolute().parents) if os.path.exists(path))
     if not os.access(existing, os.W_OK):
         raise click.ClickException(

@@ -13,15 +13,21 @@ import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
+from pathlib import Path
 
 import click
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException, NodeExistsError
 from kazoo.handlers.threading import KazooTimeoutError
 
+from quorumlog.host.files import replace_file, sync_directory, sync_path
+from quorumlog.host.ports import StorageError
+from quorumlog.host.text import TextError, read_text
+from quorumlog.node.config import ConfigError
 from quorumlog.node.config.kafka.given import Given
 from quorumlog.node.config.kafka.quorum import VOTERS_REMEDY, VotersUnknown
 from quorumlog.node.config.kafka.table import ZOOKEEPER
+from quorumlog.node.storage.opening import refuse_kafkas_data
 
 SESSION_S = 4.0  # the shortest that ZooKeeper allows by default
 CONFLICT_S = 3 * SESSION_S  # the node of a killed container is gone by then
@@ -30,6 +36,29 @@ PAUSE_MAX_S = 5.0  # while ZooKeeper cannot be reached
 FIND_TIMEOUT_S = 180.0
 SETTLE_S = 5.0  # for a third broker, if the replication factor needs only two
 VOTER_COUNT = 3
+VOTERS_FILE = "voters"  # in the data directory
+
+
+def voters_of(broker: VotersUnknown) -> str:
+    """Return the setting `voters`: from the data directory, or at the first start from ZooKeeper. Raises ConfigError.
+
+    So a broker that has started once needs neither ZooKeeper nor all the other brokers again.
+    """
+    file = Path(broker.data_dir, VOTERS_FILE)
+    try:
+        if file.exists():
+            return read_text(file).strip()
+        refuse_kafkas_data(broker.data_dir)
+        voters = find_voters(broker)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        new_file = file.with_suffix(".new")
+        new_file.write_text(f"{voters}\n", encoding="utf-8")
+        sync_path(new_file)
+        replace_file(new_file, file)
+        sync_directory(file.parent)
+    except (OSError, StorageError, TextError) as error:
+        raise ConfigError(str(error)) from error
+    return voters
 
 
 def find_voters(broker: VotersUnknown) -> str:
@@ -56,7 +85,8 @@ def find_voters(broker: VotersUnknown) -> str:
         _disconnect(client)
     raise broker.zookeeper.refused(
         f"after {FIND_TIMEOUT_S:g} s, {len(members)} of at least {broker.count_min} brokers with different ids have reached "
-        f"ZooKeeper. Start it and them, or lower the replication factors. Or, without ZooKeeper, {VOTERS_REMEDY}"
+        f"ZooKeeper. Start it and them, and let no broker depend on the health of another. If there are no more brokers, lower "
+        f"the replication factors. Or, without ZooKeeper, {VOTERS_REMEDY}"
     )
 
 

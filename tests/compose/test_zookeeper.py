@@ -70,22 +70,25 @@ def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
 
 
 @pytest.mark.parametrize(("node_ids", "voters"), [((7, 5, 6), "5@k5:1,6@k6:1,7@k7:1"), ((2, 1), "1@k1:1")])
-def test_brokers_agree_on_their_voters_and_a_late_one_gets_the_same(address, monkeypatch, node_ids, voters):
+def test_brokers_agree_on_their_voters_and_a_late_one_gets_the_same(address, monkeypatch, tmp_path, node_ids, voters):
     monkeypatch.setattr(zookeeper, "SETTLE_S", 0.5)
 
     def find(node_id):
         place = {"zookeeper": Given(address, "KAFKA_ZOOKEEPER_CONNECT"), "address": Address(f"k{node_id}", 1)}
-        return zookeeper.find_voters(VotersUnknown("", node_id=node_id, count_min=len(node_ids), **place))
+        place["data_dir"] = str(tmp_path / f"data-{node_id}")
+        return zookeeper.voters_of(VotersUnknown("", node_id=node_id, count_min=len(node_ids), **place))
 
     with ThreadPoolExecutor(3) as pool:
         assert set(pool.map(find, node_ids)) == {voters}
     assert find(0) == voters
+    monkeypatch.setattr(zookeeper, "FIND_TIMEOUT_S", 0)  # as if ZooKeeper were gone
+    assert find(node_ids[0]) == voters
 
 
 def test_a_broker_that_stays_alone_gives_up_with_the_cause(address, monkeypatch):
     monkeypatch.setattr(zookeeper, "FIND_TIMEOUT_S", 3)
     broker = VotersUnknown(
-        "", zookeeper=Given(address, "KAFKA_ZOOKEEPER_CONNECT"), node_id=1, address=Address("k", 1), count_min=3
+        "", zookeeper=Given(address, "KAFKA_ZOOKEEPER_CONNECT"), node_id=1, address=Address("k", 1), count_min=3, data_dir=""
     )
     with pytest.raises(ConfigError, match="of at least 3 brokers"):
         zookeeper.find_voters(broker)

@@ -21,22 +21,20 @@ VOTERS_REMEDY = (
     "give each broker its own id, and all of them controller.quorum.voters (KAFKA_CONTROLLER_QUORUM_VOTERS) with those ids: "
     f"1@HOST1:{PEER_PORT},2@HOST2:{PEER_PORT},3@HOST3:{PEER_PORT}. The port is the controller's, or one that no listener has"
 )
-REPLICATION_FACTORS = (
-    "default.replication.factor",
-    "offsets.topic.replication.factor",
-    "transaction.state.log.replication.factor",
-)
+# A single broker cannot work with more than 1. That of transactions is left out, because many brokers never use them.
+REPLICATION_FACTORS = ("default.replication.factor", "offsets.topic.replication.factor")
 
 
 class VotersUnknown(ConfigError):
     """The error for one of several brokers at a ZooKeeper, which knows how many they are at least. The image finds the others."""
 
-    def __init__(self, message: str, *, zookeeper: Given, node_id: int, address: Address, count_min: int) -> None:
+    def __init__(self, message: str, *, zookeeper: Given, node_id: int, address: Address, count_min: int, data_dir: str) -> None:
         super().__init__(message)
         self.zookeeper = zookeeper
         self.node_id = node_id
         self.address = address  # at which the others would reach this node
         self.count_min = count_min
+        self.data_dir = data_dir
 
 
 def translate_quorum(
@@ -141,7 +139,14 @@ def _check_is_alone(given: GivenSettings, listeners: Listeners, machine: Machine
         )
         address = Address(listeners.inter_broker.advertised.host, _free_peer_port(listeners))
         if result.zookeeper and count_min > 1 and "node_id" in result.sources and not is_loopback(address.host):
-            raise VotersUnknown(message, zookeeper=result.zookeeper, node_id=node_id, address=address, count_min=count_min)
+            raise VotersUnknown(
+                message,
+                zookeeper=result.zookeeper,
+                node_id=node_id,
+                address=address,
+                count_min=count_min,
+                data_dir=result.data_dir,
+            )
         raise ConfigError(message)
     result.notes.append("no voters are named, so this node is a cluster of one")
 

@@ -14,6 +14,7 @@ class Translation:
     sources: dict[str, str] = field(default_factory=dict)  # for error messages: where each of them comes from
     first_users: list[str] = field(default_factory=list, repr=False)  # in the form of `format --add-scram`
     zookeeper: Given | None = None  # of a broker without voters, which assumes that it is alone
+    data_dir: str = ""  # also if the node's own settings name it
     own_listener: str = ""  # the listener whose advertised address the node's machine can reach
     notes: list[str] = field(default_factory=list)
     without_meaning: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))  # sources by reason

@@ -26,6 +26,7 @@ def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, 
     named = given.take("log.dirs", "log.dir")
     metadata = given.take("metadata.log.dir")
     if "data_dir" in own:
+        result.data_dir = str(own["data_dir"])
         for setting in (named, metadata):
             result.skip(setting, "the node's own setting data_dir wins")
         return
@@ -36,6 +37,7 @@ def translate_storage(given: GivenSettings, machine: Machine, own: Mapping[str, 
     directory = Path(named.as_list()[0]) if named else usual_directory(machine)
     if metadata is not None and not Path(metadata.value).is_relative_to(directory):
         raise metadata.refused(f"a node keeps its metadata in its data directory, {directory}; remove the setting")
+    result.data_dir = str(directory)
     result.set("data_dir", directory, named)
     if machine.is_image and _volume_of(directory, machine) is None:
         result.notes.append(f"the data directory {directory} is in no volume, so its records end with this container")

@@ -49,11 +49,11 @@ def translate(*, file: str | None, variables: Mapping[str, str], own: Mapping[st
 
     listeners = translate_listeners(given, machine, result)
     merge_listener_settings(given, listeners, result)
+    translate_storage(given, machine, own, result)
     translate_quorum(given, listeners, machine, own, result)
     translate_logins(given, listeners, result, is_bitnami=is_for_bitnami(variables))
     translate_authorizer(given, result)
     translate_tls(given, listeners, result)
-    translate_storage(given, machine, own, result)
     if machine.is_image:
         result.set("http_listen", _http_address(listeners, result))
         given.take("create.topics")  # cli/container/ reads it
