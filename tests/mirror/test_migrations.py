@@ -5,23 +5,14 @@ import pytest
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
 from tests.clients.cache import LackingError
-from tests.clients.kafka_peer import KafkaCluster
 from tests.docs.blocks import ROOT, follow
+from tests.mirror.kafka_versions import KAFKAS
 from tests.mirror.old_kafka import OldKafka
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, producer_of, read, wait_for, write
 from tests.support.machine import skip_or_fail
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("java"), pytest.mark.nightly, pytest.mark.timeout(900)]
-
-SETTINGS = {"super.users": "User:ANONYMOUS", "transaction.state.log.num.partitions": "1"}
-SHARES = {f"share.coordinator.state.topic.{name}": "1" for name in ("replication.factor", "min.isr", "num.partitions")}
-KAFKAS = {
-    "2.8": lambda: OldKafka(SETTINGS | {"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer"}),
-    "4.3": lambda: KafkaCluster(
-        1, SETTINGS | SHARES | {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-    ),
-}
 
 
 @pytest.fixture(scope="module", params=KAFKAS)

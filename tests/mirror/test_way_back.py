@@ -14,32 +14,14 @@ from quorumlog.admin.way_back import copying, journal, sending
 from quorumlog.admin.way_back.checks import JOURNAL_TOPIC
 from quorumlog.admin.way_back.copying import WayBack
 from tests.mirror.operating import TIMEOUT_S, create, in_transaction, producer_of, read, run, write
+from tests.mirror.returning import ORDERS, back, contents, promote, unread
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
-ORDERS = TopicPartition("orders", 0)
 
 
 class Killed(BaseException):
     """Ends a run as SIGKILL would: no handler of the product catches it."""
-
-
-def promote(new, old):
-    create(new, "moving", old, "--topics", ".*", "--groups", ".*")
-    run(new, "mirror", "promote", "moving", "--yes")
-
-
-def back(new, old, *words, status=0):
-    return run(new, "copy", "--since-promotion", "--to-bootstrap-server", old.bootstrap_servers, *words, status=status).output
-
-
-def contents(cluster, topic, isolation="read_committed"):
-    return [(partition, *rest) for partition, _, *rest in read(cluster, topic, isolation)]
-
-
-def unread(cluster, group, partition=ORDERS):
-    position = cluster.client.groups.offsets(group)[partition]
-    return [value for _, offset, _, value, *_ in read(cluster, partition.topic) if offset >= position]
 
 
 def test_records_new_partitions_new_topics_and_groups_return_once(old, new):

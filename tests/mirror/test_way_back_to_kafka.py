@@ -16,9 +16,9 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.way_back.journal import PAGE_RUNS
 from tests.clients.cache import LackingError
 from tests.docs.blocks import BLOCK, ROOT, follow
+from tests.mirror.kafka_versions import KAFKAS
 from tests.mirror.operating import TIMEOUT_S, in_transaction, producer_of, read, write
-from tests.mirror.test_migrations import KAFKAS
-from tests.mirror.test_way_back import back, contents, promote, unread
+from tests.mirror.returning import back, contents, promote, unread
 from tests.support.machine import skip_or_fail
 from tests.support.waiting import wait_until
 
