@@ -22,11 +22,10 @@ from contextlib import closing, contextmanager, suppress
 
 from quorumlog.host import page_cache
 from quorumlog.host.file_system import FileSystem, SyncNumbers, begin_writing, dirty_bytes
-from quorumlog.host.files import sync_data, sync_directory, sync_file, try_lock
+from quorumlog.host.files import LOCK_NAME, sync_data, sync_directory, sync_file, try_lock
 from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume
 from quorumlog.host.reclaimer import Reclaimer
 
-LOCK_NAME = "lock"
 SYNCED_TOGETHER_MIN = 3  # files: with fewer, separate syncs are as quick, and do not flush data that waits for a write-back
 DIRTY_BYTES_MAX = 64 << 20  # of the whole machine: writing more at once would delay the other syncs on the device
 FEW_FILES = 16  # with more files and directories, one syncfs is used even above DIRTY_BYTES_MAX; a new segment or log has fewer

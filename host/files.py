@@ -10,6 +10,7 @@ from pathlib import Path
 
 from quorumlog.host.support import optional_module
 
+LOCK_NAME = "lock"  # the file that a node locks in its data directory
 WINDOWS_LOCK = ".lock"  # Windows cannot lock a directory itself
 REPLACE_PAUSES_S = (0.01, 0.02, 0.05, 0.1, 0.2, 0.4, 0.6, 0.6)
 

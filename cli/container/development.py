@@ -16,7 +16,7 @@ from pathlib import Path
 
 import click
 
-from quorumlog.host.disk import LOCK_NAME
+from quorumlog.host.files import LOCK_NAME
 from quorumlog.host.ports import StorageError
 from quorumlog.local.containers import LISTENER, listener_settings
 from quorumlog.local.development import BASE_PORT

@@ -13,7 +13,7 @@ from dataclasses import asdict
 import click
 
 from quorumlog.host.clock import SystemClock
-from quorumlog.host.disk import LOCK_NAME
+from quorumlog.host.files import LOCK_NAME
 from quorumlog.host.object_retries import RetryingObjects
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStoreError

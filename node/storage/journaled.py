@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from quorumlog.host.disk import LOCK_NAME, RealFile
-from quorumlog.host.files import try_lock
+from quorumlog.host.disk import RealFile
+from quorumlog.host.files import LOCK_NAME, try_lock
 from quorumlog.host.ports import DiskFile, StorageError
 from quorumlog.host.store import peek
 from quorumlog.partitions.journal.blocks import JournalContents, Write, decode_ring

@@ -7,7 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from quorumlog.host.disk import LOCK_NAME, RealDisk
+from quorumlog.host.disk import RealDisk
+from quorumlog.host.files import LOCK_NAME
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.host.store import RocksStore
 from quorumlog.partitions.keys import Checkpoint, CompactionRecord, Keys, put_checkpoint, put_compaction

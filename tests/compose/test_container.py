@@ -19,7 +19,7 @@ from quorumlog.cli.container.development import (
     shares_host_network,
 )
 from quorumlog.cli.container.first_topics import NewTopic, parse_topics
-from quorumlog.host.disk import LOCK_NAME
+from quorumlog.host.files import LOCK_NAME
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.node.config.kafka.given import Given
 from quorumlog.node.config.kafka.images import Machine

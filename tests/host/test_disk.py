@@ -18,7 +18,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from quorumlog.host import page_cache
-from quorumlog.host.disk import LOCK_NAME, RealDisk, RealFile
+from quorumlog.host.disk import RealDisk, RealFile
+from quorumlog.host.files import LOCK_NAME
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.local.memory.storage import Medium, MemoryDisk
 from quorumlog.node.storage.opening import open_storage

@@ -4,7 +4,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorumlog.host.disk import LOCK_NAME
+from quorumlog.host.files import LOCK_NAME
 
 from ..address import ConfigError
 from .given import GivenSettings
