@@ -2,4 +2,5 @@
 
 from quorumlog.cli.kafka_tools.main import main
 
-main()
+if __name__ == "__main__":
+    main()

@@ -16,7 +16,7 @@ from packaging.requirements import Requirement
 
 from tests.docs.blocks import ROOT, blocks
 
-EXTRAS = ("cdc", "celery", "lake", "outbox", "projections", "report", "testing")
+EXTRAS = ("cdc", "celery", "image", "lake", "outbox", "projections", "report", "testing")
 COMMANDS_TEST = "test_a_command_prints_its_expected_output"
 TIMEOUT_S = 600
 

@@ -29,6 +29,7 @@ FILES = {
     "message Order { repeated google.type.Money totals = 1 [deprecated = true]; }",
     "history.jsonl": json.dumps(SEND | {"steps": [{"send": "orders-0", "value": "a", "offset": 0}]}) + "\n",
     "password": "a long password\n",
+    "topics.yaml": "topics:\n  declared:\n    partitions: 2\n",
 }
 # A command, and a part of its output. They run in this order.
 LINES = """
@@ -39,6 +40,9 @@ produce orders ->
 consume orders --group billing --from beginning --max 1 -> order 1
 tail orders --match-value ^order -> order 1
 copy orders again -> 1 record copied
+apply topics.yaml -> declared
+diff topics.yaml -> no differences
+export -> declared
 groups list -> billing
 groups describe billing -> orders
 groups reset billing --topic orders --to 1h --execute -> orders
