@@ -19,7 +19,7 @@ from .records import ConfigRecord, ResourceKind
 from .tenants import PROLONGING, RETENTION
 
 StaticDefaults = Mapping[NodeId, Mapping[str, str]]
-"""By node, the broker settings of its configuration, which the metadata does not have."""
+"""The broker settings in each node's configuration, by node id. The metadata does not have them."""
 
 
 def is_default_everywhere(image: Image, key: str, value: str, static_defaults: StaticDefaults) -> bool:

@@ -58,7 +58,7 @@ _COPIED_NAMES = {
 FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _COPIED_NAMES)
 """The settings that a mirror copies."""
 FOLLOWED_DEFAULTS = {TOPIC_SETTINGS[key].broker_name: key for key in FOLLOWED if TOPIC_SETTINGS[key].broker_name}
-"""Those that have a default at the brokers, by the name of that broker setting."""
+"""The copied topic settings that have a default at the brokers, by the name of that broker setting."""
 
 
 def followed_value(key: str, value: str) -> str | None:

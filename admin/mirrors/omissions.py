@@ -18,7 +18,6 @@ from quorumlog.metadata.mirror_omissions import (
     topic_probes,
     unselected_groups,
 )
-from quorumlog.metadata.mirror_omissions import omitted_topics as omitted_topics  # noqa: PLC0414 (exported with the others)
 from quorumlog.wire.acls import EVERYBODY, Operation, PatternType, Permission, is_unauthorized
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.regex import compiled

@@ -30,6 +30,7 @@ from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import IDENTITY
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.levels import CUTS, DISASTER_RECOVERY, STANDBYS
+from quorumlog.metadata.mirror_omissions import omitted_topics
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.identity import ClusterIdentity, updated_pin, why_another_cluster
 from quorumlog.wire.ids import TopicPartition
@@ -37,7 +38,7 @@ from quorumlog.wire.regex import compiled
 
 from .comparing import check_formats, check_readable, find_divergence
 from .credentials import connection_settings
-from .omissions import invisible_topics, omitted_groups, omitted_rules, omitted_topics
+from .omissions import invisible_topics, omitted_groups, omitted_rules
 from .replacing import check_replaceable
 from .status import RUNNING, mirror_names, resource_of, visible_mirrors
 

@@ -26,13 +26,14 @@ from quorumlog.metadata.features.core import STORAGE_SETTINGS
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
 from quorumlog.metadata.levels import STANDBYS
+from quorumlog.metadata.mirror_omissions import omitted_topics
 from quorumlog.wire.ids import TopicPartition
 
 from . import plan as planning
 from .control import check_same_source, wait_until_started
 from .credentials import connection_settings
 from .kinship import Ancestry, shared_ancestries
-from .omissions import invisible_topics, omitted_groups, omitted_rules, omitted_topics
+from .omissions import invisible_topics, omitted_groups, omitted_rules
 from .plan import SCHEMAS, MirrorPlan, MirrorSpec, PlannedTopic
 from .replacing import check_replaceable
 from .rules import rules_only_here

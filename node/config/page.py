@@ -14,10 +14,10 @@ from quorumlog.metadata.configs.setting import SettingDefinition
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 
 from .fields import as_text
+from .kafka.table import NO_EFFECT
 from .loading import ENVIRONMENT_PREFIX
 from .node_config import NodeConfig
 
-NO_EFFECT = "Has no effect: "  # the reason follows
 PAGE_WIDTH = 130
 
 HEAD = """# Configuration

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumlog.admin.mirrors.omissions import omitted_topics
+from quorumlog.metadata.mirror_omissions import omitted_topics
 
 
 @pytest.mark.parametrize("pattern", [None, "orders", ".*"])

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from quorumlog.host.network.listen import ANY_ADDRESS, ANY_IPV4
 from quorumlog.host.peer_identity import is_loopback
 
 from ..address import Address, ConfigError, parse_address
@@ -12,7 +13,6 @@ from .images import Machine
 from .result import Translation
 from .table import RENAMED, Effect, row_for
 
-ANY_HOST = "0.0.0.0"
 PREFIX = "listener.name."
 MECHANISM_PREFIXES = ("plain.", "scram.sha.256.", "scram.sha.512.", "oauthbearer.", "gssapi.")
 OF_ONE_LISTENER = ("sasl.jaas.config", "sasl.enabled.mechanisms")  # logins.py reads them
@@ -30,7 +30,7 @@ class Listeners:
 def translate_listeners(given: GivenSettings, machine: Machine, result: Translation) -> Listeners:
     """Set the node's Kafka listeners, and return them with that of the controller. Raises ConfigError."""
     listening = given.take("listeners") or _old_style(given.take("host.name"), given.take("port"), default_port="9092")
-    addresses = _addresses(listening, default_host=ANY_HOST)
+    addresses = _addresses(listening, default_host=ANY_IPV4)
     advertising = given.take("advertised.listeners")
     if advertising is None and ("advertised.host.name" in given or "advertised.port" in given):
         own_port = str(next(iter(addresses.values())).port)
@@ -46,7 +46,7 @@ def translate_listeners(given: GivenSettings, machine: Machine, result: Translat
     for name, address in addresses.items():
         if name not in protocols:
             raise listening.refused(f"the listener {name} has no protocol; add it to listener.security.protocol.map")
-        by_name = Address(machine.hostname, address.port) if address.host in (ANY_HOST, "::") else address
+        by_name = Address(machine.hostname, address.port) if address.host in (ANY_IPV4, ANY_ADDRESS) else address
         listeners[name] = ListenerConfig(name, protocols[name], address, advertised.get(name, by_name))
     of_clients = tuple(listener for name, listener in listeners.items() if name not in controller_names)
     if not of_clients:

@@ -3,13 +3,14 @@
 import re
 from collections.abc import Mapping
 
+from quorumlog.host.network.listen import ANY_IPV4
 from quorumlog.host.peer_identity import is_loopback
 
 from ..address import Address, ConfigError, parse_address, parse_voters
 from ..listeners import SecurityProtocol
 from .given import Given, GivenSettings
 from .images import Machine
-from .listeners import ANY_HOST, Listeners
+from .listeners import Listeners
 from .result import Translation
 from .table import ZOOKEEPER
 
@@ -94,7 +95,7 @@ def _parse_voters(setting: Given) -> dict[int, Address]:
     """Parse `ID@HOST:PORT`, which may have a directory id at its end, or a host that stands for this machine."""
     entries = [re.sub(r"(:\d+):[\w-]{22}$", r"\1", entry) for entry in setting.as_list()]
     if len(entries) == 1:
-        entries = [re.sub(rf"@({re.escape(ANY_HOST)})?:", f"@{LOOPBACK}:", entries[0])]
+        entries = [re.sub(rf"@({re.escape(ANY_IPV4)})?:", f"@{LOOPBACK}:", entries[0])]
     try:
         return parse_voters(",".join(entries))
     except ConfigError as error:

@@ -1,16 +1,17 @@
-"""Decides whether a node starts from Kafka's settings, and translates all of them."""
+"""Translates all of Kafka's settings: it runs the steps in order, and gives the remaining settings to the table."""
 
 import os
 from collections.abc import Mapping
 
+from quorumlog.host.network.listen import ANY_ADDRESS, ANY_IPV4
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
 
 from ..address import ConfigError
 from ..broker_settings import SEPARATOR, parse_broker_settings
 from ..listeners import SecurityProtocol
 from .given import Given, GivenSettings, read_file, read_variables
-from .images import IMAGE_DEFAULTS, OWN_CERTIFICATES, Machine, expand_conventions, is_for_bitnami
-from .listeners import ANY_HOST, Listeners, merge_listener_settings, translate_listeners
+from .images import IMAGE_DEFAULTS, LOGIN_FILE, OWN_CERTIFICATES, Machine, expand_conventions, is_for_bitnami
+from .listeners import Listeners, merge_listener_settings, translate_listeners
 from .logins import translate_authorizer, translate_logins
 from .quorum import translate_quorum
 from .result import Translation
@@ -45,7 +46,7 @@ def translate(*, file: str | None, variables: Mapping[str, str], own: Mapping[st
         given.set(name, setting)
     expand_conventions(given, variables, machine, has_file=file is not None)
     result = Translation()
-    result.skip(given.take("opts") if "java.security.auth.login.config" not in given else None, NO_JAVA)
+    result.skip(given.take("opts") if LOGIN_FILE not in given else None, NO_JAVA)
 
     listeners = translate_listeners(given, machine, result)
     merge_listener_settings(given, listeners, result)
@@ -67,7 +68,7 @@ def _http_address(listeners: Listeners, result: Translation) -> str:
     is_open = result.settings["authorization"] == "none" and all(
         listener.protocol is SecurityProtocol.PLAINTEXT for listener in listeners.of_clients
     )
-    is_on_network = any(listener.listen.host in (ANY_HOST, "::") for listener in listeners.of_clients)
+    is_on_network = any(listener.listen.host in (ANY_IPV4, ANY_ADDRESS) for listener in listeners.of_clients)
     address = IMAGE_DEFAULTS["http_listen"]
     return address if is_open and is_on_network else address.replace("0.0.0.0", "127.0.0.1")
 
