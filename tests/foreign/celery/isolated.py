@@ -1,6 +1,7 @@
 """Runs Celery's tests and their servers in a network namespace, because some tests use fixed hosts and ports."""
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -35,6 +36,7 @@ def run(broker: str, selection: Sequence[str], log: Path) -> str:
     with tempfile.TemporaryDirectory(prefix="celery-suite-") as directory, log.open("w") as output:
         members = [f"celery-{VERSION}/{name}" for name in ("t", "pyproject.toml")]
         subprocess.run(["tar", "--extract", "--strip-components=1", "--file", archive, *members], cwd=directory, check=True)
+        _remove_races(Path(directory, "t/integration/test_tasks.py"))
         environment = {
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin",
             "PYTHONPATH": f"{plugins}:{os.environ.get('PYTHONPATH', '.')}",
@@ -47,6 +49,13 @@ def run(broker: str, selection: Sequence[str], log: Path) -> str:
         command = [*ISOLATED, sys.executable, "-m", __name__, broker, directory, f"--junitxml={report}", *selection]
         subprocess.run(command, env=environment, input=b"", stdout=output, stderr=output, timeout=RUN_TIMEOUT_S, check=False)
     return report.read_text()
+
+
+def _remove_races(tests: Path) -> None:
+    """Let two tests reset their flag before `delay()`. Afterwards, the worker's thread may have set it, with any broker."""
+    corrected, count = re.subn(r"(?m)^( +res = \w+\.delay\(\)\n)( +assertion_result = False\n)", r"\2\1", tests.read_text())
+    assert count == 2, f"{count} tests of {tests.name} reset their flag late, not 2"
+    tests.write_text(corrected)
 
 
 def _run_inside(broker: str, directory: str, *arguments: str) -> None:
