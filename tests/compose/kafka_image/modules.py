@@ -13,7 +13,11 @@ from tests.docs.blocks import blocks
 HERE = Path(__file__).with_name("testcontainers")
 PAGE = "docs/reference/testcontainers.md"
 VERSIONED = "quorumlog-compose-test:7.9.0"  # Confluent's modules read a version from the tag
-ENVIRONMENT = {"TESTCONTAINERS_RYUK_DISABLED": "true", "TESTCONTAINERS_CHECKS_DISABLE": "true"}  # they would pull images
+ENVIRONMENT = {  # without each of these, Testcontainers would pull an image
+    "TESTCONTAINERS_RYUK_DISABLED": "true",
+    "TESTCONTAINERS_CHECKS_DISABLE": "true",
+    "TESTCONTAINERS_HOST_OVERRIDE": "localhost",  # inside a container, it would start another one to find the engine's host
+}
 TIMEOUT_S = 600
 
 
