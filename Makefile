@@ -1,16 +1,15 @@
 # Every target sets up .venv first when there is none, when it does not work, or when pyproject.toml or constraints.txt changed.
-# PYTHON=/path/to/python3.12 chooses the interpreter of a new .venv.
+# PYTHON=/path/to/python3.14 chooses the interpreter of a new .venv.
 BIN := .venv/bin
 INSTALLED := .venv/.installed
 INSTALL := PYTHON="$(PYTHON)" tools/install.sh
 # This phony target forces an installation if .venv does not import this checkout, as after a move or a copy.
-REINSTALL := $(shell $(BIN)/python -I -c 'import importlib.util, os; \
+REINSTALL := $(shell $(BIN)/python -I -c 'import importlib.util, os, sys; assert sys.version_info >= (3, 14); \
 	assert os.path.samefile(importlib.util.find_spec("quorumlog").origin, "package/__init__.py")' 2>/dev/null || echo reinstall)
 # uv compiles no bytecode, and pip none for an editable package. This import writes it for all modules that a node needs.
 COMPILE := $(BIN)/python -c 'import quorumlog.cli.main, quorumlog.node.commands'
-# Generated code needs a protobuf at least as new as its generator. This one is of 4.25, the lower bound in pyproject.toml.
-# It has no wheel from Python 3.13 on, so `make proto` needs an earlier Python.
-OLDEST_PROTOC := grpcio-tools==1.62.3
+# Generated code needs a protobuf at least as new as its generator. This one is of 6.31, the lower bound in pyproject.toml.
+OLDEST_PROTOC := grpcio-tools==1.75.1
 # A worker takes the next file when it is free. Tests also wait for clients and timers, so there are more workers than cores.
 # A worker that has crashed is not replaced, because the next one would begin with the same test.
 BY_FILE := --dist loadfile --no-loadscope-reorder --max-worker-restart 0
@@ -56,7 +55,7 @@ test-rest: $(INSTALLED) ## run the tests that need node processes, other program
 test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
 	$(BIN)/python -m pytest -m "quick or rest or nightly" $(ARGS)
 
-coverage: $(INSTALLED) ## measure the line coverage of `make test` and `make test-rest`; needs Python 3.12 or later
+coverage: $(INSTALLED) ## measure the line coverage of `make test` and `make test-rest`
 	$(BIN)/coverage erase
 	$(BIN)/coverage run -m pytest -m "not nightly" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
 	$(BIN)/coverage combine --quiet
@@ -136,13 +135,12 @@ figures: $(INSTALLED) ## replace the published benchmark figures, in about 90 mi
 setup: $(INSTALLED) ## only set up .venv, for an editor or for plain `pytest`
 
 proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and wire/messages.txt and its stubs from kio
-	@test -d .venv/protoc || { echo "make: proto needs Python 3.11 or 3.12: make clean proto PYTHON=python3.12" >&2; exit 1; }
 	$(BIN)/python -m tools.kio_tables
 	$(BIN)/python -m tools.message_stubs
 	PYTHONPATH=.venv/protoc $(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing proto/*.proto
 	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --pyi_out=.typing proto/*.proto
 
-wheels: $(INSTALLED) ## install and test the last commit's wheel in empty environments; PYTHONS="python3.12 python3.13"
+wheels: $(INSTALLED) ## install and test the last commit's wheel in empty environments; PYTHONS=python3.14
 	$(BIN)/python -m tests.packaging.wheels $(PYTHONS)
 
 lowest: $(INSTALLED) ## run the README's test and each group of commands with the lowest allowed dependencies
@@ -171,6 +169,6 @@ help: ## list these targets
 
 $(INSTALLED): pyproject.toml constraints.txt $(REINSTALL)
 	@$(INSTALL) -c constraints.txt -e '.[test,dev]'
-	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
+	@$(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
 	@$(COMPILE)
 	@touch .venv/.product $@

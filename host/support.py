@@ -21,5 +21,5 @@ def why_node_unsupported() -> str:
         return "a node process needs Linux or macOS, and this system can run nodes only in memory"
     if find_spec("rocksdict") is None:
         version = f"{sys.version_info.major}.{sys.version_info.minor}"
-        return f"a node process needs the package rocksdict, which is not installed for Python {version}: use Python 3.11 to 3.14"
+        return f"a node process needs the package rocksdict, which is not installed for Python {version}: use Python 3.14"
     return ""

@@ -10,15 +10,15 @@ fail() {
   exit 1
 }
 
-# Prints python3, or the system's build of the same version if python3 is not optimized. pyenv's builds are not, and are slower.
+VERSION=$(cat .python-version)
+
+is_supported() {
+  "$1" -c 'import sys; sys.exit("%d.%d" % sys.version_info[:2] != sys.argv[1])' "$VERSION" 2>/dev/null
+}
+
+# Prints the name of the project's Python. python3 may be a later version, for which RocksDB has no build yet.
 default_python() {
-  version='import ensurepip, sys, venv; print(sys.version_info[:2])'
-  if ! python3 -c 'import sysconfig; print(sysconfig.get_config_var("CONFIG_ARGS"))' | grep -q enable-optimizations &&
-    [ "$(/usr/bin/python3 -c "$version" 2>/dev/null || echo none)" = "$(python3 -c "$version" 2>/dev/null)" ]; then
-    echo /usr/bin/python3
-  else
-    echo python3
-  fi
+  if is_supported "python$VERSION"; then echo "python$VERSION"; else echo python3; fi
 }
 
 # The programs of a .venv name its path, so those of a copy would install into the original.
@@ -31,10 +31,14 @@ if [ -e .venv/.product ] && ! has_own_pip >/dev/null 2>&1; then
   rm -rf .venv
 fi
 
+if [ -e .venv/.product ] && ! is_supported .venv/bin/python; then
+  echo "Removing .venv, which does not have Python $VERSION"
+  rm -rf .venv
+fi
+
 if [ ! -x .venv/bin/python ] || [ ! -x .venv/bin/pip ]; then
   PYTHON=${PYTHON:-$(default_python)}
-  "$PYTHON" -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' ||
-    fail "$PYTHON must be Python 3.11 to 3.14; name another with make PYTHON=/path/to/python3.11"
+  is_supported "$PYTHON" || fail "$PYTHON must be Python $VERSION; name another with make PYTHON=/path/to/python$VERSION"
   "$PYTHON" -c 'import ensurepip, venv' 2>/dev/null ||
     fail "$PYTHON cannot make virtual environments; on Debian and Ubuntu: apt-get install python3-venv"
   echo "Creating .venv with $PYTHON"

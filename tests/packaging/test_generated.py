@@ -4,7 +4,6 @@
 """
 
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -18,12 +17,6 @@ from tools.message_stubs import STUBS, stub_text
 ROOT = Path(__file__).resolve().parents[2]
 PROTO = ROOT / "proto"
 OLDEST_PROTOC = Path(sys.prefix) / "protoc"  # the Makefile installs it
-# What the oldest and the newest protoc write differently for the same sources.
-OF_GENERATOR = re.compile(
-    r"^(# NO CHECKED-IN|# Protobuf Python Version|from .* import runtime_version|if .*_USE_C_DESCRIPTORS).*\n"
-    r"|^_runtime_version\.Validate[^)]*\)\n|_loaded(?=_options)",
-    re.MULTILINE,
-)
 
 
 def generated_in(folder: Path) -> dict[str, str]:
@@ -36,15 +29,11 @@ def test_generated_modules_match_the_proto_files(tmp_path: Path) -> None:
     sources = sorted(str(path.relative_to(ROOT)) for path in PROTO.glob("*.proto"))
     assert sources, "no .proto file found"
     protoc = [sys.executable, "-m", "grpc_tools.protoc", "-Iquorumlog/proto=proto", *sources]
+    assert OLDEST_PROTOC.is_dir(), "run: make proto"
     oldest = os.environ | {"PYTHONPATH": str(OLDEST_PROTOC)}
     subprocess.run([*protoc, f"--python_out={tmp_path}"], cwd=ROOT, env=oldest, check=True, timeout=60)
     subprocess.run([*protoc, f"--pyi_out={tmp_path}"], cwd=ROOT, check=True, timeout=60)
-    ours, fresh = generated_in(PROTO), generated_in(tmp_path / "quorumlog" / "proto")
-    if sys.version_info >= (3, 13):  # the oldest protoc has no wheel there
-        ours, fresh = ({name: OF_GENERATOR.sub("", text) for name, text in files.items()} for files in (ours, fresh))
-    else:
-        assert OLDEST_PROTOC.is_dir(), "run: make proto"
-    assert ours == fresh, "run: make proto"
+    assert generated_in(PROTO) == generated_in(tmp_path / "quorumlog" / "proto"), "run: make proto"
 
 
 @pytest.mark.slow
