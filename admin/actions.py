@@ -1,13 +1,15 @@
 """Requests the actions that quorumlog adds to Kafka's protocol (`wire/actions.py`)."""
 
-from quorumlog.wire.actions import Action, Argument, Result
+from quorumlog.wire.actions import Action
 from quorumlog.wire.codes import ApiKey
 
 from .errors import AdminError, checked
 from .transport import Node, Transport
 
 
-def perform(transport: Transport, action: Action[Argument, Result], argument: Argument, *, node: Node = None) -> Result:
+def perform[Argument, Result](
+    transport: Transport, action: Action[Argument, Result], argument: Argument, *, node: Node = None
+) -> Result:
     """Let a node perform an action, and return its result. The request is not retried. Raises AdminError."""
     response = checked(transport.send(ApiKey.PERFORM_ACTION, action.request(argument), node=node))
     try:

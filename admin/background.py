@@ -3,11 +3,10 @@
 import threading
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from .errors import Unavailable
 
-Result = TypeVar("Result")
 RUNNING_MAX = 1_000
 
 
@@ -30,7 +29,7 @@ class BackgroundCalls:
         self._running: dict[Hashable, Future[Any]] = {}
         self._lock = threading.Lock()
 
-    def call(self, key: Hashable, work: Callable[[], Result], *, timeout_s: float, subject: str) -> Result:
+    def call[Result](self, key: Hashable, work: Callable[[], Result], *, timeout_s: float, subject: str) -> Result:
         """Return the result of `work`, or raise its exception. After the timeout, raise Unavailable, which names `subject`."""
         with self._lock:
             is_new = key not in self._running

@@ -37,7 +37,7 @@ class Submission:
     headers: Sequence[Header]
     wanted_until: float = 0.0
     is_queued: bool = False
-    shipment: "Shipment | None" = None  # from the first attempt until it is done
+    shipment: Shipment | None = None  # from the first attempt until it is done
     is_done: threading.Event = field(default_factory=threading.Event)
     refusal: Exception | None = None  # if it is done, but not stored
 

@@ -184,7 +184,7 @@ class Connection:
             ) from error
         self._finish_login(opening, response, timeout_s)
 
-    def _finish_login(self, steps: Generator[OutgoingRequest, Struct, None], response: Struct, timeout_s: float) -> None:
+    def _finish_login(self, steps: Generator[OutgoingRequest, Struct], response: Struct, timeout_s: float) -> None:
         with finishing_before_exit() if self._security.uses_sasl else contextlib.nullcontext(), suppress(StopIteration):
             while True:
                 response = self._exchange(steps.send(response), timeout_s, OPENING_BYTES_MAX)

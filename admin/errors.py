@@ -4,14 +4,11 @@ Each message is one sentence for an operator, and contains no secret.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.errors import NOT_REPEATED
-
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
 NOT_PERMITTED = {
     ErrorCode.topic_authorization_failed: "topic",
@@ -118,7 +115,7 @@ def check_all(outcomes: Mapping[Any, Refused | None]) -> None:
         raise PartialFailure(dict.fromkeys(outcomes.keys() - errors.keys()), errors)
 
 
-def partly(request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value], dict[Key, AdminError]]:
+def partly[Key, Value](request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value], dict[Key, AdminError]]:
     """Run a request about several items, and return its results and its errors instead of raising PartialFailure."""
     try:
         return dict(request()), {}
@@ -126,7 +123,7 @@ def partly(request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value]
         return failure.results, failure.errors
 
 
-def if_offered(request: Callable[[], Value]) -> Value | None:
+def if_offered[Value](request: Callable[[], Value]) -> Value | None:
     """Return the result of a request, or None if the cluster lacks or permanently refuses it. Transient errors are raised."""
     try:
         return request()
@@ -136,7 +133,7 @@ def if_offered(request: Callable[[], Value]) -> Value | None:
         return None
 
 
-def if_permitted(request: Callable[[], Value]) -> Value | None:
+def if_permitted[Value](request: Callable[[], Value]) -> Value | None:
     """Return the result of a request, or None if the user lacks a permission for it."""
     try:
         return request()

@@ -316,6 +316,6 @@ def assigned_in(data: bytes) -> tuple[TopicPartition, ...]:
             start += 6 + len(name)
             assigned += [TopicPartition(name.decode(), number) for number in struct.unpack_from(f">{count}i", data, start)]
             start += 4 * count
-    except (struct.error, UnicodeDecodeError):
+    except struct.error, UnicodeDecodeError:
         return ()
     return tuple(sorted(assigned))

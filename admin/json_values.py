@@ -2,14 +2,12 @@
 
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from quorumlog.wire.ids import TopicPartition
 
 from .errors import Unsupported
-
-Result = TypeVar("Result")
 
 
 def plain(value: object) -> Any:
@@ -23,7 +21,7 @@ def plain(value: object) -> Any:
     return [plain(item) for item in value] if isinstance(value, list | tuple) else value
 
 
-def typed(kind: type[Result], found: Mapping[str, Any]) -> Result:
+def typed[Result](kind: type[Result], found: Mapping[str, Any]) -> Result:
     """Build a dataclass from a JSON object that a node has sent. Fields that a newer node has added are ignored."""
     try:
         return kind(**{field.name: found[field.name] for field in fields(kind) if field.name in found})  # type: ignore[arg-type]

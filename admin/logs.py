@@ -6,7 +6,7 @@ A setting of the topic requests a compaction or a verification. It reaches every
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 import msgspec
@@ -87,9 +87,6 @@ class Directory:
     free_bytes: int | None
     logs: Mapping[TopicPartition, Log]
     error: str | None = None
-
-
-State = TypeVar("State", Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)
 
 
 class Logs:
@@ -299,12 +296,14 @@ class Logs:
                 return False
         return True
 
-    def _states(self, topic: str, report: ReportName[list[State]], kind: type[State]) -> list[State]:
+    def _states[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
+        self, topic: str, report: ReportName[list[State]], kind: type[State]
+    ) -> list[State]:
         """Collect a report about the topic's replicas from all nodes that respond, sorted by partition and node."""
         states = replica_states(self._transport, topic, report, kind, nodes=self._topics.metadata(()).brokers)
         return sorted(states, key=lambda state: (state.partition, state.node))
 
-    def _wait(
+    def _wait[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
         self,
         topic: str,
         read: Callable[[], list[State]],
@@ -336,11 +335,15 @@ class Logs:
                 rest -= step
         return states
 
-    def _notify_missing(self, topic: str, states: Sequence[State], observer: Observer) -> None:
+    def _notify_missing[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
+        self, topic: str, states: Sequence[State], observer: Observer
+    ) -> None:
         if missing := self.without_state(topic, states):
             observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
 
-    def without_state(self, topic: str, states: Sequence[State]) -> list[int]:
+    def without_state[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
+        self, topic: str, states: Sequence[State]
+    ) -> list[int]:
         """Return the nodes that have replicas of the topic, but are missing in `states`."""
         nodes = {node for partition in self._topics.describe(topic).partitions for node in partition.replicas}
         return sorted(nodes - {state.node for state in states})
@@ -385,7 +388,7 @@ def comparison_gaps(topic: str, partitions: Iterable[int], comparisons: Sequence
     ]
 
 
-def replica_states(
+def replica_states[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
     transport: Transport,
     topic: str,
     report: ReportName[list[State]],

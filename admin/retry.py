@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
 
 from quorumlog.host.waiting import attempts, pause_after
 
@@ -15,7 +14,6 @@ from .errors import AdminError
 
 __all__ = ["attempts", "is_retriable", "pause_after", "persist", "poll"]
 
-Result = TypeVar("Result")
 _deadline: ContextVar[float | None] = ContextVar("deadline", default=None)
 
 
@@ -23,7 +21,9 @@ def is_retriable(error: BaseException) -> bool:
     return isinstance(error, AdminError) and error.is_retriable
 
 
-def persist(attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[[BaseException], bool] = is_retriable) -> Result:
+def persist[Result](
+    attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[[BaseException], bool] = is_retriable
+) -> Result:
     """Retry `attempt` with backoff until it succeeds, and return its result.
 
     An error that `may_pass` rejects is raised at once. After the timeout, the last error is raised.
@@ -46,7 +46,7 @@ def persist(attempt: Callable[[], Result], timeout_s: float, may_pass: Callable[
         return retrying(attempt)
 
 
-def poll(observe: Callable[[], Result], is_done: Callable[[Result], bool], *, timeout_s: float, pause_s: float) -> Result:
+def poll[Result](observe: Callable[[], Result], is_done: Callable[[Result], bool], *, timeout_s: float, pause_s: float) -> Result:
     """Call `observe` until `is_done` accepts its result or the timeout expires, and return the last result."""
     for _ in attempts(timeout_s - pause_s, pause_s=pause_s):  # no attempt begins after the timeout
         result = observe()

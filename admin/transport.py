@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
-from typing import TypeVar
 
 from quorumlog.wire.client.conversation import ALL_VERSIONS, OutgoingRequest
 from quorumlog.wire.codec import Struct
@@ -26,8 +25,6 @@ from .settings.servers import Servers
 
 __all__ = ["Transport"]
 
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 Node = int | None  # None: the node of the contact, which passes on to the controller what only that can decide
 
 CONNECT_TIMEOUT_S = 3.0
@@ -86,7 +83,7 @@ class Transport:
         """
         return self.persist(lambda: checked(self.send(api, body, node=node, versions=versions), subject))
 
-    def persist(self, attempt: Callable[[], Value]) -> Value:
+    def persist[Value](self, attempt: Callable[[], Value]) -> Value:
         """Retry an attempt while its error is transient, and return its result.
 
         A cluster that has never responded is not waited for.
@@ -146,7 +143,7 @@ class Transport:
 
     # --- several nodes
 
-    def scatter(
+    def scatter[Key, Value](
         self,
         keys: Iterable[Key],
         send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
@@ -184,11 +181,11 @@ class Transport:
             raise PartialFailure(succeeded, errors)
         return succeeded
 
-    def at_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
+    def at_each[Value](self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
         """Run an attempt at each of these nodes, with retries, and return the results by node. Raises PartialFailure."""
         return self.scatter(nodes, lambda _, keys: {keys[0]: attempt(keys[0])}, lambda keys: {node: node for node in keys})
 
-    def at_coordinator(self, key: str, attempt: Callable[[Node], Value], kind: int = GROUP) -> Value:
+    def at_coordinator[Value](self, key: str, attempt: Callable[[Node], Value], kind: int = GROUP) -> Value:
         """Run an attempt at the coordinator of one group or transactional id, with retries, and return its result.
 
         Raises PartialFailure.
@@ -198,7 +195,7 @@ class Transport:
         )
         return results[key]
 
-    def try_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
+    def try_each[Value](self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
         """Run an attempt once at each node, and return the results by node.
 
         Nodes that fail are left out. Only a missing permission is raised.
@@ -394,7 +391,7 @@ class Transport:
             return idle.pop() if idle else None
 
 
-def _outcomes(
+def _outcomes[Key, Value](
     keys: list[Key],
     send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
     locate: Callable[[list[Key]], Mapping[Key, Node | AdminError]],
@@ -419,7 +416,7 @@ def _outcomes(
     return {key: outcomes[key] if key in outcomes else AdminError(f"the response lacks {key}") for key in keys}
 
 
-def in_parallel(work: Callable[[Key], Value], items: Sequence[Key]) -> list[Value]:
+def in_parallel[Key, Value](work: Callable[[Key], Value], items: Sequence[Key]) -> list[Value]:
     """Call `work` for each item in threads, and return the results in the order of the items."""
     if len(items) <= 1:
         return [work(item) for item in items]

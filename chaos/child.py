@@ -8,14 +8,12 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from .errors import ChaosError
 from .programs import kill_group, tail
-
-Reply = TypeVar("Reply")
 
 
 class Child:
@@ -38,7 +36,7 @@ class Child:
             self._input.write(msgspec.json.encode(message) + b"\n")
             self._input.flush()
 
-    def receive(self, kind: type[Reply], timeout_s: float) -> Reply:
+    def receive[Reply](self, kind: type[Reply], timeout_s: float) -> Reply:
         """Return the next reply. Raises ChaosError if it is an error, and always once the process has ended or hung."""
         deadline = time.monotonic() + timeout_s
         while not self._failure and b"\n" not in self._received:

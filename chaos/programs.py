@@ -36,7 +36,7 @@ def run_program(command: Sequence[str], *, timeout_s: float = 60.0, statuses: Se
         return output.read().decode(errors="replace")
 
 
-def kill_group(process: "subprocess.Popen[bytes]") -> None:
+def kill_group(process: subprocess.Popen[bytes]) -> None:
     """Kill a process that was started in a new session, and its children."""
     with contextlib.suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from quorumlog.admin import Servers
 
-from .child import Child, Reply
+from .child import Child
 from .errors import ChaosError
 from .messages import LoadPlan, LoadStatus, Survey
 from .programs import PYTHON_MODULE
@@ -65,6 +65,6 @@ class RemoteLoad:
     def close(self) -> None:
         self._child.close(REPLY_S)
 
-    def _call(self, request: str, argument: object, kind: type[Reply]) -> Reply:
+    def _call[Reply](self, request: str, argument: object, kind: type[Reply]) -> Reply:
         self._child.send([request, argument])
         return self._child.receive(kind, REPLY_S)

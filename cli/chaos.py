@@ -180,7 +180,7 @@ def chaos(context: click.Context, /, **given: Any) -> None:
             result = _perform(plan, load, options)
     except (AdminError, LocalClusterError, OSError) as error:
         raise NoRun(printable(str(error))) from error
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         raise NoRun("aborted") from None
     context.exit(NEEDS_REPAIR_STATUS if result.repairs and result.outcome != VIOLATED else STATUSES[result.outcome])
 

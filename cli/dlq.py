@@ -249,7 +249,7 @@ def _selected(
     accepts: Accepts,
     on_missing: Callable[[str], None] = notify,
     warn: Callable[[str], None] | None = None,
-) -> Generator[Letter, None, None]:
+) -> Generator[Letter]:
     """Yield the dead-letter records of a topic that match all filters.
 
     At the end, call `on_missing` with a message if some of `places` or `ids` matched no record.

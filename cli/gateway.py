@@ -45,7 +45,7 @@ def gateway(
     registry: str | None,
     public_url: str | None,
     cors_origins: tuple[str, ...],
-    undecodable: "Undecodable | None",
+    undecodable: Undecodable | None,
     push_allow: tuple[str, ...],
     push_config: str | None,
     metrics: str | None,

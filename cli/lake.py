@@ -80,7 +80,7 @@ def lake_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 @contextlib.contextmanager
-def _opened(destination: str, form: str | None, catalog: str | None, namespace: str, *, may_create: bool) -> Iterator["Lake"]:
+def _opened(destination: str, form: str | None, catalog: str | None, namespace: str, *, may_create: bool) -> "Iterator[Lake]":
     """Open the destination for the block, as Parquet files or Iceberg tables. Without a format, a catalog means Iceberg."""
     from quorumlog.connect.lake.parquet import ParquetLake
     from quorumlog.connect.lake.store import LakeStore
@@ -168,7 +168,7 @@ def lake() -> None:
 @client_connection_option
 @output_option
 def run(
-    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    open_lake: Callable[..., contextlib.AbstractContextManager[Lake]],
     topics: tuple[str, ...],
     until_current: bool,
     commit_size: int,
@@ -211,7 +211,7 @@ def run(
     decoder = FieldDecoder(lambda: registry_of(url, bootstrap_servers), is_raw=raw)
     report = StatusReporter()
 
-    def show(progress: "SinkProgress") -> None:
+    def show(progress: SinkProgress) -> None:
         update_metrics(progress)
         doing = f"{counted(progress.read, 'record')} read"
         remark = f"{progress.left} left, {counted(progress.rows, 'row')} committed"
@@ -239,7 +239,7 @@ def run(
 @admin_option
 @output_option
 def status(
-    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    open_lake: Callable[..., contextlib.AbstractContextManager[Lake]],
     topics: tuple[str, ...],
     admin: Admin,
     output: str,
@@ -285,7 +285,7 @@ def status(
 @admin_option
 @output_option
 def move(
-    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    open_lake: Callable[..., contextlib.AbstractContextManager[Lake]],
     topic: str,
     targets: tuple[tuple[str, str], ...],
     dry_run: bool,
@@ -328,7 +328,7 @@ def move(
 @removal_options
 @output_option
 def migrate(
-    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    open_lake: Callable[..., contextlib.AbstractContextManager[Lake]],
     topics: tuple[str, ...],
     dry_run: bool,
     yes: bool,

@@ -2,11 +2,11 @@
 
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
-from quorumlog.cli.options import Command, combine_options
+from quorumlog.cli.options import combine_options
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import notify
 
@@ -18,7 +18,7 @@ CHECK_S = 0.2
 FILE = UserPath(exists=True, dir_okay=False)
 
 
-def listening_options(port: int) -> Callable[[Command], Command]:
+def listening_options[Command: Callable[..., Any]](port: int) -> Callable[[Command], Command]:
     """Return a decorator that adds the options of an HTTP server (address, TLS, registry), with `port` as the default port."""
     return combine_options(
         click.option(

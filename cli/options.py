@@ -5,7 +5,7 @@ import os
 import sys
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import click
 from click.core import ParameterSource
@@ -27,9 +27,7 @@ from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import limit_time
 from quorumlog.local.default_cluster import find_default_cluster
 
-Value = TypeVar("Value")
 Target = tuple[str, tuple[int, ...]]  # a topic and some of its partitions; none means all
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 def parse_addresses(text: str) -> str:
@@ -41,7 +39,7 @@ def parse_addresses(text: str) -> str:
     return ",".join(parts)
 
 
-def bootstrap_option(command: Command) -> Command:
+def bootstrap_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the connection options and --timeout to a command, which receives them as `bootstrap_servers`, a `Servers`.
 
     The connection options are --bootstrap-server, --command-config, --profile and -X. --timeout limits the whole command.
@@ -59,27 +57,27 @@ def admin_option(command: Callable[..., None]) -> Callable[..., None]:
     return bootstrap_option(called)
 
 
-def connection_option(command: Command) -> Command:
+def connection_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the connection options to a command, as `bootstrap_option` does, but without --timeout."""
     return _bootstrap_options(command, takes_tuning=False)
 
 
-def connection_option_without_login(command: Command) -> Command:
+def connection_option_without_login[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the connection options to a command whose users log in themselves: its `Servers` has no user and no password."""
     return _bootstrap_options(command, takes_tuning=False, has_login=False)
 
 
-def client_options(command: Command) -> Command:
+def client_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the connection options and --timeout to a command that produces or consumes. -X also takes librdkafka's properties."""
     return client_connection_option(_time_limit(command))
 
 
-def client_connection_option(command: Command) -> Command:
+def client_connection_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the connection options, but not --timeout, to a command that produces or consumes. -X takes librdkafka's properties."""
     return _bootstrap_options(command, takes_tuning=True)
 
 
-def _bootstrap_options(command: Command, *, takes_tuning: bool, has_login: bool = True) -> Command:
+def _bootstrap_options[Command: Callable[..., Any]](command: Command, *, takes_tuning: bool, has_login: bool = True) -> Command:
     """Add --bootstrap-server, --command-config, --profile and -X to a command.
 
     The last three are eager, so click processes them first, and their callbacks store the values in `context.meta`. The callback
@@ -256,7 +254,7 @@ def parse_node_ids(text: str) -> list[int]:
     return ids
 
 
-def click_type_from(parse: Callable[[str], Value]) -> Callable[[str], Value]:
+def click_type_from[Value](parse: Callable[[str], Value]) -> Callable[[str], Value]:
     """Wrap a parser for use as a click `type=`, so that its ValueError becomes a BadParameter with the same message.
 
     Old versions of click would drop the message.
@@ -323,7 +321,7 @@ def parse_record_position(text: str) -> tuple[int, int]:
     return int(partition), int(offset)
 
 
-def combine_options(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
+def combine_options[Command: Callable[..., Any]](*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
     """Combine several click options into one decorator. The help lists them in the given order."""
     return lambda command: functools.reduce(lambda decorated, option: option(decorated), reversed(options), command)
 
@@ -334,7 +332,7 @@ throttle_option = click.option(
 )
 
 
-def set_option(text: str) -> Callable[[Command], Command]:
+def set_option[Command: Callable[..., Any]](text: str) -> Callable[[Command], Command]:
     """Return the repeatable option --set KEY=VALUE for the settings of a topic, with `text` as its help."""
     return click.option(
         "--set",
@@ -348,7 +346,7 @@ def set_option(text: str) -> Callable[[Command], Command]:
     )
 
 
-def wait_option(**how: Any) -> Callable[[Command], Command]:
+def wait_option[Command: Callable[..., Any]](**how: Any) -> Callable[[Command], Command]:
     """Return the option --wait [DURATION]. The command receives `wait_s`, which is infinite if no duration is given."""
     return click.option("--wait", "wait_s", is_flag=False, flag_value="inf", metavar="[DURATION]", type=Seconds(min=0), **how)
 

@@ -157,7 +157,7 @@ def plain_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> li
     """
     cells = [[column.replace("_", " ") for column in columns], *([_cell(row[column]) for column in columns] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    head, *lines = ("   ".join(map(str.ljust, line, widths)) for line in cells)
+    head, *lines = ("   ".join(map(str.ljust, line, widths, strict=True)) for line in cells)
     return [head, "─" * len(head), *lines] if all(map(str.isascii, [head, *lines])) else None
 
 

@@ -4,7 +4,7 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import TypeVar
+from typing import Any
 
 import click
 
@@ -12,12 +12,11 @@ from quorumlog.admin import AdminError, Servers
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.records import clients
 from quorumlog.cli.aliases import AliasedOption
-from quorumlog.cli.options import Command, admin_of
+from quorumlog.cli.options import admin_of
 from quorumlog.cli.output import printable
 
 REPORT_S = 10.0  # between two lines about the progress
 
-Progress = TypeVar("Progress")
 metrics_option = click.option("--metrics", metavar="HOST:PORT", help="Serve metrics for Prometheus at this address.")
 
 
@@ -49,7 +48,7 @@ class StatusReporter:
             self._reported_at = time.monotonic()
 
 
-def until_end_option(name: str, text: str) -> Callable[[Command], Command]:
+def until_end_option[Command: Callable[..., Any]](name: str, text: str) -> Callable[[Command], Command]:
     """Return the flag -e/--until-end, with `text` as its help.
 
     The command receives it as `name`, which is also accepted as the former spelling of the option.
@@ -59,7 +58,9 @@ def until_end_option(name: str, text: str) -> Callable[[Command], Command]:
     )
 
 
-def serve_metrics(address: str | None, serve: Callable[[str, int], Callable[[Progress], None]]) -> Callable[[Progress], None]:
+def serve_metrics[Progress](
+    address: str | None, serve: Callable[[str, int], Callable[[Progress], None]]
+) -> Callable[[Progress], None]:
     """Start a metrics server with `serve` if there is an address, and return the function that updates the metrics.
 
     Without an address, the returned function does nothing. Raises UsageError for an invalid address.

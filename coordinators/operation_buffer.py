@@ -7,16 +7,12 @@ so nothing has to be undone.
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Protocol
 
 from .results import Body, LogRecord, Reply, ShardResult, TransactionalWriter, Waiter
 
-RecordT = TypeVar("RecordT")
-ShardT = TypeVar("ShardT", bound="HasBuffer")
-P = ParamSpec("P")
 
-
-class OperationBuffer(Generic[RecordT]):
+class OperationBuffer[RecordT]:
     """A buffer for the records, replies and effects of a shard's current operation.
 
     It is owned by the shard, and is empty between operations.
@@ -77,7 +73,9 @@ class HasBuffer(Protocol):
     def buffer(self) -> OperationBuffer[Any]: ...
 
 
-def decides(operation: Callable[Concatenate[ShardT, P], None]) -> Callable[Concatenate[ShardT, P], ShardResult]:
+def decides[ShardT: "HasBuffer", **P](
+    operation: Callable[Concatenate[ShardT, P], None],
+) -> Callable[Concatenate[ShardT, P], ShardResult]:
     """Decorate an operation of a shard so that it returns, as a `ShardResult`, what it has put into the shard's buffer."""
 
     @wraps(operation)

@@ -7,13 +7,12 @@ The shell appends the records at once. It holds replies and effects back until a
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorumlog.partitions.checks.verification import VerificationGuard
 from quorumlog.wire.ids import ProducerEpoch
 from quorumlog.wire.values import Value
 
-Message_co = TypeVar("Message_co", covariant=True)
 Waiter = int  # identifies a request that waits for its reply
 Body = dict[str, Any]  # the fields of a response
 Visible = Callable[[tuple[str, ...]], tuple[str, ...]]
@@ -21,7 +20,7 @@ Visible = Callable[[tuple[str, ...]], tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class GroupRequest(Generic[Message_co]):
+class GroupRequest[Message_co]:
     """A client's request to one group, with the client's identity.
 
     The shell chooses `waiter`. The reply carries the same number, and may result from a later operation.

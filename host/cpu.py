@@ -14,7 +14,7 @@ def read_waited_s() -> float | None:
     """
     try:
         return int(os.pread(_open_for(threading.get_native_id()), 128, 0).split()[1]) / 1e9
-    except (OSError, IndexError, ValueError):
+    except OSError, IndexError, ValueError:
         return None
 
 

@@ -106,11 +106,11 @@ class RealDisk:
     def exists(self, path: str) -> bool:
         return os.path.lexists(self._resolve(path))
 
-    def list(self, path: str) -> list[str]:
+    def list(self, path: str) -> "list[str]":
         with _storage_errors("list", path):
             try:
                 names = os.listdir(self._resolve(path))
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 return []
         return sorted(name for name in names if not name.endswith(_UNFINISHED))
 

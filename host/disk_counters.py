@@ -48,7 +48,7 @@ class DiskCounters:
                 return DiskCounts(own_bytes, 0, 0, 0, 0)
             fields = map(int, self._statistics.read_bytes().split())
             reads, _, read_sectors, read_ms, writes, _, written_sectors, write_ms, *_ = fields
-        except (OSError, KeyError, ValueError):
+        except OSError, KeyError, ValueError:
             return None
         device_bytes = SECTOR_BYTES * (read_sectors + written_sectors)
         return DiskCounts(own_bytes, device_bytes, reads + writes, read_ms + write_ms, dirty_bytes())

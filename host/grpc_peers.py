@@ -167,7 +167,7 @@ class GrpcPeers:
                 ips = await resolve(self._resolver, host)
                 # A remembered address may belong to another machine by now, and a refusal shows no certificate.
                 return not self._resolver.is_stale(host) and await is_port_refused(ips, port)
-        except (OSError, UnicodeError):  # UnicodeError: the name is not valid in DNS
+        except OSError, UnicodeError:  # UnicodeError: the name is not valid in DNS
             return False
 
     def _may_use(self, host: str) -> bool:

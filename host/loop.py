@@ -2,17 +2,15 @@
 
 import asyncio
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.host.selector import Selector
 from quorumlog.host.support import optional_module
 
-T = TypeVar("T")
-
 _uvloop = optional_module("uvloop")  # it has no build for Windows
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` to completion as `asyncio.run` does, on uvloop if that is installed. Remaining tasks are cancelled."""
     with asyncio.Runner(
         loop_factory=_uvloop.new_event_loop if _uvloop else lambda: asyncio.SelectorEventLoop(Selector())

@@ -7,7 +7,7 @@ if the interpreter exits meanwhile.
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.host.object_clients import BucketClients, Client
 from quorumlog.host.object_failures import StoreFault
@@ -31,7 +31,6 @@ from quorumlog.host.objects import (
 from quorumlog.host.parallel import in_parallel
 from quorumlog.host.ports import Buffer
 
-T = TypeVar("T")
 REQUESTS_MAX = 256  # at once
 REQUESTS_OF_CALL_MAX = 16
 
@@ -316,7 +315,7 @@ class BucketObjects:
         sizes = await _for_each([info.key for info in objects if not info.size], self._size_or_none)
         return [info for info in objects if info.size or sizes[info.key] == 0]
 
-    async def _request(self, function: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    async def _request[T](self, function: Callable[..., T], *arguments: Any, **options: Any) -> T:
         """Call a blocking function of obstore in a thread, and wrap its errors in `StoreFault`."""
 
         def send() -> T:
@@ -355,5 +354,5 @@ async def _refusal(request: Awaitable[object]) -> StoreFault | None:
     return None
 
 
-async def _for_each(keys: Sequence[str], call: Callable[[str], Awaitable[T]]) -> Mapping[str, T]:
+async def _for_each[T](keys: Sequence[str], call: Callable[[str], Awaitable[T]]) -> Mapping[str, T]:
     return dict(zip(keys, await in_parallel(keys, call, REQUESTS_OF_CALL_MAX), strict=True))

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from obstore import exceptions
@@ -18,7 +18,7 @@ from quorumlog.host.object_failures import StoreFault
 from quorumlog.host.object_urls import ObjectUrl
 from quorumlog.host.objects import ObjectStoreError
 
-Client: TypeAlias = S3Store | GCSStore | AzureStore
+type Client = S3Store | GCSStore | AzureStore
 RETRIES = 3  # within one call; callers retry for longer
 
 _CLASSES: Mapping[str, Any] = {"s3": S3Store, "gs": GCSStore, "az": AzureStore}

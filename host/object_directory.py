@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from quorumlog.host.files import replace_file, sync_directory, sync_file
 from quorumlog.host.object_threads import ObjectThreads
@@ -35,7 +35,6 @@ from quorumlog.host.objects import (
 )
 from quorumlog.host.ports import Buffer
 
-T = TypeVar("T")
 THREADS = 8  # a separate pool: a file server that hangs must not block the threads that sync the logs
 _SORTED_AT_ONCE = 4096
 _CANNOT_COPY = (errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM)
@@ -193,7 +192,7 @@ class DirectoryObjects:
                     status = os.stat(os.path.join(self.url, key))
                     yield ObjectInfo(key, status.st_size, status.st_mtime_ns // 1_000_000)
 
-    def _while_mounted(self, action: str, key: str, work: Callable[[], T]) -> T:
+    def _while_mounted[T](self, action: str, key: str, work: Callable[[], T]) -> T:
         """Run `work`, and check before and after it that the store's file system is still mounted.
 
         A mount point without its mount is an ordinary directory. It would accept objects that the next mount hides.
@@ -211,7 +210,7 @@ class DirectoryObjects:
         if self._landmark is not None and not self._landmark.is_dir():
             raise ObjectStoreError(f"{self._landmark} has disappeared: check that {self.url} is mounted")
 
-    async def _run(self, action: str, key: str, work: Callable[[], T]) -> T:
+    async def _run[T](self, action: str, key: str, work: Callable[[], T]) -> T:
         """Run `work` in a thread within the store's timeout, and turn its errors into ObjectStoreErrors."""
         try:
             async with asyncio.timeout(self._timeout_s):

@@ -3,14 +3,12 @@
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from time import monotonic
-from typing import TypeVar
 
 from quorumlog.host.objects import NoSuchObject, ObjectInfo, ObjectStore, ObjectStoreError, StoreUnavailable, StoreUnreachable
 from quorumlog.host.ports import Buffer
 from quorumlog.host.sleep import sleep
 from quorumlog.host.waiting import pause_after
 
-T = TypeVar("T")
 RETRY_S = 900.0  # for each call
 BACKOFF_MIN_S = 0.5
 BACKOFF_MAX_S = 15.0
@@ -28,7 +26,7 @@ class ObjectStoreRetries:
         self._has_responded = False
         self._quiet_until = monotonic()
 
-    async def run(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `attempt`, repeating it after StoreUnavailable for up to RETRY_S."""
         deadline = monotonic() + RETRY_S
         failures = 0

@@ -4,9 +4,8 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 IDLE_S = 30.0
 
 
@@ -25,7 +24,7 @@ class ObjectThreads:
         self._waiting: dict[Future[Any], Callable[[], Any]] = {}
         self._changed = threading.Condition()
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         future: Future[T] = Future()
         try:
             with self._changed:

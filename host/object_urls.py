@@ -43,7 +43,7 @@ class ObjectUrl:
     def __str__(self) -> str:
         return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/") if self.scheme else self.path
 
-    def overlaps(self, other: "ObjectUrl") -> bool:
+    def overlaps(self, other: ObjectUrl) -> bool:
         """Return whether one store's prefix may contain the other's. Endpoints are ignored: a server can have many names."""
         locations = (str(url) if url.scheme else os.path.realpath(url.path) for url in (self, other))
         short, long = sorted((location.rstrip("/") + "/" for location in locations), key=len)

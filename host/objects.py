@@ -69,7 +69,7 @@ class ObjectStore(Protocol):
         """
         ...
 
-    async def copy_from(self, other: "ObjectStore", key: str, new_key: str) -> bool:
+    async def copy_from(self, other: ObjectStore, key: str, new_key: str) -> bool:
         """Copy the object `key` of `other` to `new_key` of this store, inside the server. Raises NoSuchObject.
 
         Returns False if the server cannot copy it. The caller then puts the bytes, which replace what the attempt may have left.

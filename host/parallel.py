@@ -2,13 +2,9 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
-async def in_parallel(items: Sequence[T], work: Callable[[T], Awaitable[R]], at_once: int) -> list[R]:
+async def in_parallel[T, R](items: Sequence[T], work: Callable[[T], Awaitable[R]], at_once: int) -> list[R]:
     """Run `work` for each item, at most `at_once` at a time, and return the results in the order of the items.
 
     A slow item delays no other one. The first error cancels all work, and is raised.

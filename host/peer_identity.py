@@ -43,7 +43,7 @@ class PeerCredentials:
     key_pem: bytes
 
     @classmethod
-    def read(cls, directory: str | Path, node_id: NodeId) -> "PeerCredentials":
+    def read(cls, directory: str | Path, node_id: NodeId) -> PeerCredentials:
         """Read `ca.pem`, `node-<id>.pem` and `node-<id>.key`, or the files of the node's host. Raises OSError naming the file."""
         folder = Path(directory)
         name = certificate_name(directory, node_id)
@@ -90,7 +90,7 @@ class Hello:
         )
 
     @classmethod
-    def from_metadata(cls, metadata: Iterable[tuple[str, Any]] | None) -> "Hello":
+    def from_metadata(cls, metadata: Iterable[tuple[str, Any]] | None) -> Hello:
         """Parse a hello from gRPC metadata. Raises PeerRefused for a missing or invalid field, or another protocol version."""
         fields = {str(key): value for key, value in metadata or ()}
         try:
@@ -221,7 +221,7 @@ def _named_nodes(pem: bytes) -> tuple[frozenset[NodeId], frozenset[int]]:
 
     try:
         names = x509.load_pem_x509_certificate(pem).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (x509.ExtensionNotFound, ValueError):
+    except x509.ExtensionNotFound, ValueError:
         return frozenset(), frozenset()
     nodes = frozenset(filter(None, map(node_id_in, names.get_values_for_type(x509.DNSName))))
     return nodes, frozenset(filter(None, map(host_number_of, nodes)))

@@ -6,11 +6,10 @@ disk content, message arrival) enters through one of these, so that a seed deter
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple, NoReturn, Protocol, TypeVar
+from typing import NamedTuple, NoReturn, Protocol
 
 from quorumlog.wire.ids import NodeId
 
-T = TypeVar("T")
 Buffer = bytes | bytearray | memoryview
 NEVER = float("inf")
 """A deadline on the monotonic clock that is never reached."""
@@ -54,7 +53,7 @@ class Clock(Protocol):
 class Worker(Protocol):
     """Runs blocking functions outside the event loop, one at a time. The code that creates it closes it."""
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Run `work` outside the event loop, and return its result or raise its exception."""
         ...
 
@@ -139,7 +138,7 @@ class Disk(Protocol):
 
     def exists(self, path: str) -> bool: ...
 
-    def list(self, path: str) -> list[str]:
+    def list(self, path: str) -> "list[str]":
         """Return the sorted names in a directory; empty if there is no such directory."""
         ...
 

@@ -42,7 +42,7 @@ def request_readiness(address: str) -> Readiness:
         return _request(http.client.HTTPConnection(*_split(address), timeout=PROBE_TIMEOUT_S))
     except (ConnectionRefusedError, TimeoutError, socket.gaierror, UnicodeError) as error:
         return Readiness(f"{address} does not answer: {error}")
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         # Perhaps http_tls is set. The certificate is not verified, because the request has no secret.
         no_trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         no_trust.check_hostname = False

@@ -3,14 +3,11 @@
 import logging
 import os
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
 
-class ReloadedValue(Generic[T]):
+class ReloadedValue[T]:
     """A `value` that is built from files, and rebuilt when they change. Invalid files leave the last valid value in use.
 
     The owner calls `refresh` periodically, and when an operator requests it.

@@ -1,12 +1,9 @@
 """Waits for work that must continue if its caller is cancelled."""
 
 import asyncio
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-async def shielded(work: asyncio.Future[T]) -> T:
+async def shielded[T](work: asyncio.Future[T]) -> T:
     """Await `work` without cancelling it if the caller is cancelled.
 
     This replaces `asyncio.shield`, which from Python 3.14 on logs an ordinary refusal as an unhandled error if the caller has

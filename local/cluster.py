@@ -307,7 +307,7 @@ class LocalProcesses:
             raise
         return node.node_id
 
-    def signal(self, node_id: int, number: signal.Signals, timeout_s: float = STOP_TIMEOUT_S) -> None:
+    def signal(self, node_id: int, number: "signal.Signals", timeout_s: float = STOP_TIMEOUT_S) -> None:
         """Send a signal and wait until it has its effect. Raises LocalClusterError if the node does not run, or goes on."""
         pid = self.pid(node_id)
         if pid is None:

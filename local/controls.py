@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from functools import partial
 from os import PathLike
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, Self
 
 from quorumlog.admin import ErrorCode, Refused, TopicPartition
 from quorumlog.admin.configs import Resource
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from quorumlog.admin.queues import Queue
     from quorumlog.clients.jobs import Job
 
-T = TypeVar("T")
 TIMEOUT_S = 60.0
 ENDING = ("PrepareCommit", "PrepareAbort")  # states of a transaction whose markers are being written
 TEST_SETTINGS: Mapping[str, object] = {  # so that the first group and the first transaction start quickly
@@ -366,7 +365,7 @@ class Controls(ABC):
             return available
         raise LocalClusterError("all nodes are stopped, paused or isolated")
 
-    def _at_any_node(self, request: Callable[[NodeProbe], T]) -> T:
+    def _at_any_node[T](self, request: Callable[[NodeProbe], T]) -> T:
         return eventually(lambda: request(self._probe(self._some_available()[0])), TIMEOUT_S)
 
     def _holder_of(self, role: str, find: Callable[[NodeProbe], int]) -> int:

@@ -110,11 +110,11 @@ class ClusterLayout:
         """Return whether a node was added after the cluster was created."""
         return node_id > self.node_count - self.added_count
 
-    def with_added_node(self) -> "ClusterLayout":
+    def with_added_node(self) -> ClusterLayout:
         """Return a copy of this layout with one more node. Raises LocalClusterError if there are too many."""
         return _checked(replace(self, node_count=self.node_count + 1, added_count=self.added_count + 1))
 
-    def emptied(self) -> "ClusterLayout":
+    def emptied(self) -> ClusterLayout:
         """Return the layout of a new cluster with the same size, ports and settings."""
         return replace(self, cluster_id=_new_cluster_id(), formatted=False, added_count=0)
 

@@ -7,7 +7,7 @@ injected for clients. So the probe gives parts of `Admin` a transport to its nod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_exponential
 
@@ -30,7 +30,6 @@ from quorumlog.wire.encoding import Body
 
 from .layout import LocalClusterError
 
-T = TypeVar("T")
 REQUEST_TIMEOUT_S = 15.0
 DESCRIBE_APIS = {
     "consumer": ApiKey.CONSUMER_GROUP_DESCRIBE,
@@ -97,7 +96,7 @@ class _OneNode(Transport):
         super().__init__(Servers(""), client_id=CLIENT_ID, timeout_s=0, needs_quorum=False)
         self._send = send
 
-    def persist(self, attempt: Callable[[], T]) -> T:
+    def persist[T](self, attempt: Callable[[], T]) -> T:
         return attempt()
 
     def version_of(self, api: ApiKey, *, node: Node = None) -> int | None:
@@ -210,7 +209,7 @@ class NodeProbe:
         return _checked(self._transport.send(api, body), *harmless)
 
 
-def eventually(attempt: Callable[[], T], timeout_s: float) -> T:
+def eventually[T](attempt: Callable[[], T], timeout_s: float) -> T:
     """Retry `attempt` until it succeeds, and return its result.
 
     Raises LocalClusterError at the timeout, or for an error that is not retriable.
@@ -223,7 +222,7 @@ def eventually(attempt: Callable[[], T], timeout_s: float) -> T:
         raise LocalClusterError(f"after {timeout_s:g} s: {error}") from None
 
 
-def _translated(attempt: Callable[[], T]) -> T:
+def _translated[T](attempt: Callable[[], T]) -> T:
     """Make one attempt. Raises NotYet if another one can succeed, and LocalClusterError for other refusals."""
     try:
         return attempt()

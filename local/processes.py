@@ -16,7 +16,6 @@ import threading
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
-from typing import TypeVar
 
 import psutil
 
@@ -27,7 +26,6 @@ LAUNCHER = Path(__file__).with_name("die_with_parent.py")
 EXIT_TIMEOUT_S = 5.0  # for the kernel to close the files of a process
 
 Process = subprocess.Popen[bytes]
-T = TypeVar("T")
 
 
 def spawn(
@@ -120,7 +118,9 @@ def usable_cores() -> set[int]:
 
 
 def _contains(line: Sequence[str], words: Sequence[str]) -> bool:
-    return any(all(map(_is_same, line[start : start + len(words)], words)) for start in range(len(line) - len(words) + 1))
+    return any(
+        all(map(_is_same, line[start : start + len(words)], words, strict=True)) for start in range(len(line) - len(words) + 1)
+    )
 
 
 def _is_same(word: str, wanted: str) -> bool:
@@ -148,14 +148,14 @@ def is_paused(pid: int) -> bool:
     return _ask(pid, psutil.Process.status) == psutil.STATUS_STOPPED
 
 
-def _ask(pid: int, query: Callable[[psutil.Process], T]) -> T | None:
+def _ask[T](pid: int, query: Callable[[psutil.Process], T]) -> T | None:
     """Return the result of a psutil query about a process, or None if the process is gone or not readable.
 
     On macOS, psutil raises SystemError for some exiting processes.
     """
     try:
         return query(psutil.Process(pid))
-    except (psutil.Error, OSError, SystemError):
+    except psutil.Error, OSError, SystemError:
         return None
 
 
@@ -186,7 +186,7 @@ def wait_gone(pid: int, timeout_s: float) -> bool:
         descriptor = os.pidfd_open(pid)
     except ProcessLookupError:
         return True
-    except (AttributeError, OSError):  # macOS, Linux before 5.3, some containers and the Pythons of conda-forge lack the call
+    except AttributeError, OSError:  # macOS, Linux before 5.3, some containers and the Pythons of conda-forge lack the call
         return any(_has_ended(pid) for _ in attempts(timeout_s, pause_s=0.005))
     try:
         poller = select.poll()

@@ -56,7 +56,7 @@ def _is_ours(pid: int) -> bool:
         if os.path.exists("/proc/self/root") and not os.path.samefile(f"/proc/{pid}/root", "/"):
             return False
         return psutil.Process(pid).uids().real == os.getuid()
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return False
 
 
@@ -64,7 +64,7 @@ def former_directory(directory: Path) -> Path | None:
     """Return the path that a directory had when its cluster was started, if it was moved since. A copy has none."""
     try:
         former = Path(json.loads((directory / "cluster.json").read_text())["nodes"][0]["data_dir"]).parent
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
     return None if former == directory or os.path.exists(former / "layout.json") else former
 

@@ -53,7 +53,7 @@ class Deployment:
     is_compose: bool = False
 
     @classmethod
-    def find(cls) -> "Deployment":
+    def find(cls) -> Deployment:
         """Return the deployment whose nodes have the standard ports now."""
         from quorumlog.local.running import clusters_at  # most commands do not need psutil
 
@@ -62,13 +62,13 @@ class Deployment:
         return cls(is_compose=bool(is_compose_up()))
 
     @classmethod
-    def read(cls, path: Path) -> "Deployment | None":
+    def read(cls, path: Path) -> Deployment | None:
         """Return the deployment that `write` has saved, or None without a file. A damaged file means an unknown deployment."""
         try:
             return cls(**json.loads(path.read_text(encoding="utf-8")))
         except FileNotFoundError:
             return None
-        except (OSError, ValueError, TypeError):
+        except OSError, ValueError, TypeError:
             return cls()
 
     def write(self, path: Path) -> None:
@@ -103,6 +103,6 @@ def _states_of_compose_nodes() -> list[str] | None:
             timeout=DOCKER_TIMEOUT_S,
             check=True,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     return result.stdout.splitlines()

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import is_dataclass
 from enum import Enum
 from functools import lru_cache
-from typing import Any, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Union, get_args, get_origin, get_type_hints
 from uuid import UUID
 
 from google.protobuf.message import DecodeError, Message
@@ -24,7 +24,6 @@ from quorumlog.wire.values import Value
 SCALARS = (int, float, str, bytes, bool)
 REQUIRED = object()
 Descriptor = Any  # a FieldDescriptor; its stubs know neither upb's classes nor that some fields always have a message type
-M = TypeVar("M", bound=Message)
 
 
 class ValueForm(Value, frozen=True):
@@ -114,7 +113,7 @@ class ChoiceForm:
         return self.from_message(parse(self._message, data))
 
 
-def parse(message: type[M], data: bytes) -> M:
+def parse[M: Message](message: type[M], data: bytes) -> M:
     """Parse bytes as a Protobuf message of the given type. Raises ValueError if they are not valid."""
     try:
         return message.FromString(data)

@@ -3,7 +3,6 @@
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
@@ -17,8 +16,6 @@ from .levels import SERVICES
 from .records import Record
 from .replay import replay, replay_all
 from .requests import Reply
-
-T = TypeVar("T")
 
 VISITS_PER_CHANGE = 10  # a change of a partition takes about as long as a look at so many
 
@@ -91,7 +88,7 @@ class Draft:
         self.image = replay_all(self.image, records, self.image.index, self.image.time_ms)
         self.records += records
 
-    def decide_item(self, item: Callable[[], T], *, keep: bool = True) -> T | ClusterError:
+    def decide_item[T](self, item: Callable[[], T], *, keep: bool = True) -> T | ClusterError:
         """Call `item` to decide one item of a request, and return its result or the ClusterError that it raised.
 
         The item's records are rolled back after an error, or if `keep` is False.

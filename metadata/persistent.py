@@ -18,7 +18,7 @@ SMALL_MAX = 32  # keys of a map with one bucket
 Entries = Mapping[K, T] | Iterable[tuple[K, T]]
 
 
-class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
+class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):  # noqa: UP046 (mypy does not infer that it is covariant)
     """An immutable mapping whose methods return changed copies that share memory with the original.
 
     It is hashable if its values are. Only a small map has a defined order: that of its keys' hashes, so node ids ascend.
@@ -38,7 +38,7 @@ class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
         self._size = len(initial)
         self._hash = None
 
-    def set(self, key: K, value: T) -> "PersistentMap[K, V_co | T]":
+    def set(self, key: K, value: T) -> PersistentMap[K, V_co | T]:
         """Return a copy in which the key has this value, or the same map if the key already has this very object."""
         index = hash(key) & self._mask
         bucket = self._buckets[index]
@@ -51,7 +51,7 @@ class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
         buckets[index] = {**bucket, key: value}
         return _of(buckets, self._size + is_new)
 
-    def update(self, entries: Entries[K, T]) -> "PersistentMap[K, V_co | T]":
+    def update(self, entries: Entries[K, T]) -> PersistentMap[K, V_co | T]:
         """Return a copy with these entries added or replaced. Each bucket is copied at most once."""
         if not self._mask:
             merged: dict[K, Any] = {**self._buckets[0], **_as_dict(entries)}
@@ -67,7 +67,7 @@ class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
         changed = _of(buckets, size)
         return PersistentMap(changed) if size > max(self._size, 2 * self._mask**2) else changed
 
-    def delete(self, key: K) -> "PersistentMap[K, V_co]":
+    def delete(self, key: K) -> PersistentMap[K, V_co]:
         """Return a copy without the key. Raises KeyError if the key is missing."""
         index = hash(key) & self._mask
         buckets = self._buckets.copy()
@@ -76,11 +76,11 @@ class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
         smaller = _of(buckets, self._size - 1)
         return PersistentMap(smaller) if self._size == SMALL_MAX + 1 else smaller
 
-    def discard(self, key: K) -> "PersistentMap[K, V_co]":
+    def discard(self, key: K) -> PersistentMap[K, V_co]:
         """Return a copy without the key, or the same map if the key is missing."""
         return self.delete(key) if key in self else self
 
-    def put(self, key: K, value: T | None) -> "PersistentMap[K, V_co | T]":
+    def put(self, key: K, value: T | None) -> PersistentMap[K, V_co | T]:
         """Return a copy in which the key has this value, or without the key if the value is None."""
         if value is None:
             return self.discard(key)
@@ -128,7 +128,7 @@ class PersistentMap(Mapping[K, V_co], Generic[K, V_co]):
         return PersistentMap, (dict(self.items()),)  # another process has other hashes
 
 
-def _of(buckets: list[dict[K, T]], size: int) -> PersistentMap[K, T]:
+def _of[K, T](buckets: list[dict[K, T]], size: int) -> PersistentMap[K, T]:
     """Create a map that uses these buckets without copying them."""
     result: PersistentMap[K, T] = PersistentMap.__new__(PersistentMap)
     result._buckets = buckets
@@ -138,14 +138,14 @@ def _of(buckets: list[dict[K, T]], size: int) -> PersistentMap[K, T]:
     return result
 
 
-def _as_dict(entries: Entries[K, T]) -> dict[K, T]:
+def _as_dict[K, T](entries: Entries[K, T]) -> dict[K, T]:
     """Return the entries as a dict, without a copy if they are one. The test for a `Mapping` is slow, so it comes last."""
     if type(entries) is dict:
         return entries
     return dict(entries.items() if isinstance(entries, Mapping) else entries)
 
 
-def _buckets_of(entries: dict[K, T]) -> list[dict[K, T]]:
+def _buckets_of[K, T](entries: dict[K, T]) -> list[dict[K, T]]:
     """Distribute entries over new buckets by their keys' hashes: one bucket for a small map, otherwise about sqrt(n)."""
     if len(entries) <= 1:
         return [entries.copy()]

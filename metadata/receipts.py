@@ -42,7 +42,7 @@ class Receipts(Value, frozen=True):
                 return receipt
         return None
 
-    def with_receipt(self, receipt: ReceiptRecord) -> "Receipts":
+    def with_receipt(self, receipt: ReceiptRecord) -> Receipts:
         """Return a copy with one more receipt, and without the oldest ones if a limit is exceeded."""
         kept = (*self.kept, receipt)
         reply_bytes = self.reply_bytes + len(receipt.reply)

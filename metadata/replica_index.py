@@ -12,16 +12,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from quorumlog.wire.ids import NodeId
 
 from .persistent import PersistentMap
 
-K = TypeVar("K")
 Replicas = tuple[NodeId, ...]
 TopicBits = PersistentMap[str, int]  # a set of partitions: by topic, an integer with a bit for each partition
-V = TypeVar("V", int, TopicBits)
 
 NO_PARTITIONS: TopicBits = PersistentMap()
 
@@ -121,12 +119,12 @@ class IndexUpdate:
         )
 
 
-def _plus(old: PersistentMap[K, int], amounts: Mapping[K, int]) -> PersistentMap[K, int]:
+def _plus[K](old: PersistentMap[K, int], amounts: Mapping[K, int]) -> PersistentMap[K, int]:
     """Return the map with these amounts added to its values, or the same map if all are zero."""
     return _with_values(old, {key: old.get(key, 0) + amount for key, amount in amounts.items() if amount})
 
 
-def _with_values(old: PersistentMap[K, V], values: dict[K, V]) -> PersistentMap[K, V]:
+def _with_values[K, V: (int, TopicBits)](old: PersistentMap[K, V], values: dict[K, V]) -> PersistentMap[K, V]:
     """Return the map with these values, and without the keys whose value is zero or empty."""
     new = old.update(values) if values else old
     for key, value in values.items():

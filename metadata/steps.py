@@ -1,13 +1,11 @@
 """Long work of a core, as a generator that yields where its shell should let other work run."""
 
 from collections.abc import Generator
-from typing import TypeVar
 
-T = TypeVar("T")
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 
 
-def finish(steps: Steps[T]) -> T:
+def finish[T](steps: Steps[T]) -> T:
     """Run all steps without a pause, and return their result. It is for callers that serve nothing else meanwhile."""
     try:
         while True:

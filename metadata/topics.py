@@ -4,7 +4,6 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -305,10 +304,7 @@ def _bad_assignment(partition: int, replicas: Replicas, why: str) -> ClusterErro
     return ClusterError(ErrorCode.invalid_replica_assignment, f"partition {partition} on brokers {list(replicas)}: {why}")
 
 
-New = TypeVar("New", NewTopic, NewPartitions)
-
-
-def _each_once(topics: Iterable[New]) -> Iterable[New]:
+def _each_once[New: (NewTopic, NewPartitions)](topics: Iterable[New]) -> Iterable[New]:
     """Return one entry per topic name. As in Kafka, a topic that is named twice gets a single result, which is an error."""
     return {topic.name: topic for topic in topics}.values()
 

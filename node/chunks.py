@@ -2,15 +2,13 @@
 
 from collections.abc import AsyncIterator, Iterable
 from itertools import islice
-from typing import TypeVar
 
 from quorumlog.host.sleep import sleep
 
-T = TypeVar("T")
 PAUSE_S = 0.001  # between two parts: for the node's other threads, and for the faults of the simulator
 
 
-class InParts(AsyncIterator[list[T]]):
+class InParts[T](AsyncIterator[list[T]]):
     """An async iterator over lists of at most `size` items, with a pause between them. Anything may change during a pause.
 
     It is a class because an abandoned generator would be closed by the garbage collector, at an unpredictable time.

@@ -170,7 +170,7 @@ class Budgeted(Coroutine[Any, Any, None]):
     def close(self) -> None:
         self._work.close()
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         raise TypeError("a budgeted coroutine cannot be awaited; give it to create_task")
 
 

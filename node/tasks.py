@@ -10,12 +10,11 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 logger = logging.getLogger(__name__)
 
 OnFatal = Callable[[BaseException], None]
-T = TypeVar("T")
 
 
 class Tasks:
@@ -48,7 +47,7 @@ class Tasks:
 
 
 @asynccontextmanager
-async def background_task(work: Coroutine[Any, Any, T], name: str) -> AsyncIterator[asyncio.Task[T]]:
+async def background_task[T](work: Coroutine[Any, Any, T], name: str) -> AsyncIterator[asyncio.Task[T]]:
     """Run `work` as a task while the block runs, and cancel it afterwards. If it failed, its error is raised then."""
     task = asyncio.get_running_loop().create_task(work, name=name)
     try:

@@ -76,7 +76,7 @@ class ComparisonRecord:
         return msgspec.json.encode(self)
 
     @staticmethod
-    def decode(data: bytes) -> "ComparisonRecord | None":
+    def decode(data: bytes) -> ComparisonRecord | None:
         """Parse a record, or return None if this version cannot read it."""
         try:
             return msgspec.json.decode(data, type=ComparisonRecord)
@@ -103,7 +103,7 @@ class ComparisonRecord:
         """Return whether the next comparison has been due for a whole interval. A record without a time is never late."""
         return interval_ms > 0 and 0 < self.compared_ms <= wall_ms - 2 * interval_ms
 
-    def after(self, earlier: "ComparisonRecord", replicas: Collection[NodeId]) -> "ComparisonRecord":
+    def after(self, earlier: ComparisonRecord, replicas: Collection[NodeId]) -> ComparisonRecord:
         """Return this record, with the earlier difference if it has left out a replica that may still differ."""
         if self.difference is not None or earlier.difference is None:
             return self

@@ -370,7 +370,7 @@ class CompactionRecord:
     copy_of: CopySource | None = None  # the log was empty when it began to copy from there
     gaps_to: Offset = GAPS_ANYWHERE  # with `has_gaps`: none reaches beyond it, so a later jump is a corrupt offset
 
-    def with_gaps_to(self, offset: Offset) -> "CompactionRecord":
+    def with_gaps_to(self, offset: Offset) -> CompactionRecord:
         """Return this record for a log that may also have gaps up to `offset`."""
         return replace(self, has_gaps=True, gaps_to=max(offset, self.gaps_to) if self.has_gaps else offset)
 

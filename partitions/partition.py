@@ -106,7 +106,7 @@ class Partition:
         self._taken_high_watermark = replica.high_watermark
 
     @classmethod
-    def open(cls, tp: TopicPartition, topic_id: UUID, **arguments: Any) -> "Partition":
+    def open(cls, tp: TopicPartition, topic_id: UUID, **arguments: Any) -> Partition:
         """Do what `opening` does, without a pause."""
         return run_to_end(cls.opening(tp, topic_id, **arguments))
 
@@ -127,7 +127,7 @@ class Partition:
         journal: Journal | None = None,
         budgets: StorageBudgets | None = None,
         leader_epoch: LeaderEpoch | None = None,
-    ) -> Pausable["Partition"]:
+    ) -> Pausable[Partition]:
         """Recover a partition's log from disk, or create a new one. The attributes `recovery` and `damage` have the findings.
 
         With `is_blank`, the caller guarantees that there are no files, and that the store has only what `put_blank` writes. If

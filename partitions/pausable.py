@@ -1,13 +1,12 @@
 """Long work as a generator, which yields wherever its caller may pause it. `node/replication/slices.py` does that by time."""
 
 from collections.abc import Generator
-from typing import TypeVar, cast
+from typing import cast
 
-T = TypeVar("T")
-Pausable = Generator[None, None, T]
+type Pausable[T] = Generator[None, None, T]
 
 
-def run_to_end(work: Pausable[T]) -> T:
+def run_to_end[T](work: Pausable[T]) -> T:
     """Do the work without a pause, and return its result."""
     try:
         while True:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from quorumlog.host.ports import Buffer
 from quorumlog.wire.batches import is_plain
@@ -22,8 +21,6 @@ from .replication.replica import ReplicaCore
 from .results import LEADER, Batches, CacheMiss, DivergingEpoch, ReadResult, ReplicaRole
 from .settings import PartitionSettings
 from .status import ReplicaStatus
-
-T = TypeVar("T")
 
 
 class PartitionReader:
@@ -205,7 +202,7 @@ class PartitionReader:
 
     # --- inside
 
-    def _search(self, find: Callable[[TimeSearch], Steps[T]], isolation_committed: bool) -> Steps[T]:
+    def _search[T](self, find: Callable[[TimeSearch], Steps[T]], isolation_committed: bool) -> Steps[T]:
         """Run a search by time on the leader, and restart it whenever segments are removed meanwhile."""
         check = partial(self._status.check_leads, self._replica.leader_epoch)  # within its epoch, a leader truncates nothing
         check()

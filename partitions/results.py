@@ -68,7 +68,7 @@ class CorruptRange(Value, frozen=True):
     def contains(self, offset: Offset) -> bool:
         return offset == self.start_offset or self.start_offset < offset < self.end_offset
 
-    def covers(self, other: "CorruptRange") -> bool:
+    def covers(self, other: CorruptRange) -> bool:
         return self.start_offset <= other.start_offset and other.end_offset <= self.end_offset
 
     def __str__(self) -> str:
@@ -97,7 +97,7 @@ class Batches(NamedTuple):
     buffers: list[Buffer]
     size: int  # bytes of all buffers
     next_offset: Offset  # the offset after the last record
-    miss: "CacheMiss | None" = None  # set if the read stopped because the following batches are not in memory
+    miss: CacheMiss | None = None  # set if the read stopped because the following batches are not in memory
 
 
 class CacheMiss(NamedTuple):
@@ -109,7 +109,7 @@ class CacheMiss(NamedTuple):
     arrival: Callable[[], Awaitable[object]] | None = None  # for data from the object store: await it, and then read again
 
     @classmethod
-    def arriving(cls, name: Hashable, arrival: Callable[[], Awaitable[object]]) -> "CacheMiss":
+    def arriving(cls, name: Hashable, arrival: Callable[[], Awaitable[object]]) -> CacheMiss:
         """Return a cache miss for data that is already being downloaded from the object store, and needs no thread.
 
         When the download ends, the partition's waiting readers are woken too.

@@ -238,7 +238,7 @@ class RaftJournal:
             )
 
     def _begin_admissions(
-        self, index: int, admitted: VoterConfiguration | None, later: "list[tuple[int, VoterConfiguration | None]]"
+        self, index: int, admitted: VoterConfiguration | None, later: list[tuple[int, VoterConfiguration | None]]
     ) -> None:
         """Record `admitted` as the voter configuration at the log's new first index, followed by the `later` ones."""
         if admitted != self._admissions[0][1]:
@@ -316,7 +316,7 @@ def _parse_entry(key: bytes, value: bytes) -> Entry:
     return entry
 
 
-def _admissions_in(entries: list[Entry]) -> "list[tuple[int, VoterConfiguration | None]]":
+def _admissions_in(entries: list[Entry]) -> list[tuple[int, VoterConfiguration | None]]:
     """Return the index and the parsed voter configuration of each ADMITTED entry. Raises Fatal if one is invalid."""
     try:
         return [(entry.index, parse_admitted(entry.command[1:])) for entry in entries if entry.command[0] == ADMITTED]

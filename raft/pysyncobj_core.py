@@ -298,8 +298,8 @@ class Core:
 class _Library(Protocol):
     """The types of the attributes and methods of pysyncobj's SyncObj, mostly private ones, that this file uses."""
 
-    _poller: "NothingToPoll"
-    _SyncObj__raftLog: "LibraryLog"
+    _poller: NothingToPoll
+    _SyncObj__raftLog: LibraryLog
     _SyncObj__raftState: int
     _SyncObj__raftCurrentTerm: int
     _SyncObj__votedForNodeId: int | None

@@ -47,7 +47,7 @@ class VoterConfiguration:
     @classmethod
     def of(
         cls, storages: Mapping[int, str], voter_ids: Iterable[int] = (), addresses: Mapping[int, str] = MappingProxyType({})
-    ) -> "VoterConfiguration":
+    ) -> VoterConfiguration:
         """Build a configuration from the storage ids and the addresses by node id."""
         return cls(tuple(sorted(storages.items())), tuple(sorted(voter_ids)), tuple(sorted(addresses.items())))
 
@@ -55,21 +55,21 @@ class VoterConfiguration:
         """Return the storage id that is admitted for the voter, or an empty string if there is none."""
         return dict(self.voters).get(voter, "")
 
-    def without_disk(self, voter: int) -> "VoterConfiguration":
+    def without_disk(self, voter: int) -> VoterConfiguration:
         """Return a copy in which the voter has no admitted disk. The voter stays in `voter_ids`."""
         return replace(self, voters=tuple(pair for pair in self.voters if pair[0] != voter))
 
-    def with_disk(self, voter: int, storage: str) -> "VoterConfiguration":
+    def with_disk(self, voter: int, storage: str) -> VoterConfiguration:
         """Return a copy in which `storage` is the admitted disk of the voter."""
         return replace(self, voters=tuple(sorted({**dict(self.voters), voter: storage}.items())))
 
-    def with_voter_ids(self, voter_ids: Iterable[int]) -> "VoterConfiguration":
+    def with_voter_ids(self, voter_ids: Iterable[int]) -> VoterConfiguration:
         """Return a copy with exactly these voter ids. It drops the disks and addresses of all other nodes."""
         kept_ids = set(voter_ids)
         voters, addresses = (tuple(pair for pair in pairs if pair[0] in kept_ids) for pairs in (self.voters, self.addresses))
         return VoterConfiguration(voters, tuple(sorted(kept_ids)), addresses)
 
-    def with_address(self, voter: int, address: str) -> "VoterConfiguration":
+    def with_address(self, voter: int, address: str) -> VoterConfiguration:
         """Return a copy in which the voter has the given address."""
         return replace(self, addresses=tuple(sorted({**dict(self.addresses), voter: address}.items())))
 

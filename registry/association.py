@@ -50,7 +50,7 @@ class Association:
         return {"tenant": "default"} | fields | {"ts": self.changed_ms}
 
     @classmethod
-    def read(cls, value: Mapping[str, Any]) -> "Association":
+    def read(cls, value: Mapping[str, Any]) -> Association:
         """Build an association from the value of its record. Raises KeyError, ValueError or TypeError."""
         name, namespace, resource_type, association_type, subject = (str(value[key]) for key in KEY_FIELDS)
         changed_ms = int(value.get("ts") or 0)

@@ -79,7 +79,7 @@ class RegistryResponse:
     about: tuple[str, ...] = ()
 
     @classmethod
-    def of_error(cls, error: RegistryError) -> "RegistryResponse":
+    def of_error(cls, error: RegistryError) -> RegistryResponse:
         return cls(error.status, rendered(error.body))
 
 

@@ -96,7 +96,7 @@ class ParsedSchema(Protocol):
         """Return whether the schema's top-level type has a field of this name."""
         ...
 
-    def incompatibilities(self, writer: "ParsedSchema", *, is_lenient: bool = False) -> list[Incompatibility]:
+    def incompatibilities(self, writer: ParsedSchema, *, is_lenient: bool = False) -> list[Incompatibility]:
         """Return why this schema cannot read data of the writer, a schema of the same format.
 
         `is_lenient` is the compatibility policy LENIENT.

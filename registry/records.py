@@ -100,5 +100,5 @@ def _references(given: Any) -> tuple[Reference, ...]:
         return tuple(
             Reference(str(reference["name"]), str(reference["subject"]), int(reference["version"])) for reference in given
         )
-    except (ValueError, KeyError, TypeError, OverflowError):
+    except ValueError, KeyError, TypeError, OverflowError:
         raise ValueError("references must be a list of objects with a name, a subject and the number of a version") from None

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.metadata.persistent import PersistentMap
 
@@ -18,7 +18,6 @@ SKIPPED_IDS = 10_000  # covers the ids that a lost cluster gave out after its sc
 ID_MAX = (1 << 31) - 1
 NEW_CONTEXTS = "*"  # in `last_ids`: stands for each context that has no entry
 
-K = TypeVar("K")
 SubjectVersion = tuple[str, int]  # subject and version
 
 
@@ -117,19 +116,19 @@ class RegistryState:
 
     # --- replaying
 
-    def replay(self, raw_key: bytes, raw_value: bytes | None) -> "RegistryState":
+    def replay(self, raw_key: bytes, raw_value: bytes | None) -> RegistryState:
         """Return the state after one more record of `_schemas`. A record that cannot be read changes nothing."""
         try:
             key = read_key(raw_key)
             value = None if raw_value is None else json.loads(raw_value)
             state = self._replayed(key, value)
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return self
         if raw_key != encode_key(key) and key.kind in (SCHEMA, CONFIG, MODE, ASSOCIATION):
             return replace(state, legacy_keys=state.legacy_keys.set(key, raw_key))
         return state
 
-    def _replayed(self, key: Key, value: Any) -> "RegistryState":
+    def _replayed(self, key: Key, value: Any) -> RegistryState:
         subject = key.subject
         match key.kind:
             case "SCHEMA":
@@ -162,7 +161,7 @@ class RegistryState:
                 return replace(self, last_ids=self.last_ids.update(last), deleted_ids=PersistentMap(value.get(GONE_IDS, {})))
         return self
 
-    def _with(self, version: RegisteredVersion) -> "RegistryState":
+    def _with(self, version: RegisteredVersion) -> RegistryState:
         """Return the state with the version added to its subject and to all indexes."""
         context = context_of(version.subject)
         version_key = (version.subject, version.number)
@@ -184,7 +183,7 @@ class RegistryState:
             deleted_ids=self.deleted_ids.discard(gone),
         )
 
-    def _without(self, subject: str, number: int) -> "RegistryState":
+    def _without(self, subject: str, number: int) -> RegistryState:
         """Return the state with a version permanently removed. The id of a schema that no version has any more is remembered."""
         version = self.subjects.get(subject, PersistentMap()).get(number)
         if version is None:
@@ -226,7 +225,7 @@ def _deleted_up_to(version: RegisteredVersion, number: int) -> RegisteredVersion
     return replace(version, is_deleted=True) if version.number <= number else version
 
 
-def _without_entry(
+def _without_entry[K](
     outer: PersistentMap[K, PersistentMap[Any, Any]], key: K, inner: Any
 ) -> PersistentMap[K, PersistentMap[Any, Any]]:
     """Return nested maps without the entry `[key][inner]`. An inner map that becomes empty is removed too."""

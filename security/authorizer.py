@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import chain
-from typing import TypeVar
 
 from quorumlog.metadata.access.acls import applies_to
 from quorumlog.metadata.access.entries import Acl
@@ -71,7 +70,6 @@ class AccessPolicy:
 
 
 Found = dict[Acl, None]  # a set that keeps its order
-K = TypeVar("K")
 
 
 class AclIndex:
@@ -135,7 +133,7 @@ def _resource_of(acl: Acl) -> tuple[ResourceType, PatternType, str]:
     return acl.resource_type, acl.pattern_type, acl.resource_name
 
 
-def _drop(index: dict[K, Found], key: K, acl: Acl) -> None:
+def _drop[K](index: dict[K, Found], key: K, acl: Acl) -> None:
     """Remove the ACL from the set under `key`, and delete the set if it becomes empty."""
     del index[key][acl]
     if not index[key]:

@@ -16,7 +16,7 @@ class Principal:
         return f"{self.type}:{self.name}"
 
     @classmethod
-    def parse(cls, text: str) -> "Principal":
+    def parse(cls, text: str) -> Principal:
         """Parse `TYPE:NAME`. Raise ValueError if a part is missing."""
         kind, colon, name = text.strip().partition(":")
         if not (kind and colon and name):

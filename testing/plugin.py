@@ -128,7 +128,7 @@ def quorumlog_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Run the test with the faults of its marker `quorumlog_chaos`, and then check its recorded history.
 
     Both happen in the call phase, so that fixtures are set up without faults, and an anomaly counts as a test failure.

@@ -87,7 +87,7 @@ def _struct(entity: type[Any]) -> list[Any]:
     return [entity.__name__, entity.__flexible__, [_field(field) for field in dataclasses.fields(entity)]]
 
 
-def _field(field: "dataclasses.Field[Any]") -> list[Any]:
+def _field(field: dataclasses.Field[Any]) -> list[Any]:
     value_type, is_optional = _without_none(field.type)
     is_array = get_origin(value_type) is tuple
     item_type = _without_none(_item_type(value_type))[0] if is_array else value_type

@@ -4,11 +4,10 @@ import threading
 import time
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.admin import Unavailable
 
-Value = TypeVar("Value")
 ENTRIES_MAX = 32
 WAIT_MAX_S = 30.0
 
@@ -32,7 +31,7 @@ class ResultCache:
         self._entries: dict[Hashable, _Entry] = {}  # the least recently used first
         self._lock = threading.Lock()
 
-    def __call__(self, key: Hashable, max_age_s: float | Callable[[Value], float], read: Callable[[], Value]) -> Value:
+    def __call__[Value](self, key: Hashable, max_age_s: float | Callable[[Value], float], read: Callable[[], Value]) -> Value:
         """Return the cached value of `key`, or call `read` if the value is missing or older than `max_age_s`.
 
         `max_age_s` can be a function of the cached value. Errors are not cached.

@@ -55,7 +55,7 @@ class RequestGuard(ABC):
         except self.refusals as error:
             response = await self._response_to(request, error)
             await response(scope, receive, send_guarded)
-        except (ClientDisconnect, TimeoutError):
+        except ClientDisconnect, TimeoutError:
             pass  # the client has left, or does not read
 
     @abstractmethod

@@ -9,7 +9,7 @@ A later version may add actions and fields, and removes none. An unknown action 
 """
 
 from dataclasses import dataclass
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -17,9 +17,6 @@ import msgspec
 from .flushes import FlushState
 from .pairs import Standby
 from .reports import TransactionCut
-
-Argument = TypeVar("Argument")
-Result = TypeVar("Result")
 
 API_NAME = "perform_action"
 API_KEY = 17_000  # Kafka counts from 0, Confluent from 10,000, and Redpanda from 15,000
@@ -34,7 +31,7 @@ STRUCTS: dict[str, list[Any]] = {
 }
 
 
-class Action(NamedTuple, Generic[Argument, Result]):
+class Action[Argument, Result](NamedTuple):
     """The name of an action, and the types of its argument and its result."""
 
     name: str

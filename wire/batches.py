@@ -94,7 +94,7 @@ class BatchHeader(NamedTuple):
     def next_offset(self) -> Offset:
         return self.base_offset + self.last_offset_delta + 1
 
-    def with_offset_and_epoch(self, base_offset: Offset, leader_epoch: LeaderEpoch) -> "BatchHeader":
+    def with_offset_and_epoch(self, base_offset: Offset, leader_epoch: LeaderEpoch) -> BatchHeader:
         """Return a copy of the header with the base offset and the leader epoch that the leader assigns."""
         return tuple.__new__(BatchHeader, (base_offset, self.batch_length, leader_epoch, *self[3:]))
 

@@ -187,7 +187,7 @@ class Cursor:
         self.items_left -= count
         return count
 
-    def items(self, count: int, read: Callable[["Cursor"], Any]) -> tuple[Any, ...]:
+    def items(self, count: int, read: Callable[[Cursor], Any]) -> tuple[Any, ...]:
         """Read `count` consecutive array items with `read`."""
         return tuple([read(self) for _ in range(count)])
 
@@ -251,7 +251,7 @@ class FirstItems(Cursor):
     def claim_items(self, count: int, item_bytes_min: int, name: str) -> int:
         return self.claim(count, item_bytes_min, name)
 
-    def items(self, count: int, read: Callable[["Cursor"], Any]) -> tuple[Any, ...]:
+    def items(self, count: int, read: Callable[[Cursor], Any]) -> tuple[Any, ...]:
         self.items_read -= count
         if self.items_read < 0:
             raise TooManyItems(f"the message has too many items: {count} more would exceed the limit")

@@ -10,13 +10,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from quorumlog.wire.cursor import INT16, INT32, TEXT_BYTES_MAX
 from quorumlog.wire.schema import FIXED_FORMATS, STRUCT, FieldSchema, MessageDirection, StructSchema, all_fields, message_schema
 
-T = TypeVar("T")
 Body = Mapping[str, Any]
 Write = Callable[[bytes], None]
 Encode = Callable[[Any, Write], None]
@@ -33,7 +32,7 @@ class EncodeError(ValueError):
     """A body that does not fit the schema of its message. This indicates a bug in the caller."""
 
 
-class CachedArray(Sequence[T]):
+class CachedArray[T](Sequence[T]):
     """An array of structs that is encoded only once, and so belongs to one field of one version of a message.
 
     Only the bytes are kept. `build` must always return the same `length` structs, and may be called in another thread.

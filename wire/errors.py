@@ -23,7 +23,7 @@ class ClusterError(Exception):
     def __str__(self) -> str:
         return f"{self.code.name}: {self.message}"
 
-    def bare(self) -> "ClusterError":
+    def bare(self) -> ClusterError:
         """Remove the traceback and the cause from this error, and return it, so that it can be stored.
 
         Their frames would keep a request and its records in memory.

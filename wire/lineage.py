@@ -56,18 +56,18 @@ class Ancestry:
         """Whether a mirror still copies the topic."""
         return bool(self.forks) and STILL_COPIED in self.forks[-1].ends
 
-    def is_related_to(self, other: "Ancestry") -> bool:
+    def is_related_to(self, other: Ancestry) -> bool:
         """Return whether one topic descends from the other, or both from the same one."""
         return bool(self._known_ids() & other._known_ids())
 
-    def has_taken_over_from(self, other: "Ancestry") -> bool:
+    def has_taken_over_from(self, other: Ancestry) -> bool:
         """Return whether this topic has ended a mirror of the other one, which has not taken over again since.
 
         After a round trip, each descends from the other. The end of a mirror uses an offset, so the later one has copied more.
         """
         return not self.is_copied and self._offsets_copied_from(other) > other._offsets_copied_from(self)
 
-    def fork_from(self, other: "Ancestry") -> Fork | None:
+    def fork_from(self, other: Ancestry) -> Fork | None:
         """Return where this topic's last mirror of the other one has ended, or None if there was none."""
         forks = [fork for fork in self.forks if fork.topic_id == other.topic_id and not fork.is_restore]
         return max(forks, key=lambda fork: sum(fork.ends), default=None)
@@ -75,7 +75,7 @@ class Ancestry:
     def _known_ids(self) -> set[UUID]:
         return {self.topic_id, *(fork.topic_id for fork in self.forks)} - {NO_TOPIC_ID}
 
-    def _offsets_copied_from(self, other: "Ancestry") -> int:
+    def _offsets_copied_from(self, other: Ancestry) -> int:
         fork = self.fork_from(other)
         return -1 if fork is None else sum(fork.ends)
 

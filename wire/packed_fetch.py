@@ -53,7 +53,7 @@ class PackedTopics:
     def __iter__(self) -> Iterator[FetchTopic]:
         return (read_topic(Cursor(run, items_max=self.partition_count), self.version) for run in self.runs)
 
-    def split(self, head_count: int) -> tuple["PackedTopics", "PackedTopics"]:
+    def split(self, head_count: int) -> tuple[PackedTopics, PackedTopics]:
         """Return the first `head_count` partitions, and the others. It must be less than `partition_count`."""
         index = 0
         left = head_count
@@ -128,7 +128,7 @@ def _packed_if_ordinary(cursor: Cursor, version: int) -> PackedTopics | tuple[Fe
     """Read the topics of a request as `PackedTopics`, or decode them if they cannot be packed."""
     try:
         topics, size = _packed(bytes(cursor.frame[cursor.position : cursor.position + BYTES_MAX]), version, cursor.items_left)
-    except (DecodeError, IndexError):
+    except DecodeError, IndexError:
         return read_topics(cursor, version)  # which names the cause, if the request is invalid
     cursor.claim_items(len(topics.runs) + topics.partition_count, 0, "topics")
     cursor.take(size, "topics")

@@ -7,7 +7,7 @@ returns only if it is requested by name (`node/leading/reports.py`). A later ver
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from itertools import count, takewhile
-from typing import Any, Generic, NamedTuple, NotRequired, TypedDict, TypeVar
+from typing import Any, NamedTuple, NotRequired, TypedDict
 from uuid import UUID
 
 import msgspec
@@ -16,10 +16,8 @@ from .ids import TopicPartition
 from .lineage import Fork
 from .wording import counted
 
-T = TypeVar("T")
 
-
-class ReportName(NamedTuple, Generic[T]):
+class ReportName[T](NamedTuple):
     """The name of a report that a node returns through DescribeConfigs. `T` is the type of its JSON value."""
 
     name: str

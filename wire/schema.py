@@ -54,7 +54,7 @@ class FieldSchema(NamedTuple):
     tag: int | None
     default: Any
     """The value of the field if it is missing. For a struct it is None, which is used only if the struct is nullable."""
-    items: "StructSchema | None"
+    items: StructSchema | None
     """The fields, if the kind is STRUCT."""
 
 

@@ -29,7 +29,7 @@ class AcknowledgmentDetails(NamedTuple):
     reason: str = ""  # for the dead-letter record, if this acknowledgment causes one
     traceback: str = ""
 
-    def within_limits(self) -> "AcknowledgmentDetails":
+    def within_limits(self) -> AcknowledgmentDetails:
         """Return a copy with the delay and the texts cut to their limits. A traceback keeps its end."""
         return self._replace(
             retry_after_ms=min(self.retry_after_ms, RETRY_AFTER_MAX_MS),

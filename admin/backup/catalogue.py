@@ -72,7 +72,7 @@ class PartitionCopy:
     # Older versions ignore further fields of a partition, and remove them when they add a run.
     last_epoch: int | None = None  # of the leader that wrote the last record of the last file
     since_ms: int = 0  # when it was read from its start; 0 if that is unknown
-    earlier: list["PartitionCopy"] = field(default_factory=list)  # the copies that it has replaced, the oldest first
+    earlier: list[PartitionCopy] = field(default_factory=list)  # the copies that it has replaced, the oldest first
 
     @property
     def records(self) -> int:
@@ -290,7 +290,7 @@ def read_document(path: BackupPath) -> dict[str, Any]:
         is_valid = document["crc32c"] == _checksum(content)
     except FileNotFoundError:
         raise DamagedFile(f"{path} is missing") from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         is_valid = False
     if not is_valid:
         raise DamagedFile(f"{path} is damaged: its checksum is wrong")

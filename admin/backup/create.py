@@ -5,7 +5,7 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
@@ -58,7 +58,6 @@ from .tenants import read_tenants
 
 __all__ = ["Creation"]
 
-T = TypeVar("T")
 INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SAVE_S = 15.0  # at most this much is read again after an interruption
 PASS_S = 10.0  # while a pass takes longer, compaction can remove what it has not read yet
@@ -162,7 +161,7 @@ class Creation:
         """Add an error of one topic to `problems`, and continue the run without that topic."""
         try:
             yield
-        except (DiskError, StoreError):
+        except DiskError, StoreError:
             raise
         except AdminError as error:
             self.problems.append(f"{name}: {error}")
@@ -416,7 +415,7 @@ class Creation:
         starts = self._permitted_offsets(self._admin.shares.starts, groups)
         return {group: {partition: Commit(start.offset) for partition, start in starts[group].items()} for group in groups}
 
-    def _permitted_offsets(
+    def _permitted_offsets[T](
         self, read: Callable[[list[str]], dict[str, dict[TopicPartition, T]]], groups: list[str]
     ) -> dict[str, dict[TopicPartition, T]]:
         """Fetch the offsets of these groups with `read`. A group that the user may not read is reported, and gets no offsets."""

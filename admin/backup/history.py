@@ -8,7 +8,6 @@ A generation counts when the list names it. `backup.json` and `settings.json` th
 
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 from uuid import UUID
 
 import msgspec
@@ -19,7 +18,6 @@ from quorumlog.wire.identity import ClusterIdentity
 from .blocks import BackupPath, DamagedFile
 from .catalogue import Backup, Catalogue, Settings, TopicCopy, read_document, write_document, writing
 
-T = TypeVar("T")
 HISTORY, GENERATIONS = "history.json", "generations"
 
 
@@ -143,7 +141,7 @@ def _file_name(number: int) -> str:
     return f"{number:06}.json"
 
 
-def _read(path: BackupPath, kind: type[T]) -> T:
+def _read[T](path: BackupPath, kind: type[T]) -> T:
     try:
         return msgspec.convert(read_document(path), kind, str_keys=True)
     except msgspec.ValidationError as error:

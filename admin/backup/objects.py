@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count
-from typing import Any, BinaryIO, TypeVar
+from typing import Any, BinaryIO
 
 from quorumlog.admin.errors import AdminError
 from quorumlog.host.object_retries import ObjectStoreRetries
@@ -21,7 +21,6 @@ from quorumlog.host.waiting import attempts
 
 __all__ = ["opened"]
 
-T = TypeVar("T")
 READ_BYTES = 4 << 20
 LOCK = "lock"
 RENEW_S = 3.0
@@ -32,7 +31,7 @@ class StoreError(AdminError):
     """The object store has failed."""
 
 
-def _call(work: Coroutine[Any, Any, T]) -> T:
+def _call[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine of the object store to completion, and translate its errors.
 
     Raises FileNotFoundError, FileExistsError or StoreError.
@@ -55,7 +54,7 @@ class _Shared:
     retries: ObjectStoreRetries
     owner: bytes | None = None  # of the lock, while this command has it
 
-    def call(self, attempt: Callable[[ObjectStore], Awaitable[T]]) -> T:
+    def call[T](self, attempt: Callable[[ObjectStore], Awaitable[T]]) -> T:
         """Run an operation on the store with retries, and translate its errors as `_call` does."""
         return _call(self.retries.run(lambda: attempt(self.store)))
 
@@ -80,7 +79,7 @@ class ObjectPath:
     shared: _Shared
     key: str = ""
 
-    def __truediv__(self, name: str) -> "ObjectPath":
+    def __truediv__(self, name: str) -> ObjectPath:
         return ObjectPath(self.shared, f"{self.key}/{name}" if self.key else name)
 
     def __str__(self) -> str:

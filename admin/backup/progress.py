@@ -45,7 +45,7 @@ class Progress:
         if not self._is_local:
             try:
                 write_document(self._shared, states)
-            except (DiskError, StoreError):
+            except DiskError, StoreError:
                 self._begin_locally(states)
             else:
                 yield self._shared

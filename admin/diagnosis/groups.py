@@ -6,7 +6,7 @@
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
-from typing import Generic, TypeVar
+from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import partly
@@ -25,7 +25,6 @@ FIRST_UNREAD_TIMEOUT_S = 3.0
 # One record of each partition is wanted. If retention has deleted it, the next one.
 ONE_RECORD = {"queued.min.messages": 1, "fetch.message.max.bytes": 1000, "fetch.wait.max.ms": 50}
 
-Value = TypeVar("Value")
 Offsets = Mapping[TopicPartition, int]
 
 
@@ -97,12 +96,8 @@ class StreamsOwner(Owner):
     standby: tuple[str, ...]
 
 
-SomeOwner = TypeVar("SomeOwner", bound=Owner)
-SomePosition = TypeVar("SomePosition", bound=PartitionLag)
-
-
 @dataclass(frozen=True, slots=True)
-class Description(Generic[SomeOwner, SomePosition]):
+class Description[SomeOwner: Owner, SomePosition: PartitionLag]:
     """The state and members of one group, with its lag in every partition of the topics that it reads."""
 
     group: str
@@ -125,7 +120,8 @@ def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
     for summary, partitions in groups:
         if with_time:
             seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
-            results.append(TimedSummary(*(*astuple(summary), None if seconds is None else round(seconds, 1))))
+            values: list[Any] = [*astuple(summary), None if seconds is None else round(seconds, 1)]
+            results.append(TimedSummary(*values))
         else:
             results.append(summary)
     return results
@@ -258,7 +254,7 @@ def lag_of(rows: Iterable[PartitionLag]) -> int:
     return sum(row.lag or 0 for row in rows)
 
 
-def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
+def _permitted[Value](request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
     """Run a request about several groups, and return its results without the groups that the user may not describe."""
     results, errors = partly(request)
     if failures := [error for error in errors.values() if not error.is_not_permitted]:
@@ -295,7 +291,8 @@ def _in_records(rows: list[PartitionLag], counted: Mapping[TopicPartition, int])
 
 
 def _streams_owner(member: Member) -> Owner:
-    return StreamsOwner(*(*astuple(_owner(member)), tuple(f"{topic}:{number}" for topic, number in member.standby)))
+    values: list[Any] = [*astuple(_owner(member)), tuple(f"{topic}:{number}" for topic, number in member.standby)]
+    return StreamsOwner(*values)
 
 
 def _owner(member: Member) -> Owner:

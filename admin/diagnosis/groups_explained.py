@@ -3,6 +3,7 @@
 import time
 from collections.abc import Sequence
 from dataclasses import astuple, dataclass, replace
+from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError
@@ -71,7 +72,8 @@ def _explain(admin: Admin, group: str) -> Explanation:
         ends = logs.starts.get(lag.place), stable.get(lag.place)
         is_drained = lag.place in ended and lag.place in stable
         waiting_s = since(written.get(lag.place)) if lag.lag else 0.0
-        row = TimedLag(*(*astuple(lag), *ends, waiting_s, None, lag.log_end is not None))
+        values: list[Any] = [*astuple(lag), *ends, waiting_s, None, lag.log_end is not None]
+        row = TimedLag(*values)
         row = replace(row, is_drained=is_drained, transaction_s=since(began.get(lag.place)))
         commit = commits.get(lag.place)
         if commit is None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 import msgspec
 
@@ -27,8 +26,6 @@ from quorumlog.wire.pairs import (
 from quorumlog.wire.reports import ReportName
 
 from .status import ENDED, UNFINISHED, MirrorStatus, reports_of, resource_of
-
-T = TypeVar("T")
 
 QUESTION_TIMEOUT_S = 12.0  # longer than a node waits for a source
 REVERSE = "run `quorumlog mirror standby {name}` against {where}"
@@ -93,7 +90,7 @@ def unpair(admin: Admin, name: str) -> None:
     admin.transport.persist(lambda: perform(admin.transport, UNPAIR, name))
 
 
-def ask_source(admin: Admin, name: str, report: ReportName[T], value_type: type[T]) -> T | None:
+def ask_source[T](admin: Admin, name: str, report: ReportName[T], value_type: type[T]) -> T | None:
     """Have a node ask the source of a mirror, once. Return None if the node's version cannot."""
     value = admin.configs.state(resource_of(name), report.name, timeout_s=QUESTION_TIMEOUT_S)
     return None if value is None else msgspec.convert(value, value_type, str_keys=True)

@@ -56,7 +56,7 @@ class MirrorStatus:
     kept_settings: Sequence[str] = ()  # that topics inherit at the source, but keep as their own here; each with its remedy
     held_topics: Sequence[str] = ()  # read-only, but not compared to the end, because the creating command has not finished
 
-    def for_topics(self, topics: Sequence[str]) -> "MirrorStatus":
+    def for_topics(self, topics: Sequence[str]) -> MirrorStatus:
         """Return the status restricted to these topics, or the whole status if none are given."""
         if not topics:
             return self

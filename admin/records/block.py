@@ -22,7 +22,7 @@ class Block:
     def __len__(self) -> int:
         return len(self.offsets)
 
-    def part(self, start: int, end: int | None = None) -> "Block":
+    def part(self, start: int, end: int | None = None) -> Block:
         """Return a block with the records from index `start` to before `end`."""
         columns = (self.offsets, self.times_ms, self.keys, self.values, self.headers)
         return Block(self.partition, *(column[start:end] for column in columns))  # type: ignore[arg-type]

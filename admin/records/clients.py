@@ -3,7 +3,7 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
@@ -11,7 +11,6 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
 from quorumlog.admin.settings.servers import Servers, librdkafka_settings
 
-Client = TypeVar("Client")
 Target = Servers | Mapping[str, Any]
 """A cluster as the commands know it, or a program's own configuration of librdkafka, which `Servers` may be unable to express."""
 OTHER_NAMES = {"request.required.acks": "acks", "delivery.timeout.ms": "message.timeout.ms"}
@@ -55,7 +54,7 @@ def consumer(servers: Target, settings: Mapping[str, Any], needed: Mapping[str, 
     return _create_client(Consumer, servers, {**WITHOUT_GROUP, **settings}, needed or {})
 
 
-def _create_client(
+def _create_client[Client](
     client_class: Callable[[dict[str, Any]], Client], servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any]
 ) -> Client:
     """Create a producer or a consumer from the combined settings. Raises InvalidInput if a setting is refused."""

@@ -144,7 +144,7 @@ def is_text(content: bytes) -> bool:
 def _is_json(text: str) -> bool:
     try:
         return isinstance(json.loads(text, parse_int=str), dict | list)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

@@ -50,7 +50,7 @@ class Input:
         """Return whether a read would not block, waiting up to `timeout_s` for a pipe."""
         try:
             return wait_readable(self._file, timeout_s)
-        except (OSError, ValueError):  # it is in memory
+        except OSError, ValueError:  # it is in memory
             return True
 
     def check_encoding(self, *, needs_text: bool) -> None:
@@ -69,7 +69,7 @@ class Input:
                 raise
 
     @contextmanager
-    def trial(self) -> Iterator["Input"]:
+    def trial(self) -> Iterator[Input]:
         """Lend a second reader of a regular file that has not been read yet, and rewind the file afterwards."""
         start = self._file.tell()
         try:

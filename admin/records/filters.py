@@ -79,7 +79,7 @@ def by_field(text: str) -> Accepts:
         try:
             value = _field(exact.loads(message.value() or b"", exact.BY_VALUE), path)
             return wanted == (value if isinstance(value, str) else exact.dumps(value))
-        except (ValueError, LookupError, RecursionError):  # the last one for a value that is nested too deeply
+        except ValueError, LookupError, RecursionError:  # the last one for a value that is nested too deeply
             return False
 
     return accepts

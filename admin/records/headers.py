@@ -31,7 +31,7 @@ def headers_or_mark(message: Message) -> Any:
     """Return a record's headers (None if it has none), or the placeholder UNREADABLE if a name is not UTF-8."""
     try:
         return _headers(message)
-    except (UnicodeDecodeError, SystemError):
+    except UnicodeDecodeError, SystemError:
         message.set_headers(UNREADABLE)  # confluent-kafka would keep the broken list
         return UNREADABLE
 
@@ -43,7 +43,7 @@ def all_headers_or_marks(messages: Sequence[Message]) -> list[Any]:
     while len(headers) < len(messages):
         try:
             headers.extend(rest)
-        except (UnicodeDecodeError, SystemError):
+        except UnicodeDecodeError, SystemError:
             messages[len(headers)].set_headers(UNREADABLE)
             headers.append(UNREADABLE)
     return headers

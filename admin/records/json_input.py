@@ -204,7 +204,7 @@ def _is_structure(line: bytes) -> bool:
 def _is_json(line: bytes) -> bool:
     try:
         SYNTAX.decode(line.decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

@@ -37,7 +37,7 @@ def selects(text: str) -> Callable[[bytes], bool]:
         environment.deadline_s = None
         try:
             value = _parsed(content)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return False
         try:
             return holds(value)
@@ -78,7 +78,7 @@ def _compiled(environment: JSONPathEnvironment, text: str) -> Callable[[Any], bo
 class _Clock(JSONPathSegment):
     """A query segment that passes its nodes on unchanged, and raises InvalidInput when one value has used up its CPU time."""
 
-    env: "_Environment"
+    env: _Environment
 
     def resolve(self, nodes: Iterable[JSONPathNode]) -> Iterator[JSONPathNode]:
         for node in nodes:
@@ -122,7 +122,7 @@ class _Pattern(FilterFunction):
             return expression(
                 DOTS.sub(lambda matched: r"[^\n\r]" if matched[1] else matched[0], pattern), is_whole=self._is_whole
             )
-        except (InvalidInput, UnicodeError):
+        except InvalidInput, UnicodeError:
             return lambda _text: False  # as the RFC demands
 
 

@@ -172,14 +172,14 @@ def topics_of_letters(admin: Admin) -> list[str]:
     return [name for name in admin.topics.all() if TOPIC_NAME.search(name)]
 
 
-def read_letters(admin: Admin, topic: str, start: Goal = EARLIEST) -> Generator[Letter, None, None]:
+def read_letters(admin: Admin, topic: str, start: Goal = EARLIEST) -> Generator[Letter]:
     """Yield the records of a dead-letter topic that were neither replayed nor discarded. Raises AdminError."""
     with closing(letter_batches(admin, spans(admin, admin.topics.describe(topic).places(), start))) as batches:
         for letters, _ in batches:
             yield from letters
 
 
-def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Generator[tuple[list[Letter], float], None, None]:
+def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Generator[tuple[list[Letter], float]]:
     """Yield the pending dead-letter records of the spans in lists, each with the fraction of the work that is done.
 
     A list may be empty. The spans are read twice, because a record comes before the note that it was replayed or discarded.

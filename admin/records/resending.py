@@ -20,7 +20,7 @@ TIMEOUT_S = 60.0
 
 def resend(
     admin: Admin, batches: Iterable[Sequence[Message]], target: str, *, keeps_times: bool, notify: Callable[[str], None]
-) -> Generator[int, None, None]:
+) -> Generator[int]:
     """Send the records to the topic `target`, and repeatedly yield how many are acknowledged so far.
 
     Partitions are chosen as in placement.py. Raises AdminError.

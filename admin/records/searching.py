@@ -3,7 +3,7 @@
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from confluent_kafka import Message
 
@@ -18,7 +18,6 @@ from .paging import split
 from .positions import Span
 from .reading import Reader, partition_of
 
-Found = TypeVar("Found")
 Part = Literal["anywhere", "key", "value", "headers"]
 BACKSLASH = ord("\\")
 SHORT_ESCAPES = {'"': '"', "/": "/", "\\": r"\\", "\n": "n", "\r": "r", "\t": "t"}
@@ -98,7 +97,7 @@ def _by_text(decoder: LenientDecoder, contains: Callable[[bytes], bool], part: P
     return {"key": in_key, "value": in_value, "headers": in_headers}[part]
 
 
-class Search(Generic[Found]):
+class Search[Found]:
     """A search through spans of partitions for the records that a filter accepts.
 
     `rest` has the offsets that remain: a search of them continues this one without gaps or duplicates.

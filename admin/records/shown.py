@@ -26,7 +26,7 @@ def iso_time(time_ms: int, precision: str) -> str:
     """Format Unix milliseconds as ISO 8601 in UTC. A time beyond the year 9999, such as one in microseconds, stays a number."""
     try:
         return datetime.datetime.fromtimestamp(time_ms / 1000, datetime.UTC).isoformat(timespec=precision)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return str(time_ms)
 
 

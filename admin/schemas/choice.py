@@ -121,7 +121,7 @@ def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
             servers.security.tls_context().wrap_socket(plain, server_hostname=host) as secured,
         ):
             return secured.getpeercert(binary_form=True)
-    except (OSError, OverflowError, UnicodeError):
+    except OSError, OverflowError, UnicodeError:
         return None
 
 

@@ -7,7 +7,7 @@ schema_header -> unframe -> fetch_codec -> decode_with        `Decoder` adds a c
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache
-from typing import Any, Generic, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.schemas.earlier import read_version
@@ -21,8 +21,6 @@ Part = Literal["key", "value"]
 KEY: Part = "key"
 VALUE: Part = "value"
 Named = Mapping[str, str]  # texts of the schemas that another one uses, each after those that it uses itself
-Codec = TypeVar("Codec")
-Value = TypeVar("Value")
 ID_MAX = 2**31 - 1
 FAILURES_MAX = 10_000  # that are remembered: binary data can begin like any id
 
@@ -83,7 +81,9 @@ def unframe(content: bytes, header: bytes | None, subject: str = "", *, is_stric
     return Framed(schema, header[start:] + content if header else content[start:], subject)
 
 
-def fetch_codec(registry: Callable[[], Registry], name: str, subject: str, make: Callable[[Schema, Named], Codec]) -> Codec:
+def fetch_codec[Codec](
+    registry: Callable[[], Registry], name: str, subject: str, make: Callable[[Schema, Named], Codec]
+) -> Codec:
     """Request a schema by its id or GUID, and make its codec. Raises UnknownSchema, UnreadableSchema and AdminError."""
     unknown = UnknownSchema(f"names the schema {name}, which the registry does not have")
     if name.isdecimal() and not 0 < int(name) <= ID_MAX:
@@ -113,7 +113,7 @@ def _stored(registry: Registry, name: str, subject: str) -> Any:
     return body or registry.get(*path, referenceFormat="qualified")
 
 
-def decode_with(decode: Callable[[bytes], Value], framed: Framed) -> Value:
+def decode_with[Value](decode: Callable[[bytes], Value], framed: Framed) -> Value:
     """Apply a codec to the data. Raises PayloadError."""
     try:
         return decode(framed.data)
@@ -121,7 +121,7 @@ def decode_with(decode: Callable[[bytes], Value], framed: Framed) -> Value:
         raise PayloadError(f"cannot be decoded with the schema {framed.schema}: {str(error) or type(error).__name__}") from error
 
 
-class Decoder(Generic[Value]):
+class Decoder[Value]:
     """Decodes data with the schemas of one registry, which it contacts when the first schema is needed.
 
     `make` returns the function that decodes the data of one schema. Each schema is requested once for a subject, also an

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatch
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.schemas.references import owners_of
@@ -38,7 +38,6 @@ ENTRIES = frozenset({"compatibility", "exclude", "subjects"})
 OF_SUBJECTS = frozenset({"file", "compatibility", "references", "versions", "config", "mode"})
 FILE_BYTES_MAX = 2 << 20
 
-Name = TypeVar("Name", bound=Hashable)
 Files = Mapping[str, str]  # the texts by path within the directory, with slashes
 
 
@@ -191,7 +190,7 @@ def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -
     return paths
 
 
-def in_order(uses: Mapping[Name, Collection[Name]]) -> list[Name]:
+def in_order[Name: Hashable](uses: Mapping[Name, Collection[Name]]) -> list[Name]:
     """Sort schemas so that each comes after those that it uses. Raises InvalidInput for schemas that use each other."""
     try:
         return list(TopologicalSorter(uses).static_order())

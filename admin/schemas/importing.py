@@ -27,7 +27,7 @@ Row = dict[str, Any]
 # --- files that people edit
 
 
-def register(registry: Registry, found: Directory, outcomes: Sequence["Outcome"], *, dry_run: bool = False) -> list[Row]:
+def register(registry: Registry, found: Directory, outcomes: "Sequence[Outcome]", *, dry_run: bool = False) -> list[Row]:
     """Register the schemas that have passed their check. Each row has subject, version, id and status."""
     from quorumlog.admin.schemas.checking import UNCHANGED
 

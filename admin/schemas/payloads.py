@@ -60,7 +60,7 @@ class Payloads:
                 self._notify(f"the schema registry has no schema {framed.schema}: records with it are shown as they are")
             return content
 
-    def encoder(self, subject: str) -> "Encoder | None":
+    def encoder(self, subject: str) -> Encoder | None:
         """Return an encoder for the latest schema of the subject, or None if it has no schema."""
         latest = self._registry.find("subjects", subject, "versions", "latest")
         if latest is None:

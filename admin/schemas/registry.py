@@ -6,7 +6,7 @@ import re
 import ssl
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote, urlencode, urlsplit, urlunsplit
 
 from quorumlog.admin.errors import AdminError, InvalidInput, Unavailable
@@ -28,9 +28,6 @@ HEADERS = {"Accept": CONTENT_TYPE, "Content-Type": CONTENT_TYPE, "Confluent-Acce
 DESCRIPTION = re.compile(r"description:\s*['\"](.*?)['\"],\s*additionalInfo:", re.DOTALL)
 ADDED = ("{oldSchema", "{validateFields", "{compatibility")
 UNAUTHORIZED, NOT_FOUND = 401, 404
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 class Refusal(AdminError):
@@ -181,7 +178,7 @@ class Registry:
         return str((config or self.get("config"))["compatibilityLevel"]).upper()
 
 
-def each(items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
+def each[Item, Result](items: Iterable[Item], call: Callable[[Item], Result]) -> list[Result]:
     """Call a function for each item, several at a time in threads, and return the results in order."""
     pool = ThreadPoolExecutor(AT_ONCE_MAX, "registry")
     try:
@@ -230,7 +227,7 @@ def _refusal(error: "urllib.error.HTTPError", url: str) -> AdminError:
         body = json.loads(error.read(ANSWER_BYTES_MAX))
         code = int(body["error_code"])
         message = str(body["message"])
-    except (ValueError, KeyError, TypeError, OSError):
+    except ValueError, KeyError, TypeError, OSError:
         if error.code != UNAUTHORIZED:
             return Unreachable(f"{url} is no schema registry: it answers {error.code} {error.reason}", status=error.code)
         code = UNAUTHORIZED

@@ -58,6 +58,6 @@ def schema_text(found: Mapping[str, Any]) -> str:
         return text.rstrip("\n")
     try:
         marked = json.dumps(BY_VALUE.decode(text), indent=2, ensure_ascii=False, default=lambda number: MARK + number.text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     return MARKED.sub(r"\1", marked)

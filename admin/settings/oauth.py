@@ -71,7 +71,7 @@ class TokenSource:
             answer = json.loads(body)
             if status == 200 and isinstance(answer["access_token"], str):
                 return BearerToken(answer["access_token"], time.time() + float(answer.get("expires_in") or LIFETIME_S))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             pass
         kind = TokenError if status in REFUSALS else ProviderUnavailable
         raise kind(f"no token from {self._url}: status {status}, {self._reason_in(body)}")
@@ -98,7 +98,7 @@ class TokenSource:
         try:
             answer = json.loads(body)
             reason = ": ".join(str(answer[name]) for name in ("error", "error_description") if answer.get(name))
-        except (ValueError, AttributeError):
+        except ValueError, AttributeError:
             return "and the response is not a JSON object"
         for secret in filter(None, self._secrets):
             reason = reason.replace(secret, "***")

@@ -35,7 +35,7 @@ class Profiles:
         path = path or default_path()
         try:
             path.stat()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return cls(path)
         except OSError as error:
             raise InvalidInput(f"cannot read {path}: {error.strerror}") from error

@@ -143,7 +143,7 @@ class Servers:
     def __str__(self) -> str:
         return self.addresses
 
-    def at(self, addresses: Iterable[str]) -> "Servers":
+    def at(self, addresses: Iterable[str]) -> Servers:
         """Return a copy with other addresses of the same cluster, and the same settings."""
         return replace(self, addresses=",".join(addresses))
 
@@ -223,7 +223,7 @@ def read_security(properties: Mapping[str, str], *, has_login: bool = True) -> S
     return security if has_login else replace(security, user="", password="", is_token=False)
 
 
-def servers_of(given: "str | Sequence[str] | Mapping[str, object] | Servers") -> Servers:
+def servers_of(given: str | Sequence[str] | Mapping[str, object] | Servers) -> Servers:
     """Build `Servers` from addresses or from client properties. Raises PropertyError."""
     if isinstance(given, Servers):
         return given

@@ -24,7 +24,7 @@ class FeedContext:
 
     member_id: str
     schedule: Schedule
-    lock: "threading.RLock"  # of the schedule
+    lock: threading.RLock  # of the schedule
     closed: threading.Event
     connect: Callable[[str], Connection]
     wake_feeds: Callable[[], None]

@@ -117,7 +117,7 @@ class WayBack:
     def _plan(self) -> list[TopicPlan]:
         try:
             return self._planner.plan()
-        except (CannotContinue, Overtaken):
+        except CannotContinue, Overtaken:
             self._journal.require_ownership()  # the unknown records may be those of a later run
             raise
 

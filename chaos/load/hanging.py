@@ -8,14 +8,13 @@ import contextlib
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer, KafkaException
 
 if TYPE_CHECKING:
     from confluent_kafka import ShareConsumer  # the oldest allowed version lacks it
 
-T = TypeVar("T")
 
 CLOSE_S = 10.0
 
@@ -23,7 +22,7 @@ abandoned: list[str] = []
 """The names of the abandoned calls of this process."""
 
 
-def returned_within(timeout_s: float, name: str, call: Callable[[], T]) -> T:
+def returned_within[T](timeout_s: float, name: str, call: Callable[[], T]) -> T:
     """Run a call in a thread, and return its result. After a TimeoutError, its client must not be used again."""
     result: Future[T] = Future()
 

@@ -64,7 +64,7 @@ class Container:
     def networks(self) -> dict[str, Any]:
         return dict(self.fields["NetworkSettings"]["Networks"])
 
-    def addresses_for(self, client: "Container | None") -> list[str]:
+    def addresses_for(self, client: Container | None) -> list[str]:
         """Return the advertised addresses that another container can reach, or the host if `client` is None."""
         if client is None:
             return self.published_addresses

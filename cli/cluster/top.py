@@ -62,7 +62,7 @@ def top(interval_s: float, once: bool, admin: Admin, output: str) -> None:
         console.print(_render(report))
 
 
-def measurements(admin: Admin, interval_s: float) -> Iterator["Rates | AdminError"]:
+def measurements(admin: Admin, interval_s: float) -> "Iterator[Rates | AdminError]":
     """Yield the traffic rates of each interval endlessly, or the AdminError that prevented a measurement.
 
     Only a failure of the first snapshot is raised.

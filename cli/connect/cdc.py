@@ -97,7 +97,7 @@ def run(path: Path, until_current: bool, metrics: str | None, bootstrap_servers:
                     raise
         update_metrics = serve_metrics(metrics, serve)
 
-        def on_progress(progress: "CaptureProgress") -> None:
+        def on_progress(progress: CaptureProgress) -> None:
             state = STATES.get(progress.state, "")
             done = progress.copied + progress.changes
             if progress.notice not in notices:
@@ -136,7 +136,7 @@ def check(path: Path, bootstrap_servers: Servers, output: str) -> None:
         from quorumlog.connect.cdc.compaction import CompactedTopics
         from quorumlog.connect.cdc.findings import with_truncate_warnings
 
-        def findings_with(compacted: CompactedTopics) -> "list[TableFinding]":
+        def findings_with(compacted: CompactedTopics) -> list[TableFinding]:
             with contextlib.closing(open_source(config, compacted=compacted)) as source:
                 return with_truncate_warnings(source.check(), config, compacted)
 

@@ -121,7 +121,7 @@ def run(
         settings = settings_for(bootstrap_servers, "quorumlog-outbox")
         publisher = OutboxPublisher(settings, allow_duplicates=allow_duplicates, is_stopping=stop.is_set)
 
-        def on_progress(progress: "RelayProgress") -> None:
+        def on_progress(progress: RelayProgress) -> None:
             _show(report, progress)
             update_metrics(progress)
 
@@ -157,7 +157,7 @@ def _source(database: "OutboxDatabase", replication: bool) -> "PolledRows":
 
 
 @contextlib.contextmanager
-def _database(url: str, table: str) -> Iterator["OutboxDatabase"]:
+def _database(url: str, table: str) -> "Iterator[OutboxDatabase]":
     """Open the outbox database for the block. Its errors and missing libraries become a one-line error of the command."""
     with as_click_errors(OutboxError):
         with requiring_extra("outbox"):

@@ -143,7 +143,7 @@ def _require_file(engine: "Engine") -> None:
 
 
 @contextlib.contextmanager
-def _database(url: str) -> Iterator["Engine"]:
+def _database(url: str) -> "Iterator[Engine]":
     """Open a SQLAlchemy engine for the block. Database errors and a missing driver become a one-line error of the command."""
     with requiring_extra("projections"):
         from sqlalchemy.exc import SQLAlchemyError

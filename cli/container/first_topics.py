@@ -36,7 +36,7 @@ class FirstTopics:
     properties_file: str  # with the login, or empty
 
     @classmethod
-    def of(cls, loaded: LoadedConfig, variables: Mapping[str, str]) -> "FirstTopics | None":
+    def of(cls, loaded: LoadedConfig, variables: Mapping[str, str]) -> FirstTopics | None:
         """Return what the variables ask for, or None. Raises ConfigError or ClickException if it is not valid."""
         manifest = variables.get(MANIFEST_VARIABLE, "")
         listed = variables.get("KAFKA_CREATE_TOPICS", "")

@@ -87,7 +87,7 @@ def _http_address(loaded: LoadedConfig) -> str:
     return str(from_this_machine(loaded.config.http_addresses["http_listen"]))
 
 
-def _has_ended(node: "subprocess.Popen[bytes]", wait_s: float) -> bool:
+def _has_ended(node: subprocess.Popen[bytes], wait_s: float) -> bool:
     time.sleep(wait_s)
     return node.poll() is not None
 

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.acls import (
@@ -20,8 +20,6 @@ from quorumlog.admin.acls import (
 from quorumlog.cli.kafka_tools.arguments import Arguments, Option, Syntax, UsageError
 from quorumlog.cli.kafka_tools.connection import BOOTSTRAP_SERVER, COMMAND_CONFIG, connected, target_of
 from quorumlog.cli.kafka_tools.output import say, warn
-
-Named = TypeVar("Named", bound=IntEnum)
 
 NO_ZOOKEEPER = "quorumlog has no ZooKeeper, and its brokers keep the ACLs; name one with --bootstrap-server HOST:PORT"
 SYNTAX = Syntax(
@@ -204,7 +202,7 @@ def _principals(arguments: Arguments, option: str) -> list[str]:
     return list(dict.fromkeys(principals))
 
 
-def _member(enumeration: type[Named], option: str, text: str) -> Named:
+def _member[Named: IntEnum](enumeration: type[Named], option: str, text: str) -> Named:
     """Return the member that a word such as DescribeConfigs or describe_configs names."""
     by_word = {member.name.replace("_", ""): member for member in enumeration}
     member = by_word.get(text.strip().upper().replace("_", ""))

@@ -49,7 +49,7 @@ AS_IN_JAVA = {
 WITHOUT_INTERNAL_TOPICS = {"topic.blacklist": "^__(consumer_offsets|transaction_state|share_group_state)$"}
 NO_LIMIT = -1
 
-Records = Generator[Message, None, None]
+Records = Generator[Message]
 
 
 def run(arguments: Arguments) -> int:

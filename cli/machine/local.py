@@ -8,7 +8,7 @@ import time
 from collections import deque
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -46,7 +46,6 @@ from quorumlog.local.remembered import RememberedOptions
 from quorumlog.local.running import local_command, running_nodes
 from quorumlog.local.secured import SecuredLocal
 
-T = TypeVar("T")
 SIGNALS = ("KILL", "STOP", "CONT", "TERM")
 
 
@@ -283,7 +282,7 @@ def _source_of(parameter: str) -> ParameterSource | None:
     return click.get_current_context().get_parameter_source(parameter)
 
 
-def _choose(is_wanted: bool | None, *, given: T | None, remembered: T | None, default: T) -> T | None:
+def _choose[T](is_wanted: bool | None, *, given: T | None, remembered: T | None, default: T) -> T | None:
     """Return the value for a part that a flag turns on or off, such as the port for --console. None means off."""
     if is_wanted is False:
         return None

@@ -1,7 +1,7 @@
 """Arguments and options that the `schema` commands for one subject share."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.shell_completion import CompletionItem
@@ -9,7 +9,6 @@ from click.shell_completion import CompletionItem
 from quorumlog.admin import AdminError
 
 COMPLETION_TIMEOUT_S = 2.0
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class Subject(click.types.StringParamType):
@@ -22,14 +21,14 @@ class Subject(click.types.StringParamType):
         cancel_limit = limit_time(COMPLETION_TIMEOUT_S)
         try:
             subjects = registry_of(ctx.params.get("url"), ctx.params["bootstrap_servers"]).subjects()
-        except (AdminError, click.ClickException, TimeIsUp, OSError, KeyError):
+        except AdminError, click.ClickException, TimeIsUp, OSError, KeyError:
             return []
         finally:
             cancel_limit()
         return [CompletionItem(name) for name in subjects if name.startswith(incomplete)]
 
 
-def subject_argument(*, required: bool = True) -> Callable[[Command], Command]:
+def subject_argument[Command: Callable[..., Any]](*, required: bool = True) -> Callable[[Command], Command]:
     return click.argument("subject", type=Subject(), required=required, metavar="SUBJECT" if required else "[SUBJECT]")
 
 

@@ -1,7 +1,7 @@
 """`quorumlog topics`: create, list, describe, change, delete and move topics."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -19,7 +19,6 @@ from quorumlog.cli.topics.changes import add_partitions, alter, compact, delete_
 from quorumlog.cli.topics.grow import grow
 from quorumlog.cli.topics.moves import elect, move, moves
 
-Result = TypeVar("Result")
 Row = dict[str, Any]
 
 ALL_TOPICS = "`quorumlog topics list` shows all topics, and `quorumlog cluster status` each partition that has a problem."
@@ -188,7 +187,7 @@ def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
     return bool(tiers)
 
 
-def _if_permitted(what: str, request: Callable[[], Result]) -> Result | None:
+def _if_permitted[Result](what: str, request: Callable[[], Result]) -> Result | None:
     """Return the result of `request`. If the user lacks the permission, print that `what` is not shown, and return None."""
     try:
         return request()

@@ -45,7 +45,7 @@ class Envelope:
         """Return the time until the task's `eta`, which Celery also derives from `countdown`. It is at most 0 if it is due."""
         try:
             return (datetime.fromisoformat(self.headers["eta"]) - datetime.now(UTC)).total_seconds()
-        except (KeyError, TypeError, ValueError):  # without a time zone, the worker decides
+        except KeyError, TypeError, ValueError:  # without a time zone, the worker decides
             return 0.0
 
     def record_header(self) -> tuple[str, bytes]:
@@ -74,6 +74,6 @@ def envelope_of(record: Record) -> Envelope | None:
     try:
         fields = json.loads(dict(record.headers)[HEADER])
         is_valid = all(isinstance(fields[name], kind) for name, kind in FIELDS.items())
-    except (KeyError, TypeError, ValueError, ArithmeticError, RecursionError):
+    except KeyError, TypeError, ValueError, ArithmeticError, RecursionError:
         return None
     return Envelope(record.value or b"", **{name: fields[name] for name in FIELDS}) if is_valid else None

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from functools import partial, wraps
-from typing import ParamSpec, TypeVar
 
 from celery import current_task
 from kombu import exceptions
@@ -13,11 +12,8 @@ from quorumlog.admin.retry import is_retriable, persist
 # A task sends its retry, or the next step of its chain. If that fails, Celery gives the work up for good.
 WAIT_IN_TASK_S = 900.0
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
-
-def as_kombu_errors(method: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+def as_kombu_errors[**Arguments, Result](method: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
     """Make a method raise a transient AdminError as kombu's ConnectionError, which Celery retries, and others as ChannelError.
 
     Inside a task of a worker, the method first waits for the end of an outage, unless the call has a timeout.

@@ -16,7 +16,7 @@ REQUEST_BYTES_MAX = 100 << 20  # by default, a node closes the connection at a l
 SETTING_PAUSE_S = 0.1  # for a new size limit to reach the leader
 
 # kombu and Celery retry in the caller's thread, and pass the same object of headers again.
-_unfinished: ContextVar["Publication | None"] = ContextVar("unfinished publication", default=None)
+_unfinished: ContextVar[Publication | None] = ContextVar("unfinished publication", default=None)
 
 
 def publish(broker: Broker, envelope: Envelope, timeout_s: float) -> None:

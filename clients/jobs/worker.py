@@ -10,7 +10,6 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import Generic, TypeVar
 
 from quorumlog.admin import Admin, InvalidInput
 from quorumlog.admin.errors import Unavailable
@@ -26,10 +25,8 @@ DRAIN_S = 3600.0
 CONFIRM_S = 20.0  # longer than a failover
 CHECK_S = 0.05
 
-Result = TypeVar("Result")
 
-
-class BaseWorker(Generic[Result]):
+class BaseWorker[Result]:
     """The arguments of both kinds of workers, and their start and end."""
 
     def __init__(
@@ -108,7 +105,7 @@ class Worker(BaseWorker[object]):
             finally:
                 self._disconnect(client)
 
-    def _serve(self, client: ShareClient, fetched: "queue.SimpleQueue[LockedRecord | None]") -> None:
+    def _serve(self, client: ShareClient, fetched: queue.SimpleQueue[LockedRecord | None]) -> None:
         def run_jobs() -> None:
             for locked in iter(fetched.get, None):
                 self._run_job(client, locked)

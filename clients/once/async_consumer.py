@@ -17,7 +17,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 from functools import partial
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, ConsumerRecord, TopicPartition
 from aiokafka.errors import KafkaError, OffsetOutOfRangeError
@@ -46,7 +46,6 @@ from quorumlog.clients.once.ownership import Claim, Partition
 
 REPORT_EVERY_S = 5.0
 AsyncHandler = Callable[[Any, Sequence[ConsumerRecord]], Awaitable[object]]
-Result = TypeVar("Result")
 log = logging.getLogger(__name__)
 
 
@@ -277,7 +276,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             ends = await self._consumer.end_offsets([TopicPartition(topic, number) for number in numbers])
         await self._in_transaction(tables.begin_topic, self._group, topic, {tp.partition: end for tp, end in ends.items()})
 
-    async def _in_transaction(self, function: Callable[..., Result], *arguments: Any) -> Result:
+    async def _in_transaction[Result](self, function: Callable[..., Result], *arguments: Any) -> Result:
         async with self._begin() as target:
             result: Result = await target.run_sync(function, *arguments)
             return result

@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 
 WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE)\b", re.IGNORECASE)
 # With asyncio, other tasks use the same connections as the handler.
-_active_guard: ContextVar["WriteGuard | None"] = ContextVar("active_guard", default=None)
+_active_guard: ContextVar[WriteGuard | None] = ContextVar("active_guard", default=None)
 
 
 def is_django(target: object) -> bool:

@@ -35,7 +35,7 @@ class Entries(Protocol):
     def apply(self, changes: Iterable[Change], positions: dict[int, int]) -> None:
         """Apply the changes in order, and store the new positions together with them."""
 
-    def successor(self) -> "Entries":
+    def successor(self) -> Entries:
         """Create an empty storage of the same kind, in which the view is rebuilt."""
 
     def publish(self) -> None:
@@ -82,7 +82,7 @@ class MemoryEntries:
             self._values[key] = value
         self.positions = self.positions | positions
 
-    def successor(self) -> "MemoryEntries":
+    def successor(self) -> MemoryEntries:
         return MemoryEntries(self._bytes_max)
 
     def publish(self) -> None:
@@ -99,7 +99,7 @@ class DiskEntries:
     entries_N    key, value
     """
 
-    def __init__(self, file: "ViewFile", topic: str, number: int, about: dict[str, Any]) -> None:
+    def __init__(self, file: ViewFile, topic: str, number: int, about: dict[str, Any]) -> None:
         self._file = file
         self._topic = topic
         self._number = number
@@ -137,7 +137,7 @@ class DiskEntries:
         about = {"topic": self._topic, "topic_id": self.topic_id, "positions": self.positions, "complete_ms": self.complete_ms}
         return json.dumps(about | {"epochs": self.epochs})
 
-    def successor(self) -> "DiskEntries":
+    def successor(self) -> DiskEntries:
         self._file.drop_all_but(self._table)
         return DiskEntries(self._file, self._topic, self._number + 1, {})
 

@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import IsolationLevel, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec
@@ -17,7 +17,6 @@ from quorumlog.admin.retry import persist
 TIMEOUT_S = 10.0
 DAY_MS = 24 * 3600 * 1000  # Kafka's default of delete.retention.ms
 
-Result = TypeVar("Result")
 log = logging.getLogger(__name__)
 
 
@@ -72,7 +71,7 @@ class TopicInspector:
         return TopicInfo(topic_id, int(settings["delete.retention.ms"].value or DAY_MS))
 
 
-def retry_until_closing(request: Callable[[], Result], closing: threading.Event) -> Result:
+def retry_until_closing[Result](request: Callable[[], Result], closing: threading.Event) -> Result:
     """Call `request`, and retry after errors of the cluster until it succeeds or `closing` is set."""
 
     def may_pass(error: BaseException) -> bool:

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
 from contextlib import closing
 from pathlib import Path
-from typing import Any, Self, TypeVar, overload
+from typing import Any, Self, overload
 
 from confluent_kafka import KafkaError, KafkaException
 
@@ -33,7 +33,6 @@ NEEDED = {"enable.auto.commit": False, "auto.offset.reset": "error"}
 REFRESH_S = 60.0  # between two checks for new partitions, and whether the end is still reached. Less if tombstones stay briefly.
 REFUSALS = {KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.TOPIC_EXCEPTION, KafkaError._AUTHENTICATION}
 
-Value_co = TypeVar("Value_co", covariant=True)
 log = logging.getLogger(__name__)
 
 
@@ -41,7 +40,7 @@ def as_bytes(value: bytes) -> Any:
     return value
 
 
-class View(Mapping[str, Value_co]):
+class View[Value_co](Mapping[str, Value_co]):
     """A read-only mapping with the latest value of each key of a compacted topic, kept current by a background thread.
 
     All threads can read it. Every read raises ViewError if the background thread has failed.
@@ -49,7 +48,7 @@ class View(Mapping[str, Value_co]):
 
     @overload
     def __init__(
-        self: "View[bytes]",
+        self: View[bytes],
         topic: str,
         settings: Mapping[str, Any],
         *,
@@ -299,14 +298,14 @@ class View(Mapping[str, Value_co]):
         return new_ends
 
 
-class _Items(ItemsView[str, Value_co]):
+class _Items[Value_co](ItemsView[str, Value_co]):
     _mapping: View[Value_co]
 
     def __iter__(self) -> Iterator[tuple[str, Value_co]]:
         return self._mapping._present()
 
 
-class _Values(ValuesView[Value_co]):
+class _Values[Value_co](ValuesView[Value_co]):
     _mapping: View[Value_co]
 
     def __iter__(self) -> Iterator[Value_co]:

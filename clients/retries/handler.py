@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.clients.retries.cluster import KafkaCluster, WorkerStopped
 from quorumlog.clients.retries.names import RetriesError, require_names
@@ -18,7 +18,6 @@ from quorumlog.clients.retries.worker import RetryPolicy, RetryWorker
 
 Delay = str | float | datetime.timedelta
 Function = Callable[[Record], None] | Callable[[Record], Coroutine[Any, Any, None]]
-Handle = TypeVar("Handle", bound=Function)
 
 UNITS_S = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 DELAY = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)")
@@ -66,7 +65,7 @@ class Handler:
         self._stop = Event()
         self._loop: asyncio.AbstractEventLoop | None = None
 
-    def on(self, *topics: str) -> Callable[[Handle], Handle]:
+    def on[Handle: Function](self, *topics: str) -> Callable[[Handle], Handle]:
         """Return a decorator that registers a function for the records of these topics.
 
         The decorator raises RetriesError if a topic's name is too long, or the topic already has a function.

@@ -68,7 +68,7 @@ class AvroFormat:
     def __init__(self, registry: SchemaRegistrar) -> None:
         self._registry = registry
 
-    def rows(self, server: SourceDescription, table: CapturedTable) -> "AvroWriter":
+    def rows(self, server: SourceDescription, table: CapturedTable) -> AvroWriter:
         return AvroWriter(server, table, self._registry)
 
     def structs(self, subject: str, schema: Schema) -> Encode:

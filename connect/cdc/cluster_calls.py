@@ -1,7 +1,7 @@
 """What all calls of a capture to the cluster share: how they wait, and which errors are final."""
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException
 
@@ -11,8 +11,6 @@ from quorumlog.admin.retry import persist
 from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.errors import TransientClusterError
 from quorumlog.connect.librdkafka import SILENT
-
-T = TypeVar("T")
 
 REQUEST_S = 30.0
 STEP_S = 5.0  # a wait for the cluster checks for a stop at this interval
@@ -26,7 +24,7 @@ REFUSALS = {  # the operator must change a topic, a permission or a record
 }
 
 
-def wait_in_steps(call: Callable[[float], T], limit_s: float, is_stopping: Callable[[], bool]) -> T:
+def wait_in_steps[T](call: Callable[[float], T], limit_s: float, is_stopping: Callable[[], bool]) -> T:
     """Repeat a call of librdkafka with a short timeout until it completes, the time is up, or the capture stops."""
 
     def may_wait(error: BaseException) -> bool:

@@ -24,7 +24,7 @@ class JsonFormat:
     def __init__(self, *, has_schema: bool) -> None:
         self._has_schema = has_schema
 
-    def rows(self, server: SourceDescription, table: CapturedTable) -> "JsonWriter":
+    def rows(self, server: SourceDescription, table: CapturedTable) -> JsonWriter:
         return JsonWriter(server, table, has_schema=self._has_schema)
 
     def structs(self, subject: str, schema: Schema) -> Encode:

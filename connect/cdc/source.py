@@ -16,7 +16,7 @@ from quorumlog.connect.cdc.writers import EventEncoder, EventFormat
 from quorumlog.connect.wal.pgoutput import Row
 
 Store = Callable[[CapturePosition], None]  # commits a position to the cluster
-Rows = Generator[Row, None, None]
+Rows = Generator[Row]
 
 
 @dataclass(frozen=True, slots=True)

@@ -71,7 +71,7 @@ def fits(kind: str, value: Any) -> bool:
     """Return whether a column of this scalar type holds the value exactly."""
     try:
         exact = value if kind == "json" or type(value) is AS_THEY_ARE.get(kind) else _conversion(kind)(value)
-    except (ValueError, TypeError, ArithmeticError):
+    except ValueError, TypeError, ArithmeticError:
         return False
     return exact in LONGS if kind == "long" else kind != "string" or exact.isascii() or not SURROGATE.search(exact)
 
@@ -119,7 +119,7 @@ def _scalars(kind: str, values: list[Any], types: set[type], path: str) -> pa.Ar
             convert = _conversion(kind)
             exact = [None if value is None else convert(value) for value in values]
         return pa.array(exact, wanted)
-    except (ValueError, TypeError, ArithmeticError):
+    except ValueError, TypeError, ArithmeticError:
         raise _mismatch(path, values[0] if len(values) == 1 else values, kind) from None
 
 

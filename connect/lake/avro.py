@@ -36,7 +36,7 @@ def _time_or_number(read: Callable[..., Any], number: int, *schemas: Any) -> Any
     """Convert a number to a date or time, or return it unchanged if it is a leap second or outside the years 1 to 9999."""
     try:
         return read(number, *schemas)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return number
 
 

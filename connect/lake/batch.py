@@ -147,7 +147,7 @@ class PendingRows:
         if records.own is not None and (columns := self._plain_columns(records)) is not None:
             self._keep(records.own, columns)
         else:
-            self._add_decoded(list(filter(None, map(self._decoded, records.messages, records.headers))))
+            self._add_decoded(list(filter(None, map(self._decoded, records.messages, records.headers, strict=True))))
 
     def _plain_columns(self, records: PreparedRecords) -> list[pa.Array] | None:
         """Return the arrays of the values' fields, or None unless each value is a plain JSON object that fits."""
@@ -276,7 +276,7 @@ class PendingRows:
                     object_kind({name: fields_of(self.kind).get(name)}), [with_numbers(self.kind, {name: value}, self.declared)]
                 )
                 fields[name] = value
-            except (RecordMismatch, RecursionError):
+            except RecordMismatch, RecursionError:
                 fields[REST][name] = value
         return _Record(record.message, record.headers, DecodedFields(fields, {"fields": {REST: "json"}}, record.value.schema))
 

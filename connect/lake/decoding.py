@@ -95,7 +95,7 @@ class FieldDecoder:
                     else self._guessed(framed, topic, uses_registry=uses_registry)
                 )
             return self._plain(key, reads_connect=True) if key.startswith(b"{") else None
-        except (RecordMismatch, PayloadError, UnreadableSchema):
+        except RecordMismatch, PayloadError, UnreadableSchema:
             return None
 
     def _guessed(self, framed: Framed, topic: str, *, uses_registry: bool) -> DecodedFields | None:
@@ -112,7 +112,7 @@ class FieldDecoder:
             return None
         try:
             return self._framed(framed)
-        except (PayloadError, UnreadableSchema):
+        except PayloadError, UnreadableSchema:
             self._wrong_guesses[topic] += 1
         except (LakeError, StoreFailure) as error:
             if uses_registry and error.is_retriable:

@@ -39,7 +39,7 @@ def flat_columns(kind: Kind, values: Sequence[Any]) -> list[pa.Array] | None:
             pyarrow.json.ReadOptions(use_threads=False, block_size=len(text) + 1),
             pyarrow.json.ParseOptions(explicit_schema=schema, unexpected_field_behavior="error"),
         )
-    except (pa.ArrowException, UnicodeEncodeError):
+    except pa.ArrowException, UnicodeEncodeError:
         return None
     if len(rows) != len(values) or not all(_are_plain_numbers(text, name, rows[name].type.scale) for name in decimals):
         return None

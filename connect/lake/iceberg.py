@@ -16,7 +16,6 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -39,11 +38,9 @@ OWNER, APPLIED, ENDS = "quorumlog.capture.owner", "quorumlog.capture.commit", "q
 LOGIN = re.compile(r"(?<=://)[^/\s]*@")
 TIMEOUT_S = 60  # for a lock of SQLite
 CALL_S = 360.0  # longer than the upload of a file may take
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
-def _with_timeout(method: Callable[P, T]) -> Callable[P, T]:
+def _with_timeout[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function to run in a thread, and to raise StoreFailure after CALL_S.
 
     pyiceberg's requests have no timeout. An abandoned call may still commit, like any request without a response.
@@ -93,7 +90,7 @@ class IcebergLake:
             except Exception:  # two processes may create the tables of a SQL catalogue at the same time
                 self._catalogue = load_catalog(name, **properties)
 
-    def table(self, topic: str) -> "IcebergTable":
+    def table(self, topic: str) -> IcebergTable:
         return IcebergTable(self._catalogue, self._store, self._namespace, topic)
 
     @_with_timeout
@@ -124,7 +121,7 @@ class IcebergTable:
         with _translated_errors():
             try:
                 return state_of(self._catalogue.load_table((self._namespace, self._name)))
-            except (exceptions.NoSuchTableError, exceptions.NoSuchNamespaceError):
+            except exceptions.NoSuchTableError, exceptions.NoSuchNamespaceError:
                 return None
 
     @_with_timeout
@@ -292,7 +289,7 @@ def _translated_errors() -> Iterator[None]:
     """Convert the errors of pyiceberg and its dependencies into StoreFailure or LakeError."""
     try:
         yield
-    except (AdminError, CommitConflict, AssertionError):
+    except AdminError, CommitConflict, AssertionError:
         raise
     except NotImplementedError:
         raise LakeError("pyiceberg cannot write tables in this type of catalog") from None

@@ -33,10 +33,10 @@ def key_of(store: LakeStore, location: str) -> str | None:
 class StoreFiles(FileIO):
     """A pyiceberg FileIO that reads and writes through a `LakeStore`."""
 
-    def new_input(self, location: str) -> "_File":
+    def new_input(self, location: str) -> _File:
         return _File(_opened(self.properties[URL]), location)
 
-    def new_output(self, location: str) -> "_File":
+    def new_output(self, location: str) -> _File:
         return self.new_input(location)
 
     def delete(self, location: str | InputFile | OutputFile) -> None:

@@ -116,7 +116,7 @@ class Snapshots:
         )
         try:
             return parquet_file_to_data_file(io, metadata, location)
-        except (OverflowError, UnicodeEncodeError):  # pyiceberg cannot compute the bounds of some values
+        except OverflowError, UnicodeEncodeError:  # pyiceberg cannot compute the bounds of some values
             without_bounds = metadata.model_copy(update={"properties": {"write.metadata.metrics.default": "counts"} | modes})
             return parquet_file_to_data_file(io, without_bounds, location)
 

@@ -36,7 +36,7 @@ class IcebergWriter:
         self._has_appended = False  # since the last maintenance
         self._deleted_at = self._searched_at = -math.inf
 
-    def detached(self) -> "IcebergWriter":
+    def detached(self) -> IcebergWriter:
         """Return a writer of the same table that shares no state with this one."""
         writer = IcebergWriter(copy(self.table), self.snapshots.store)
         writer._searched_at = self._searched_at

@@ -37,7 +37,7 @@ def all_objects(values: Sequence[Any]) -> list[dict[str, Any]] | None:
     try:
         texts = list(map(bytes.decode, values))
         objects, ends = zip(*map(DECODER.raw_decode, texts), strict=True)
-    except (ValueError, TypeError, ArithmeticError, RecursionError):
+    except ValueError, TypeError, ArithmeticError, RecursionError:
         return None
     return list(objects) if ends == tuple(map(len, texts)) and set(map(type, objects)) == {dict} else None
 

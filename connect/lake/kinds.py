@@ -6,11 +6,11 @@ A kind is stored with the offsets, so it is a value of JSON: the name of a scala
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from .errors import TooLarge
 
-Kind: TypeAlias = str | dict[str, Any] | None
+type Kind = str | dict[str, Any] | None
 
 DIGITS = 38  # the most that Iceberg permits
 FRACTION = "decimal(18)"  # for numbers of JSON; it also holds each 64-bit integer

@@ -32,7 +32,7 @@ class ParquetLake:
     def __init__(self, store: LakeStore) -> None:
         self._store = store
 
-    def table(self, topic: str) -> "ParquetTable":
+    def table(self, topic: str) -> ParquetTable:
         return ParquetTable(self._store, topic)
 
     def topics(self) -> list[str]:

@@ -3,16 +3,13 @@
 from collections import deque
 from collections.abc import Callable, Generator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeVar
 
-Polled = TypeVar("Polled")
-Prepared = TypeVar("Prepared")
 POLLS_MAX = 12  # they also bridge the time of a commit
 
 
-def read_ahead(
+def read_ahead[Polled, Prepared](
     poll: Callable[[], Polled], prepare: Callable[[Polled], Prepared]
-) -> Generator[tuple[Polled, Prepared], None, None]:
+) -> Generator[tuple[Polled, Prepared]]:
     """Yield each poll with its prepared form, while background threads poll and prepare the next ones.
 
     Results and errors come in the order of the polls. Close the generator before the reader.

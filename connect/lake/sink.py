@@ -207,7 +207,7 @@ class Sink:
                 if table.recover() != state:
                     raise CommitConflict
                 self._commit(work)
-        except (CommitConflict, _TopicChanged):
+        except CommitConflict, _TopicChanged:
             raise LakeError(
                 f"the topic {name!r} or its table has changed meanwhile: check `quorumlog lake status DESTINATION`"
             ) from None
@@ -248,7 +248,11 @@ class Sink:
         deletions = DeletionWatch(self._admin, checked, self._ends[name], self._notify)
         deletions.remember_settings(name)
         work = _Work(table, state, positions, self._batch(state), deletions)
-        if stored is None or stored.topic_id != str(topic.id) or any(map(_must_be_stored, stored_positions, positions)):
+        if (
+            stored is None
+            or stored.topic_id != str(topic.id)
+            or any(map(_must_be_stored, stored_positions, positions, strict=False))
+        ):
             self._commit(work)  # from now on, records that are deleted or lost are noticed
         return work
 

@@ -4,7 +4,7 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -15,7 +15,6 @@ from quorumlog.host.objects import PAGE_KEYS_MAX, NoSuchObject, ObjectExists, Ob
 
 from .errors import LakeError, StoreFailure
 
-T = TypeVar("T")
 TIMEOUT_S = 300.0  # a file is written in one request
 # Data pages of version 2 have booleans in RLE, which Iceberg's vectorized reader for Spark refuses.
 PARQUET_OPTIONS = {"compression": "zstd", "write_page_checksum": True, "data_page_version": "1.0"}
@@ -94,11 +93,11 @@ class LakeStore:
     def folders(self) -> list[str]:
         return list(self._call(self._objects.folders()))
 
-    def _call(self, work: Coroutine[Any, Any, T]) -> T:
+    def _call[T](self, work: Coroutine[Any, Any, T]) -> T:
         with self._lock:
             try:
                 return asyncio.run(work)
-            except (NoSuchObject, ObjectExists):
+            except NoSuchObject, ObjectExists:
                 raise
             except ObjectStoreError as error:
                 raise StoreFailure(str(error)) from None

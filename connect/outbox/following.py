@@ -6,6 +6,7 @@ The replication slot is temporary. It ends with its connection, so a relay that 
 import time
 import uuid
 from collections.abc import Sequence
+from typing import Any
 
 from psycopg.conninfo import make_conninfo
 
@@ -147,5 +148,5 @@ def _libpq_url(database: OutboxDatabase) -> str:
     url = database.url.set(drivername="postgresql+psycopg")
     _, parameters = url.get_dialect()().create_connect_args(url)  # the dialect knows SQLAlchemy's forms of several hosts
     parameters = dict(parameters)
-    overrides = {"connect_timeout": CONNECT_S, "tcp_user_timeout": 1000 * STATEMENT_S, "client_encoding": "UTF8"}
+    overrides: dict[str, Any] = {"connect_timeout": CONNECT_S, "tcp_user_timeout": 1000 * STATEMENT_S, "client_encoding": "UTF8"}
     return make_conninfo(**parameters | overrides)

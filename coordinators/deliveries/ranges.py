@@ -3,17 +3,15 @@
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import Generic, TypeVar
 
 from quorumlog.wire.ids import Offset
 
-V = TypeVar("V")
 Span = tuple[Offset, Offset]  # first, end
 INFINITY = 1 << 63
 FEW = 2  # `RangeMap.add_all` adds up to this many ranges one by one
 
 
-class RangeMap(Generic[V]):
+class RangeMap[V]:
     """A map from offsets to values, stored as sorted, disjoint ranges.
 
     Adjacent ranges with equal values are merged. Callers may read the three parallel lists, but must not change them.

@@ -10,9 +10,7 @@ then logs offset 7. The committed offset remains 7 when the COMMIT marker arrive
 """
 
 from collections.abc import Iterator
-from typing import Generic, NamedTuple, TypeVar
-
-StoredT = TypeVar("StoredT")
+from typing import NamedTuple
 
 
 class GroupPartition(NamedTuple):
@@ -21,7 +19,7 @@ class GroupPartition(NamedTuple):
     partition: int
 
 
-class PendingOffsets(Generic[StoredT]):
+class PendingOffsets[StoredT]:
     """The offsets that open transactions have committed, by producer. Owned by the shard's `CommittedOffsets`."""
 
     def __init__(self) -> None:

@@ -19,7 +19,6 @@ version 3, which older brokers can read (KIP-915). An offset with its own expiry
 import struct
 from dataclasses import dataclass
 from struct import Struct
-from typing import TypeVar
 
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.wire.cursor import INT16, INT32, INT64, Cursor, DecodeError, not_null
@@ -79,8 +78,6 @@ class GroupMetadata(Value, frozen=True):
     group_id: str
     state: GroupState | None
 
-
-Decoded = TypeVar("Decoded")
 
 OFFSET_COMMIT_KEY_TYPES = (0, 1)
 GROUP_METADATA_KEY_TYPE = 2
@@ -267,7 +264,7 @@ def _open_value(value: bytes, name: str) -> tuple[Cursor, int]:
     return cursor, version
 
 
-def _finish(cursor: Cursor, flexible: bool, decoded: Decoded) -> Decoded:
+def _finish[Decoded](cursor: Cursor, flexible: bool, decoded: Decoded) -> Decoded:
     """Skip the trailing tags, check that the value has no further bytes, and return `decoded`."""
     if flexible:
         cursor.skip_tags()

@@ -116,9 +116,7 @@ class TransactionMetadata:
 
     # --- transitions
 
-    def initialized(
-        self, producer: ProducerIdAndEpoch, *, last_epoch: int, timeout_ms: int, wall_ms: int
-    ) -> "TransactionMetadata":
+    def initialized(self, producer: ProducerIdAndEpoch, *, last_epoch: int, timeout_ms: int, wall_ms: int) -> TransactionMetadata:
         """Return the Empty state in which `producer` owns the transactional id, after InitProducerId."""
         return TransactionMetadata(
             producer.producer_id,
@@ -129,7 +127,7 @@ class TransactionMetadata:
             last_epoch=last_epoch,
         )
 
-    def extended(self, partitions: frozenset[TopicPartition], wall_ms: int) -> "TransactionMetadata":
+    def extended(self, partitions: frozenset[TopicPartition], wall_ms: int) -> TransactionMetadata:
         """Return the Ongoing state with these partitions added. If the id was idle, this begins a new transaction."""
         begins_transaction = self.state.is_idle
         return replace(
@@ -140,7 +138,7 @@ class TransactionMetadata:
             update_ms=wall_ms,
         )
 
-    def ended(self, *, is_commit: bool, client_version: int, next_producer_id: int, wall_ms: int) -> "TransactionMetadata":
+    def ended(self, *, is_commit: bool, client_version: int, next_producer_id: int, wall_ms: int) -> TransactionMetadata:
         """Return the PrepareCommit or PrepareAbort state after the producer's EndTxn. Version 2 also raises the epoch."""
         bumps_epoch = client_version >= EPOCH_BUMPS_FROM
         return replace(
@@ -154,7 +152,7 @@ class TransactionMetadata:
             update_ms=wall_ms,
         )
 
-    def fenced(self, wall_ms: int) -> "TransactionMetadata":
+    def fenced(self, wall_ms: int) -> TransactionMetadata:
         """Return the PrepareAbort state for an abort by the coordinator.
 
         The epoch is raised to fence the producer. No producer is ever given the new epoch.
@@ -169,7 +167,7 @@ class TransactionMetadata:
             update_ms=wall_ms,
         )
 
-    def completed(self, wall_ms: int) -> "TransactionMetadata":
+    def completed(self, wall_ms: int) -> TransactionMetadata:
         """Return the CompleteCommit or CompleteAbort state, for when all markers are written.
 
         If the epochs were exhausted, the new producer id takes effect here, with epoch 0.

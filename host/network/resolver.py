@@ -27,7 +27,7 @@ NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONA
 class _Host:
     """What earlier lookups and connections have shown about one host name."""
 
-    lookup: "Lookup | None" = None  # the newest one
+    lookup: Lookup | None = None  # the newest one
     addresses: list[str] = field(default_factory=list)  # of the last successful lookup
     preferred: str | None = None  # the address to try first, usually that of the last connection
     is_stale: bool = False  # the last result came from memory, and that was logged

@@ -1,7 +1,7 @@
 """Calls to other nodes, made by grpcio. All calls to one node share a connection."""
 
 import asyncio
-from typing import Any, TypeAlias
+from typing import Any
 
 import grpc
 import grpc.aio
@@ -30,7 +30,7 @@ OPTIONS: list[tuple[str, Any]] = [
 ]
 MAY_HAVE_MOVED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.PERMISSION_DENIED)
 
-Channel: TypeAlias = Any  # a grpc.aio.Channel: the stubs demand arguments that it has defaults for
+type Channel = Any  # a grpc.aio.Channel: the stubs demand arguments that it has defaults for
 
 
 class Calls:

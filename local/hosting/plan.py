@@ -203,7 +203,7 @@ def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[Hoste
     nodes = []
     resources = resources or read_resources()
     indexed_nodes = _indexed_nodes(file, resources)
-    memory = {"memory_bytes": max(MEMORY_BYTES_MIN, resources.memory_bytes // len(indexed_nodes))}
+    memory: dict[str, Any] = {"memory_bytes": max(MEMORY_BYTES_MIN, resources.memory_bytes // len(indexed_nodes))}
     for index, node_id in indexed_nodes:
         settings = _settings_of(file, index, node_id) | memory | file.settings | file.node.get(str(node_id), {})
         # Only the node can read the generation of a directory that exists. It checks the risks when it starts.

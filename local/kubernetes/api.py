@@ -80,7 +80,7 @@ class Kubernetes:
         self._core = f"/api/v1/namespaces/{release.namespace}"
         self._labels = {"app.kubernetes.io/name": "quorumlog", "quorumlog/cluster": release.name}
 
-    def as_account(self, name: str) -> "Kubernetes":
+    def as_account(self, name: str) -> Kubernetes:
         """Return a client with the permissions of another service account, valid for TOKEN_S seconds."""
         granted = self._request("POST", f"{self._core}/serviceaccounts/{name}/token", {"spec": {"expirationSeconds": TOKEN_S}})
         return Kubernetes(self._release, self._send, granted["status"]["token"])

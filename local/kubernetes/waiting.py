@@ -2,14 +2,12 @@
 
 import logging
 from collections.abc import Callable
-from typing import TypeVar
 
 from quorumlog.admin import AdminError
 from quorumlog.host.waiting import attempts
 
 from .release import ChartError
 
-T = TypeVar("T")
 PAUSE_S = 2.0
 START_S = 1800.0  # for each node, as long as its startup probe allows
 FAILURES = (AdminError, ChartError)
@@ -17,7 +15,7 @@ FAILURES = (AdminError, ChartError)
 logger = logging.getLogger(__name__)
 
 
-def retry_step(step: Callable[[], T], timeout_s: float) -> T:
+def retry_step[T](step: Callable[[], T], timeout_s: float) -> T:
     """Retry `step` after each AdminError or ChartError, and return its result.
 
     Logs each new error, and raises the last one at the timeout.

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, TypeVar, assert_never
+from typing import Any, assert_never
 
 from quorumlog.host.sleep import sleep
 from quorumlog.node.api_table import API_TABLE
@@ -24,8 +24,6 @@ from ..layout import LocalClusterError
 from .failures import BY_TOPIC, concerns, error_response, run_handler
 
 logger = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +143,7 @@ def error_named(name: str) -> ErrorCode:
     return _named("error", name, {code.name.upper(): code for code in ErrorCode if code is not ErrorCode.none})
 
 
-def _named(kind: str, name: str, known: Mapping[str, T]) -> T:
+def _named[T](kind: str, name: str, known: Mapping[str, T]) -> T:
     """Look up a name, ignoring case and underscores. Raises LocalClusterError that suggests similar names."""
     titles = {title.replace("_", "").lower(): title for title in known}
     plain = name.replace("_", "").lower()

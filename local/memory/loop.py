@@ -10,18 +10,15 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 from weakref import WeakValueDictionary
 
 from quorumlog.host.selector import Selector
 
 from .real_time import monotonic
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
-
 STEP_MAX_S = 0.1
-PROCESS: ContextVar["Process | None"] = ContextVar("process", default=None)
+PROCESS: ContextVar[Process | None] = ContextVar("process", default=None)
 
 
 class Process:
@@ -42,11 +39,11 @@ class Process:
         self._context = Context()
         self._context.run(PROCESS.set, self)
 
-    def run(self, function: Callable[[*Ts], T], *arguments: *Ts) -> T:
+    def run[T, *Ts](self, function: Callable[[*Ts], T], *arguments: *Ts) -> T:
         """Call the function now. What it starts belongs to this process."""
         return self._context.copy().run(function, *arguments)
 
-    def call_soon(self, function: Callable[[*Ts], object], *arguments: *Ts) -> None:
+    def call_soon[*Ts](self, function: Callable[[*Ts], object], *arguments: *Ts) -> None:
         """Call the function when this process runs next."""
         self._loop.call_soon(function, *arguments, context=self._context.copy())
 
@@ -159,7 +156,7 @@ class SharedLoop(asyncio.SelectorEventLoop):
         finally:
             self._time.hurries -= 1
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> asyncio.Handle:
+    def call_soon[*Ts](self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> asyncio.Handle:
         context = copy_context() if context is None else context
         if (process := context.get(PROCESS)) is None:
             return super().call_soon(callback, *args, context=context)
@@ -167,14 +164,14 @@ class SharedLoop(asyncio.SelectorEventLoop):
         owned.handle = super().call_soon(owned, context=context)
         return owned.handle
 
-    def call_soon_threadsafe(
+    def call_soon_threadsafe[*Ts](
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         if PROCESS.get() is None:
             return super().call_soon_threadsafe(callback, *args, context=context)
         return self.call_soon(callback, *args, context=context)  # these nodes have no other threads
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.TimerHandle:
         context = copy_context() if context is None else context

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.host.ports import PeerGone, StorageError
 from quorumlog.host.sleep import sleep
@@ -27,7 +27,6 @@ from .sockets import ReservedPort
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 CALL_TIMEOUT_S = 120.0
 START_TIMEOUT_S = 60.0
 CHECK_S = 0.02
@@ -61,11 +60,11 @@ class Machines:
         self._tasks = Tasks(self.surroundings.bugs.append)
         self._ports: list[ReservedPort] = []
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the cluster's loop from another thread, and return its result."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(CALL_TIMEOUT_S)
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Call a function on the cluster's loop from another thread, and return its result."""
 
         async def work() -> T:

@@ -29,7 +29,7 @@ class MemoryPeers:
     """
 
     def __init__(
-        self, node_id: NodeId, process: Process, tasks: Tasks, links: Links, listening: "dict[NodeId, MemoryPeers]"
+        self, node_id: NodeId, process: Process, tasks: Tasks, links: Links, listening: dict[NodeId, MemoryPeers]
     ) -> None:
         self._node_id = node_id
         self._process = process
@@ -74,7 +74,7 @@ class MemoryPeers:
         return node_id not in self._listening and not self._links.is_silent(self._node_id, node_id)
 
     @asynccontextmanager
-    async def _opening(self, node_id: NodeId, service: str, timeout_s: float) -> AsyncIterator["_Stream"]:
+    async def _opening(self, node_id: NodeId, service: str, timeout_s: float) -> AsyncIterator[_Stream]:
         """Open a stream to a node's service, and end it if the block fails. The other node accepts it with an empty message."""
         await sleep(0)  # a refusal takes a turn of the loop, too
         if self._process.is_dead:
@@ -95,7 +95,7 @@ class MemoryPeers:
             near.end("it failed")
             raise
 
-    def _arrive(self, node_id: NodeId, service: str, stream: "_Stream") -> None:
+    def _arrive(self, node_id: NodeId, service: str, stream: _Stream) -> None:
         server = self._listening.get(node_id)
         if server is None or service not in server._services:
             stream.end(f"node {node_id} does not serve {service}")
@@ -120,7 +120,7 @@ class MemoryPeers:
 class _Stream:
     """One side of an in-memory connection between two nodes. Implements `PeerStream`."""
 
-    other: "_Stream"
+    other: _Stream
 
     def __init__(self, links: Links, here: NodeId, there: NodeId) -> None:
         self.node_id = there
@@ -131,7 +131,7 @@ class _Stream:
         self._end_reason = ""
         self._open_streams: set[_Stream] = set()
 
-    def join(self, open_streams: "set[_Stream]") -> None:
+    def join(self, open_streams: set[_Stream]) -> None:
         """Add this stream to `open_streams` until it ends."""
         self._open_streams = open_streams
         open_streams.add(self)

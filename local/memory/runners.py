@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.host.sleep import sleep
 from quorumlog.raft.driver import QuorumDriver
@@ -10,7 +10,6 @@ from quorumlog.raft.quorum import Quorum
 
 from .real_time import unix_time
 
-T = TypeVar("T")
 ROUND_INTERVAL_S = 0.05
 
 
@@ -34,7 +33,7 @@ class LoopWorker:
     def __init__(self, delay_s: Callable[[], float] = lambda: 0.0) -> None:
         self._delay_s = delay_s
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         now = asyncio.get_running_loop().time
         began = now()
         await sleep(0)

@@ -50,7 +50,7 @@ class ReservedPort:
         if CAN_RESERVE:
             self._reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, True)  # only now: the port must have been free
 
-    def open(self, make_connection: Callable[[], "FaultyConnection"]) -> None:
+    def open(self, make_connection: Callable[[], FaultyConnection]) -> None:
         """Listen on the port, and create a `FaultyConnection` for each client."""
         if not CAN_RESERVE:
             self._reservation.close()
@@ -72,16 +72,16 @@ class ReservedPort:
         """Give up the reservation of the port."""
         self._reservation.close()
 
-    def _accept(self, listener: socket.socket, make_connection: Callable[[], "FaultyConnection"]) -> None:
+    def _accept(self, listener: socket.socket, make_connection: Callable[[], FaultyConnection]) -> None:
         """Accept the waiting connections. With only one in each turn of a busy loop, a crowd would wait for seconds."""
         for _ in range(ACCEPTS_PER_TURN):
             try:
                 accepted, _ = listener.accept()
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 return
             self._tasks.spawn(self._connect(accepted, make_connection), "accept")
 
-    async def _connect(self, accepted: socket.socket, make_connection: Callable[[], "FaultyConnection"]) -> None:
+    async def _connect(self, accepted: socket.socket, make_connection: Callable[[], FaultyConnection]) -> None:
         try:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
             await asyncio.get_running_loop().connect_accepted_socket(make_connection, accepted)

@@ -4,11 +4,10 @@ import builtins
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume, WriteBatch
 
-Directory: TypeAlias = "dict[str, Directory | bytearray]"
+type Directory = dict[str, Directory | bytearray]
 VOLUME_BYTES = 100 << 30  # what the node reports. Only the memory of the process limits the data.
 
 

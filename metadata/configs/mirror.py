@@ -6,7 +6,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -33,8 +33,6 @@ from .setting import (
     split_list,
     table_of,
 )
-
-T = TypeVar("T")
 
 RUNNING, PAUSED, ENDED = "running", "paused", "ended"
 STATE, SERVERS, PASSWORD, KEY = "state", "bootstrap.servers", "sasl.password", "ssl.key.pem"
@@ -222,7 +220,7 @@ def pack_report(report: object) -> str:
     return b64encode(zlib.compress(msgspec.json.encode(report))).decode()
 
 
-def unpack_report(text: str, report_type: type[T]) -> T:
+def unpack_report[T](text: str, report_type: type[T]) -> T:
     """Parse the result of `pack_report`. Raises ValueError."""
     try:
         return msgspec.json.decode(zlib.decompress(b64decode(text)), type=report_type)

@@ -58,7 +58,7 @@ class Declaration:
     settings: tuple[SettingDefinition, ...]  # of topics
     switch: Switch | None  # None if the feature does not belong to topics
     state: str | None  # data that can outlast the switch. Only the leaders of the partitions know whether it exists
-    conflicts: Mapping["Declaration", str | Until]  # features that a topic cannot have beside this one or its state, and why
+    conflicts: Mapping[Declaration, str | Until]  # features that a topic cannot have beside this one or its state, and why
     downgrade: Downgrade | None  # None for the first level
     state_kinds: tuple[StateKind, ...]  # what becomes of its settings and its state when the cluster moves
 

@@ -54,7 +54,7 @@ class StateKind:
 
     name: str  # a noun phrase in the plural, for messages and the manual
     stored_in: tuple[str, ...]  # names of record types, of kinds of resources with settings, and of settings of topics
-    needs: tuple["StateKind", ...]  # the kinds that must be copied before this one
+    needs: tuple[StateKind, ...]  # the kinds that must be copied before this one
     mirror: Handling
     bucket: Handling
     files: Handling

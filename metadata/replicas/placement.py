@@ -82,7 +82,7 @@ class Placer:
                 return placed + self._repeated(placed, count - len(placed))
         return placed
 
-    def substitute(self, topic: "BrokerLoad", replicas: Replicas, gone: Collection[int]) -> Replicas | None:
+    def substitute(self, topic: BrokerLoad, replicas: Replicas, gone: Collection[int]) -> Replicas | None:
         """Return a partition's replicas with each node in `gone` replaced by another live node, and update the load counts.
 
         Return None if there are too few nodes, or while the only free host is down.
@@ -128,7 +128,7 @@ class Placer:
             self._cluster.count(replicas, times)
         return repeated
 
-    def _next(self, topic: "BrokerLoad", replication_factor: int) -> Replicas:
+    def _next(self, topic: BrokerLoad, replication_factor: int) -> Replicas:
         """Choose the replicas of one more partition: the leader first, and then the followers in order of succession."""
         replicas = [min(self._undrained(self._live), key=lambda node: self._leader_cost(topic, node))]
         while len(replicas) < replication_factor:
@@ -163,14 +163,14 @@ class Placer:
         """Return the nodes that are not drained, or all of them if every one is drained."""
         return [node for node in nodes if node not in self._drained] or nodes
 
-    def _leader_cost(self, topic: "BrokerLoad", node: NodeId) -> tuple[int, ...]:
+    def _leader_cost(self, topic: BrokerLoad, node: NodeId) -> tuple[int, ...]:
         """Return the sort key of a node as a partition's leader. The lowest key wins."""
         cluster = self._cluster
         if self._ring:  # a topic's replicas gather in some parts of the ring, and the other parts would lead ever more
             return topic.leaders[node], cluster.leaders[node], topic.replicas[node], cluster.replicas[node], node
         return topic.leaders[node], topic.replicas[node], cluster.leaders[node], cluster.replicas[node], node
 
-    def _follower_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
+    def _follower_cost(self, topic: BrokerLoad, leader: NodeId, node: NodeId) -> tuple[int, ...]:
         """Return the sort key of a node as a follower of `leader`. The lowest key wins."""
         # Count only followed partitions: a broker that has not become a leader in this round yet soon will.
         cluster = self._cluster
@@ -184,12 +184,12 @@ class Placer:
             node,
         )
 
-    def _neighbour_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
+    def _neighbour_cost(self, topic: BrokerLoad, leader: NodeId, node: NodeId) -> tuple[int, ...]:
         """Return what `_follower_cost` does, for a ring. That is even if each leader uses its few followers in turn."""
         pair = leader, node
         return node not in self._live, topic.pairs[pair], self._cluster.pairs[pair], *self._follower_cost(topic, leader, node)
 
-    def _heir_cost(self, topic: "BrokerLoad", leader: NodeId, node: NodeId) -> tuple[int, ...]:
+    def _heir_cost(self, topic: BrokerLoad, leader: NodeId, node: NodeId) -> tuple[int, ...]:
         """Return the sort key of a follower as the successor of `leader`. The lowest key comes first in the replica list."""
         return node not in self._live or node in self._drained, topic.heirs[leader, node], self._cluster.heirs[leader, node]
 
@@ -204,7 +204,7 @@ class BrokerLoad:
         self.heirs: Counter[Replicas] = Counter()  # (preferred leader, first follower), if there is one
 
     @classmethod
-    def of_cluster(cls, index: ReplicaIndex) -> "BrokerLoad":
+    def of_cluster(cls, index: ReplicaIndex) -> BrokerLoad:
         """Return the counts for all partitions. The time depends only on the number of nodes."""
         load = cls()
         load.pairs.update(dict(index.pairs.items()))

@@ -189,7 +189,7 @@ def _checked(values: Mapping[str, Any], generation: int, limits: ProcessLimits) 
     return config
 
 
-def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
+def _convert(spec: dataclasses.Field[Any], value: Any) -> Any:
     """Convert a raw value to the type of its setting, and check its minimum and choices. Raises ConfigError."""
     converters: dict[object, Callable[[Any], Any]] = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
@@ -207,7 +207,7 @@ def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
     return converted
 
 
-def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
+def _to_text(spec: dataclasses.Field[Any], value: Any) -> str:
     """Normalize the value of a text setting: join lists, expand paths, strip blanks, and match choices in any letter case.
 
     A list for a setting that takes one value is reported later, as a risk (risks.py).

@@ -194,12 +194,12 @@ def _is_topic_default(setting: SettingDefinition) -> bool:
     return any(setting.name == topic_setting.broker_name for topic_setting in TOPIC_SETTINGS.values())
 
 
-def _node_row(spec: "dataclasses.Field[Any]") -> str:
+def _node_row(spec: dataclasses.Field[Any]) -> str:
     default = "required" if spec.default is dataclasses.MISSING else f"`{as_text(spec.default)}`" if spec.default != "" else ""
     return f"| `{spec.name}` | {default} | {', '.join(_allowed(spec))} | {spec.metadata['doc']} |"
 
 
-def _allowed(spec: "dataclasses.Field[Any]") -> Iterator[str]:
+def _allowed(spec: dataclasses.Field[Any]) -> Iterator[str]:
     yield from (_code(choice) or "nothing" for choice in spec.metadata["choices"])
     if spec.metadata["least"] is not None:
         yield f"at least {spec.metadata['least']}"

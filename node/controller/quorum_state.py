@@ -6,7 +6,6 @@ The state consists of the leader, the commit index, and the position of each vot
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.host.ports import PeerGone, Peers
@@ -26,8 +25,6 @@ from .change_messages import CODES, NotLeader, encode_change, encode_outcome, re
 from .client import PROMPT_S, ControllerClient
 from .cluster_view import ClusterView
 from .voter_addresses import VoterAddresses
-
-Answer = TypeVar("Answer")
 
 METHOD = "DescribeQuorum"
 CHANGE_METHOD = "ChangeVoters"
@@ -117,7 +114,7 @@ class QuorumView:
         if outcome is not ChangeOutcome.COMMITTED:
             raise ClusterError(CODES[outcome], reason)
 
-    async def _retry_until_answered(self, request: Callable[[], Awaitable[Answer]], *, timeout_s: float) -> Answer:
+    async def _retry_until_answered[Answer](self, request: Callable[[], Awaitable[Answer]], *, timeout_s: float) -> Answer:
         """Repeat `request` until the quorum's leader answers, and return the answer. Raises REQUEST_TIMED_OUT."""
         retry = retry_on_errors((NotLeader, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
         try:
@@ -190,7 +187,7 @@ class QuorumView:
             return read_state(self._own())
         try:
             return read_state(await self._peers.call(target, METHOD, b"", CALL_TIMEOUT_S))
-        except (NotLeader, PeerGone):
+        except NotLeader, PeerGone:
             self._controller.on_wrong_target(target)
             raise
 

@@ -1,17 +1,14 @@
 """`SharedWork` runs the steps of a long computation on the event loop, with pauses."""
 
 import asyncio
-from typing import Generic, TypeVar
 
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.steps import Steps
 
 from ..chunks import PAUSE_S
 
-T = TypeVar("T")
 
-
-class SharedWork(Generic[T]):
+class SharedWork[T]:
     """A computation whose result several tasks may wait for. One of them runs it, and another continues if that is cancelled.
 
     It has no task of its own, so it stops when nobody waits. Its steps never wait, so their number bounds each wait.

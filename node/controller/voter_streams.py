@@ -156,7 +156,7 @@ class QuorumLink:
         if gone:
             self._on_gone(peer)
 
-    async def _send_until(self, ended: "asyncio.Task[None]", peer: NodeId, stream: PeerStream) -> None:
+    async def _send_until(self, ended: asyncio.Task[None], peer: NodeId, stream: PeerStream) -> None:
         queue = self._queues[peer]
         wake = self._wakes[peer]
         try:

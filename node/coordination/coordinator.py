@@ -12,7 +12,7 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from struct import unpack
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorumlog.metadata.image import NO_LEADER, Broker, Image
 from quorumlog.metadata.records import Record, RemoveTopic
@@ -31,10 +31,8 @@ logger = logging.getLogger(__name__)
 
 CREATE_TIMEOUT_S = 5.0
 
-LedT = TypeVar("LedT", bound=LedShard[Any])
 
-
-class Coordinator(ABC, Generic[LedT]):
+class Coordinator[LedT: LedShard[Any]](ABC):
     """The base class of the group and transaction coordinators, which keeps a shard for each led partition of its topic.
 
     It maps keys to shards, creates the internal topic on first use, and loads the shards. It lives as long as the node.

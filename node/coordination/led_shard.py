@@ -25,7 +25,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from enum import Enum
 from functools import partial
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from quorumlog.coordinators.results import LogRecord, ShardResult, TransactionalWriter, Waiter
 from quorumlog.coordinators.snapshot import ReplayTarget, replay_part
@@ -69,9 +69,6 @@ class Shard(ReplayTarget, Protocol):
     def tick(self, now: float, wall_ms: int, *, may_expire: bool = True) -> ShardResult: ...
 
 
-ShardT = TypeVar("ShardT", bound=Shard)
-
-
 class ShardState(Enum):
     LOADING = "loading"
     SERVING = "serving"
@@ -79,7 +76,7 @@ class ShardState(Enum):
     GONE = "gone"  # led by another node, or deleted
 
 
-class LedShard(PartitionTask, Generic[ShardT]):
+class LedShard[ShardT: Shard](PartitionTask):
     """Runs the state machine of one internal partition that this node leads: it loads it, and logs what it decides.
 
     Replies are held back until these records are committed. A coordinator owns it as long as this node leads the partition.
@@ -92,8 +89,8 @@ class LedShard(PartitionTask, Generic[ShardT]):
         *,
         make_shard: Callable[[Image], ShardT],
         commit_timeout_s: float,
-        load_later: Callable[["LedShard[ShardT]"], None],
-        perform: Callable[["LedShard[ShardT]", Any], None] | None = None,
+        load_later: Callable[[LedShard[ShardT]], None],
+        perform: Callable[[LedShard[ShardT], Any], None] | None = None,
         snapshots: ShardSnapshots | None = None,
     ) -> None:
         self.partition = partition
@@ -320,7 +317,7 @@ class LedShard(PartitionTask, Generic[ShardT]):
         too_large = error.code is ErrorCode.message_too_large
         self._drop_and_reload(str(error), ErrorCode.unknown_server_error if too_large else ErrorCode.not_coordinator)
 
-    def _hold(self, waiter: Waiter, outcome: "dict[str, object] | ClusterError") -> None:
+    def _hold(self, waiter: Waiter, outcome: dict[str, object] | ClusterError) -> None:
         """Hold a reply back until everything that is in the log now is committed."""
         partition = self.partition
         self._replies.hold(

@@ -49,7 +49,7 @@ class MarkerWriter:
             await asyncio.wait(pending, timeout=COMMIT_TIMEOUT_S)
         return [_code_of(wait) for wait in waits]
 
-    def _append(self, order: MarkerOrder, target: MarkerTarget) -> "asyncio.Future[None] | ErrorCode":
+    def _append(self, order: MarkerOrder, target: MarkerTarget) -> asyncio.Future[None] | ErrorCode:
         """Append one marker. Return its error code if that is known at once, or else a future of its commit."""
         try:
             partition = self._partition(target)
@@ -98,7 +98,7 @@ class MarkerWriter:
             raise
 
 
-def _code_of(wait: "asyncio.Future[None] | ErrorCode") -> ErrorCode:
+def _code_of(wait: asyncio.Future[None] | ErrorCode) -> ErrorCode:
     """Return the error code of one marker. If its commit is still pending, cancel the wait and return REQUEST_TIMED_OUT."""
     if not isinstance(wait, asyncio.Future):
         return wait
@@ -114,7 +114,7 @@ class PendingMarkerOrder:
     """A marker order that is queued or being sent, with the future of its error codes."""
 
     order: MarkerOrder
-    codes: "asyncio.Future[list[ErrorCode]]"
+    codes: asyncio.Future[list[ErrorCode]]
 
 
 class MarkerSender:

@@ -12,7 +12,6 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from itertools import count
-from typing import TypeVar
 
 from quorumlog.coordinators.results import Body, Reply, ShardResult, Waiter
 from quorumlog.host.ports import NEVER
@@ -23,7 +22,6 @@ from quorumlog.wire.values import Value
 WAITING_MAX = 50_000
 Outcome = Body | ClusterError
 Answer = asyncio.Future[Outcome]
-T = TypeVar("T")
 
 
 class PendingReply(Value, frozen=True):
@@ -96,7 +94,7 @@ class Replies:
             _settle(answer, error)
 
 
-def read_only_operation(read: Callable[[T], Body]) -> Callable[[T, Waiter], ShardResult]:
+def read_only_operation[T](read: Callable[[T], Body]) -> Callable[[T, Waiter], ShardResult]:
     """Turn a function that reads a shard into an operation that logs nothing, and replies with the function's result."""
     return lambda shard, waiter: ShardResult((), (Reply(waiter, read(shard)),))
 

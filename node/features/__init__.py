@@ -4,7 +4,6 @@ Change here: add a feature to the list.
 """
 
 from collections.abc import Iterator
-from typing import TypeVar
 
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
@@ -24,8 +23,6 @@ from .tiering.feature import TieredStorage
 
 FEATURES = (Auditing, DelayedRecords, Lag, Mirrors, Pairs, Schemas, ShareGroupService, TenantStorage, TieredStorage)
 
-F = TypeVar("F", bound=NodeFeature)
-
 
 class NodeFeatures:
     """One instance of each feature. It passes the node's events to all of them, in the order of `FEATURES`.
@@ -43,7 +40,7 @@ class NodeFeatures:
     def __iter__(self) -> Iterator[NodeFeature]:
         return iter(self._features)
 
-    def get(self, kind: type[F]) -> F:
+    def get[F: NodeFeature](self, kind: type[F]) -> F:
         """Return the instance of the feature class `kind`."""
         return next(feature for feature in self if isinstance(feature, kind))
 

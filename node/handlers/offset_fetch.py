@@ -46,7 +46,7 @@ def handle_offset_fetch(
     return _answer_many(services, call)
 
 
-async def _answer_one(answer: Answer, group: "_Permitted", call: Call[requests.OffsetFetch]) -> responses.OffsetFetch:
+async def _answer_one(answer: Answer, group: _Permitted, call: Call[requests.OffsetFetch]) -> responses.OffsetFetch:
     """Wait for the coordinator's reply, and return the response in the single-group format of versions below 8."""
     outcome = await answer
     if isinstance(outcome, ClusterError):

@@ -71,7 +71,7 @@ def handle_produce(
     return appends.answer.respond()
 
 
-async def _append_with_pauses(appends: "Appends", entries: Iterator[Wanted]) -> ProduceResponse | None:
+async def _append_with_pauses(appends: Appends, entries: Iterator[Wanted]) -> ProduceResponse | None:
     """Append the remaining batches of a request with pauses for other clients, and then wait for the response."""
     try:
         async for first in appends.services.large_requests.iterate_with_pauses(entries, part_items=1):

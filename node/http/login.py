@@ -37,7 +37,7 @@ class LoginRules:
     principal_rules: tuple[MappingRule, ...] = ()
 
     @classmethod
-    def of(cls, config: NodeConfig) -> "LoginRules":
+    def of(cls, config: NodeConfig) -> LoginRules:
         return cls(
             allows_anonymous=_allows_anonymous(config),
             takes_passwords=any(name != OAUTHBEARER for name in config.sasl_mechanism_names),
@@ -94,7 +94,7 @@ async def _by_password(client: Client, secret: str, authenticator: Authenticator
     try:
         user, password = user_and_password(secret)
         await authenticator.authenticate_password(client, user, password)
-    except (ValueError, AuthenticationFailed):
+    except ValueError, AuthenticationFailed:
         raise RegistryError(RegistryErrorCode.UNAUTHORIZED, "Wrong user name or password.") from None
 
 

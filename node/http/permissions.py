@@ -244,7 +244,7 @@ def _object(request: RegistryRequest) -> dict[str, Any]:
 def _references(request: RegistryRequest) -> list[SubjectVersion]:
     try:
         return [(reference.subject, reference.version) for reference in read_schema(_object(request)).references]
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return []  # the registry reads the body with the same function, and refuses it
 
 

@@ -6,7 +6,7 @@ it returns. What has to wait is returned as an awaitable.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from quorumlog.host.ports import Buffer
 from quorumlog.security.client import Client
@@ -19,16 +19,13 @@ from .permissions import RequiredPermission
 from .request_parts import SplitPaths
 from .services import Services
 
-Request = TypeVar("Request")  # a class of `wire/requests.pyi`
-Decoded_co = TypeVar("Decoded_co", covariant=True)
-
 
 class BadRequest(ValueError):
     """A request that cannot be answered. As in Kafka, the connection is closed. The message is for the log."""
 
 
 @dataclass(slots=True)
-class Call(Generic[Request]):
+class Call[Request]:
     """One decoded Kafka request as its handler receives it, with its version and the client that sent it."""
 
     version: int
@@ -50,14 +47,14 @@ class Call(Generic[Request]):
         return (self.client_id or "").startswith(OWN_PREFIX) or self.client.software[0].startswith(OWN_PREFIX)
 
 
-class RequestDecoder(Protocol[Decoded_co]):
-    def __call__(self, version: int, frame: memoryview, position: int, /, *, items_max: int = ...) -> Decoded_co:
+class RequestDecoder[Decoded](Protocol):
+    def __call__(self, version: int, frame: memoryview, position: int, /, *, items_max: int = ...) -> Decoded:
         """Decode the request body at `position`. Raises DecodeError, and TooManyItems above `items_max` items."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
-class Api(Generic[Request]):
+class Api[Request]:
     """The declaration of one Kafka API: its versions, handler, permissions, audit rule and codec."""
 
     key: ApiKey

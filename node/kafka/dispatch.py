@@ -54,7 +54,7 @@ class Dispatcher:
         threshold = threshold_of(REQUESTS, thresholds)
         self._request_log = RequestLog(threshold, self._services.clock.now) if threshold <= logging.DEBUG else None
 
-    def dispatch(self, frame: memoryview, client: Client) -> "EncodedResponse | Awaitable[EncodedResponse]":
+    def dispatch(self, frame: memoryview, client: Client) -> EncodedResponse | Awaitable[EncodedResponse]:
         """Decode and handle the request in `frame`, and return its response, or an awaitable of it if that must wait.
 
         Raises BadRequest or DecodeError if the request cannot be answered.
@@ -84,7 +84,7 @@ class Dispatcher:
 
     def _encode_when_ready(
         self, api: AnyApi, header: RequestHeader, unmetered: Call[Any] | None, result: Any
-    ) -> "EncodedResponse | Awaitable[EncodedResponse]":
+    ) -> EncodedResponse | Awaitable[EncodedResponse]:
         if not isinstance(result, AWAITABLE):
             return self._respond(api, header, unmetered, result)
         if not isinstance(result, Waiting):
@@ -110,13 +110,13 @@ class Dispatcher:
 
     async def _finish(
         self, api: AnyApi, header: RequestHeader, unmetered: Call[Any] | None, result: Awaitable[Any]
-    ) -> "EncodedResponse":
+    ) -> EncodedResponse:
         response = self._respond(api, header, unmetered, await result)
         return response if isinstance(response, EncodedResponse) else await response
 
     def _respond(
         self, api: AnyApi, header: RequestHeader, unmetered: Call[Any] | None, body: Any
-    ) -> "EncodedResponse | Awaitable[EncodedResponse]":
+    ) -> EncodedResponse | Awaitable[EncodedResponse]:
         """Encode a response body: at once, or in a thread if it is large. If there are quotas now, charge `unmetered`."""
         if unmetered is not None and self._throttling.is_on:
             body = self._throttling.charge_response(api.key, unmetered, 0.0, body)
@@ -126,7 +126,7 @@ class Dispatcher:
 
     async def _answer_large(
         self, api: AnyApi, header: RequestHeader, decode: Callable[..., Any], frame: memoryview, position: int, client: Client
-    ) -> "EncodedResponse":
+    ) -> EncodedResponse:
         """Decode, handle and encode a request that is too large for the event loop, using a thread and pauses."""
         async with self._large.reserve(len(frame)):
             try:
@@ -173,7 +173,7 @@ class Dispatcher:
         result = api.handle(self._services, call)
         return await result if isinstance(result, AWAITABLE) else result
 
-    def _unsupported(self, api: AnyApi, header: RequestHeader, client: Client) -> "EncodedResponse":
+    def _unsupported(self, api: AnyApi, header: RequestHeader, client: Client) -> EncodedResponse:
         """Answer an ApiVersions request of an unsupported version in version 0. For other APIs, raise BadRequest."""
         if api.key != API_VERSIONS:
             raise BadRequest(

@@ -15,11 +15,9 @@ import threading
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorumlog.host.ports import Worker
-
-T = TypeVar("T")
 
 ITEMS_MAX = 500_000  # of one request: five times the partitions of a cluster; at worst 600 MB with the response
 BYTES_AT_ONCE_MAX = 8 << 20  # of requests at a time; a larger one is handled alone
@@ -45,11 +43,11 @@ class LargeRequests:
         self._bytes = 0
         self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Run CPU-bound `work`, such as decoding or encoding, in the worker thread, and return its result."""
         return await self._worker.run(lambda: run_with_short_switch_interval(work))
 
-    def iterate_with_pauses(self, items: Iterable[T], *, part_items: int = PART_ITEMS) -> "InTurns[T]":
+    def iterate_with_pauses[T](self, items: Iterable[T], *, part_items: int = PART_ITEMS) -> InTurns[T]:
         """Return an async iterator over `items` that pauses between parts to let other requests run.
 
         The first part never waits.
@@ -77,7 +75,7 @@ class LargeRequests:
     def _has_room(self, size: int) -> bool:
         return not self._bytes or self._bytes + size <= self._bytes_at_once_max
 
-    def _give_up(self, size: int, waiting: "asyncio.Future[None]") -> None:
+    def _give_up(self, size: int, waiting: asyncio.Future[None]) -> None:
         """Take a cancelled request out of the queue, or release its bytes if it was already admitted."""
         if not waiting.cancelled():
             self._leave(size)  # it was admitted already
@@ -106,7 +104,7 @@ def weight_of(body: Any) -> int:
     return 1 + sum([len(value) * weight_of(value[0]) for value in body.values() if value and isinstance(value, list | tuple)])
 
 
-def run_with_short_switch_interval(work: Callable[[], T]) -> T:
+def run_with_short_switch_interval[T](work: Callable[[], T]) -> T:
     """Call `work` with a short thread switch interval, so that the event loop does not wait 5 ms for the interpreter's lock."""
     with SHORT_TURNS:
         return work()
@@ -140,19 +138,19 @@ class ShortTurns:
 SHORT_TURNS = ShortTurns()
 
 
-class InTurns(Generic[T]):
+class InTurns[T]:
     """An async iterator that yields items in parts, and lets other requests run between the parts.
 
     It serves one loop. It is not a generator, which the garbage collector would have to close after a cancellation.
     """
 
-    def __init__(self, items: Iterable[T], turns: "Turns", part_items: int) -> None:
+    def __init__(self, items: Iterable[T], turns: Turns, part_items: int) -> None:
         self._items = iter(items)
         self._turns = turns
         self._part_items = part_items
         self._begin_part()
 
-    def __aiter__(self) -> "InTurns[T]":
+    def __aiter__(self) -> InTurns[T]:
         return self
 
     async def __anext__(self) -> T:

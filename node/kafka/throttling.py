@@ -221,7 +221,7 @@ class Throttling:
             return self._finish(api_key, call, MeteredCoroutine(result, self._clock, spent_s))
         return self.charge_response(api_key, call, spent_s, result)
 
-    async def _finish(self, api_key: int, call: QuotaSubject, result: "MeteredCoroutine") -> Any:
+    async def _finish(self, api_key: int, call: QuotaSubject, result: MeteredCoroutine) -> Any:
         body = await result
         return self.charge_response(api_key, call, result.spent_s, body)
 

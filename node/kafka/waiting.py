@@ -4,12 +4,10 @@ import asyncio
 from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Generator
 from types import CoroutineType
-from typing import Any, Generic, Self, TypeVar
-
-Body = TypeVar("Body")
+from typing import Any, Self
 
 
-class Waiting(Generic[Body]):
+class Waiting[Body]:
     """What a handler returns instead of a coroutine, if its request waits for an event that a callback reports.
 
     The owner sets `on_ready`, and calls `resume` each time it is called, or else `abandon`. Code that wraps handlers can simply

@@ -27,7 +27,7 @@ class WantedPartition:
     wanted: FetchPartition  # as last requested: the fetch offset and the limits
     sent: Offsets = UNSENT  # what the last response of a fetch session reported
     watched: TopicPartition | None = None  # the partition whose changes are subscribed; None until it is first read
-    owner: "WatchedPartitions | None" = None
+    owner: WatchedPartitions | None = None
 
     @property
     def key(self) -> Key:

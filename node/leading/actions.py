@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client
 from quorumlog.wire.acls import Operation
-from quorumlog.wire.actions import Action, Argument, Result
+from quorumlog.wire.actions import Action
 
 
 class Caller(NamedTuple):
@@ -19,7 +19,7 @@ class Caller(NamedTuple):
 class Performer:
     """The definition of how a node performs one action: the permission on the cluster that it needs, and its function."""
 
-    def __init__(
+    def __init__[Argument, Result](
         self, action: Action[Argument, Result], permission: Operation, perform: Callable[[Caller, Argument], Awaitable[Result]]
     ) -> None:
         """Bind an action to the function `perform`, which may raise ClusterError."""

@@ -6,7 +6,7 @@ A partition without tasks costs one lookup per commit.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorumlog.partitions.checks.inspection import InspectedBatch
 from quorumlog.partitions.partition import Partition, ReplicaRole
@@ -40,16 +40,15 @@ class PartitionTask:
         return False
 
 
-D = TypeVar("D", bound=PartitionTask)
 Wanted = Callable[[Partition], Hashable]
 """A function that returns a true value if a partition needs a task. If the value changes, the task is replaced."""
 
 
-class PartitionTasks(Generic[D]):
+class PartitionTasks[D: PartitionTask]:
     """The partition tasks of one kind, at most one per partition. `PartitionTaskRegistry.register` creates it."""
 
     def __init__(
-        self, registry: "PartitionTaskRegistry", begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool
+        self, registry: PartitionTaskRegistry, begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool
     ) -> None:
         self._registry = registry
         self._begin = begin
@@ -118,7 +117,7 @@ class PartitionTaskRegistry(PartitionListener):
         self._by_partition: dict[Partition, tuple[PartitionTask, ...]] = {}
         effects.subscribe(self)
 
-    def register(
+    def register[D: PartitionTask](
         self, begin: Callable[[Partition], D], wanted: Wanted | None = None, *, on_followers: bool = False
     ) -> PartitionTasks[D]:
         """Register a new kind of partition task, and return the collection of its tasks.

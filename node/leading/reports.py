@@ -11,7 +11,7 @@ import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, is_dataclass
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from quorumlog.metadata.configs.setting import (
     ConfigDescription,
@@ -26,7 +26,6 @@ from quorumlog.security.client import Client
 from quorumlog.wire.cursor import TEXT_BYTES_MAX
 from quorumlog.wire.reports import ReportName
 
-T = TypeVar("T")
 Object = dict[str, Any]
 
 
@@ -45,7 +44,7 @@ class ReportRequest(NamedTuple):
 class Reporter:
     """The definition of how a node serves one report: the report, its kind of resource, and the function that reads it."""
 
-    def __init__(
+    def __init__[T](
         self,
         report: ReportName[T],
         kind: ResourceKind,

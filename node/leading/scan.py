@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from enum import Enum, auto
 from functools import partial
 from sys import maxsize
-from typing import TypeVar
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
@@ -22,8 +21,6 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..replication.cold_reads import ColdReads
 from ..replication.effects import Effects
-
-T = TypeVar("T")
 
 READ_BYTES = 1 << 20  # before the event loop does other work; a larger batch is read whole
 TURN_STEPS, TURN_S = 50, 0.005  # a turn ends at either limit; simulated time stands still during one
@@ -54,7 +51,7 @@ class Scans:
         self._clock = clock
         self._cold_reads = cold_reads
 
-    def with_cold_reads(self, cold_reads: ColdReads) -> "Scans":
+    def with_cold_reads(self, cold_reads: ColdReads) -> Scans:
         """Return a copy that reads on the threads of `cold_reads`, for reads that must not delay followers and coordinators."""
         return Scans(self._effects, self._clock, cold_reads)
 
@@ -68,7 +65,7 @@ class Scans:
         read_bytes: int = READ_BYTES,
         bytes_max: int = maxsize,
         leader_epoch: LeaderEpoch = -1,
-    ) -> "Scan":
+    ) -> Scan:
         """Return an asynchronous iterator over the batches from `start` to `end`, which stops after `bytes_max` bytes.
 
         With `leader_epoch`, a read fails unless this node leads in that epoch.
@@ -95,7 +92,7 @@ class Scans:
                     break
             await sleep(0)
 
-    async def _read(self, partition: Partition, attempt: Callable[[PrefetchedRanges], T | CacheMiss]) -> T:
+    async def _read[T](self, partition: Partition, attempt: Callable[[PrefetchedRanges], T | CacheMiss]) -> T:
         """Call `attempt` until it returns a result, and prefetch the data of each cache miss in between."""
         prefetched = PrefetchedRanges()
         try:

@@ -12,7 +12,7 @@ If the disk has no room, the append is refused, and the node tries to hand the p
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from msgspec import Struct
 
@@ -28,20 +28,18 @@ from ..replication.effects import Effects, PartitionListener
 from ..replication.node_health.disk_space import DiskSpace
 from ..replication.replicas import Replicas
 
-Result_co = TypeVar("Result_co", bound=AppendResult | None, covariant=True)
-
 
 class DiskFull(ClusterError):
     """The error of `Writes.write_decided` if this node's disk has no room for the append."""
 
 
-class Append(Protocol[Result_co]):
+class Append[Result: AppendResult | None](Protocol):
     """A callback that appends a coordinator's records, a marker, the batches of a mirror, or an entry of delayed records.
 
     It returns None if nothing had to be appended.
     """
 
-    def __call__(self, *, now: float, wall_ms: int) -> Result_co: ...
+    def __call__(self, *, now: float, wall_ms: int) -> Result: ...
 
 
 class WriteRound(Struct):
@@ -212,9 +210,9 @@ class Writes(PartitionListener):
 
     # --- decisions
 
-    def write_decided(
-        self, partition: Partition, append: Append[Result_co], *, new_bytes: int = 0, moved_bytes: int = 0
-    ) -> Result_co:
+    def write_decided[Result: AppendResult | None](
+        self, partition: Partition, append: Append[Result], *, new_bytes: int = 0, moved_bytes: int = 0
+    ) -> Result:
         """Call `append` to write data that bypasses the steps, because it was admitted before or no limit may stop it.
 
         `new_bytes` is the size of users' new records, which must leave the disk's reserve (`disk_free_min_bytes`) free.

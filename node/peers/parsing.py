@@ -1,15 +1,11 @@
 """Parses the messages of other nodes."""
 
-from typing import TypeVar
-
 from google.protobuf.message import DecodeError, Message
 
 from quorumlog.host.ports import PeerGone
 
-M = TypeVar("M", bound=Message)
 
-
-def parsed(kind: type[M], data: bytes) -> M:
+def parsed[M: Message](kind: type[M], data: bytes) -> M:
     """Parse `data` as a Protobuf message of type `kind`. Raises PeerGone for invalid bytes, as if their sender were gone."""
     try:
         return kind.FromString(data)

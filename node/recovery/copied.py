@@ -40,7 +40,8 @@ class CopyProgress:
     def of(cls, stored: dict[str, Any]) -> Self:
         """Rebuild the progress from the plain dictionary in which it was stored."""
         earlier = {number: Trace(**trace) for number, trace in stored["earlier"].items()}
-        return cls(**stored | {"trace": Trace(**stored["trace"]), "earlier": earlier})
+        traces: dict[str, Any] = {"trace": Trace(**stored["trace"]), "earlier": earlier}
+        return cls(**stored | traces)
 
     def before_object(self) -> None:
         """Save a copy of the trace before the next object is scanned, and thin out the older copies.

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import takewhile
 from sys import maxsize
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from quorumlog.host.objects import NoSuchObject, ObjectStore
 from quorumlog.host.parallel import in_parallel
@@ -32,7 +32,6 @@ from .plan import decoded
 from .salvaging import hole, salvage_entry, salvage_page, with_holes
 from .survey import SourcePartition, cause_of
 
-T = TypeVar("T")
 PAGES_AT_ONCE = 8
 SEARCHES_AT_ONCE = 4  # for substitutes; each reads many objects at once
 ENTRIES_AT_ONCE = 4096
@@ -95,7 +94,7 @@ class OldLog:
                     bytes_max -= entry.object_size
         return chosen
 
-    async def read(
+    async def read[T](
         self, entries: Sequence[RemoteSegment], fetch: Callable[[RemoteSegment], Awaitable[T]]
     ) -> list[T | LostObject]:
         """Call `fetch` for the entries in parallel, advance the cursor, and return a result or LostObject for each entry passed.
@@ -189,7 +188,7 @@ class OldLog:
             return await salvage_page(self._old, self._source.directory, self._manifest, page)
         try:
             return list(PageEntries(page, await self._old.get(self._source.directory + page.name)).after(0))
-        except (NoSuchObject, CorruptObject):
+        except NoSuchObject, CorruptObject:
             return []
 
     async def _renew(self, failed: dict[ManifestPage | RemoteSegment, str]) -> bool:

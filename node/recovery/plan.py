@@ -12,7 +12,7 @@ Any node may write them at any time. The first plan and the first outcomes count
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID, uuid5
 
 import msgpack
@@ -21,7 +21,6 @@ from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStore
 from quorumlog.partitions.remote.sealed import CorruptObject, add_seal, verify_and_strip_seal
 from quorumlog.wire.ids import NodeId
 
-T = TypeVar("T")
 PLAN, PROGRESS, PIECES, RESULT, NODES = (f"restore/{name}" for name in ("plan", "progress/", "pieces/", "result", "nodes/"))
 COPIED = "restore/copied/"
 MAGIC = b"QLR1"
@@ -97,7 +96,7 @@ async def agree_on(store: ObjectStore, key: str, content: Any) -> Any:
     return await read_document(store, key)
 
 
-def decoded(url: str, key: str, data: bytes, decode: Callable[[bytes], T]) -> T:
+def decoded[T](url: str, key: str, data: bytes, decode: Callable[[bytes], T]) -> T:
     """Return `decode(data)` for an object whose CRC is right. Raise RestoreRefused if its format is unknown."""
     try:
         return decode(data)

@@ -60,7 +60,7 @@ class RestoreReport:
         yield from _table(self.topics)
         yield from self.remarks()
 
-    def changes(self, before: "RestoreReport") -> Iterator[str]:
+    def changes(self, before: RestoreReport) -> Iterator[str]:
         """Yield the lines of this report that are new or differ from `before`, the report that was printed before the copy."""
         rows = set(map(_row, before.topics))
         remarks = set(before.remarks())
@@ -237,7 +237,7 @@ def _table(topics: Iterable[dict[str, Any]]) -> Iterator[str]:
     """Format the topics of a report as aligned lines with a heading."""
     rows = [("TOPIC", "FROM", "PARTITIONS", "OFFSETS", "MB", "NEWEST RECORDS"), *map(_row, topics)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return ("  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)
 
 
 def _row(topic: dict[str, Any]) -> tuple[str, ...]:

@@ -60,7 +60,7 @@ class Extent(NamedTuple):
     newest_ms: int = -1
     first: StoredObject | RemoteSegment | None = None
 
-    def plus(self, objects: Sequence[StoredObject | RemoteSegment]) -> "Extent":
+    def plus(self, objects: Sequence[StoredObject | RemoteSegment]) -> Extent:
         """Return the summary that also includes these later objects."""
         newest_ms = max([self.newest_ms, *(stored.newest_ms for stored in objects)])
         return Extent(self.size + sum(stored.size for stored in objects), newest_ms, self.first or next(iter(objects), None))

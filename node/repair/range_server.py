@@ -30,7 +30,7 @@ DOWNLOADS_MAX = 6  # for one read: the manifest, a page of it, the object. One t
 READS_MAX = 3  # of one part of a log that is being compacted
 
 
-async def in_steps(cold_reads: ColdReads, survey: Iterator[Finding]) -> AsyncGenerator[Finding, None]:
+async def in_steps(cold_reads: ColdReads, survey: Iterator[Finding]) -> AsyncGenerator[Finding]:
     """Run a survey in short steps in a thread, and yield its findings on the event loop."""
 
     def step() -> list[Finding]:

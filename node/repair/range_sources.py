@@ -146,7 +146,7 @@ class RangeSources:
                     return copies, response.next_offset < corrupt.end_offset
         return copies, False
 
-    async def _responses(self, node: NodeId, partition: Partition, request: RangeRequest) -> AsyncGenerator[RangeResponse, None]:
+    async def _responses(self, node: NodeId, partition: Partition, request: RangeRequest) -> AsyncGenerator[RangeResponse]:
         """Request a range part by part, and yield the responses. Raises PeerGone."""
         request.topic_id = partition.topic_id.bytes
         request.partition = partition.tp.partition

@@ -212,7 +212,7 @@ class SegmentPatcher:
                 log.location.replace_file(source.base_offset, OFFSET_MAX, patched.path, created_ms=log.active.created_ms)
             else:
                 log.swap_in_patched(log.segment_at(source.base_offset), patched)
-        except (NotPatched, Outdated):
+        except NotPatched, Outdated:
             log.disk.delete(PATCHED_PATH)
             raise
         self._replicas.reads.wake(partition.tp)

@@ -4,14 +4,12 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Generic, TypeVar, cast
+from typing import cast
 
 from quorumlog.host.ports import Worker
 from quorumlog.host.shield import shielded
 from quorumlog.partitions.log.residence import PrefetchedRanges
 from quorumlog.partitions.results import CacheMiss
-
-T = TypeVar("T")
 
 WAIT_MAX_S = 10.0
 SEARCHES_MAX = 64
@@ -42,7 +40,7 @@ class ColdReads:
                 return True
         return False
 
-    async def run(self, work: Callable[[], T] | CacheMiss) -> T:
+    async def run[T](self, work: Callable[[], T] | CacheMiss) -> T:
         """Run blocking work on a worker thread and return its result, or wait until the data of a cache miss is loaded.
 
         The caller sets the timeout.
@@ -62,7 +60,7 @@ class ColdReads:
         turns.release()
 
 
-class ColdQueue(Generic[T]):
+class ColdQueue[T]:
     """A queue that prefetches data for readers without a task of their own, such as the partitions of one follower.
 
     Its owner runs `serve`.

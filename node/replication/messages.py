@@ -13,7 +13,7 @@ byte 0  0xFF           no header is that long
 
 import struct
 from collections.abc import Iterator, Sequence
-from typing import TypeVar, assert_never
+from typing import assert_never
 
 from google.protobuf.message import DecodeError
 
@@ -39,8 +39,6 @@ SERVICE = "replication"  # the name of the stream from a follower to its leader
 LENGTH = struct.Struct(">I")
 PIECE = 0xFF
 DAMAGED = -1  # the flushed offset of a follower that requests permission to truncate its log
-
-T = TypeVar("T")
 
 
 class BadMessage(ValueError):
@@ -118,7 +116,7 @@ def decode_leader_message(data: bytes) -> tuple[LeaderMessage, list[memoryview]]
     return message, records
 
 
-def paired(handles: Sequence[int], values: Sequence[T]) -> Iterator[tuple[int, T]]:
+def paired[T](handles: Sequence[int], values: Sequence[T]) -> Iterator[tuple[int, T]]:
     """Pair two columns of a round. Raises BadMessage if their lengths differ."""
     if len(handles) != len(values):
         raise BadMessage(f"a round has {len(values)} values for {len(handles)} partitions")

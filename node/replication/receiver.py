@@ -73,7 +73,7 @@ class ReplicaReceiver:
         take_room: Callable[[int], bool],
         *,
         run_in_thread: RunInThread,
-        on_idle: Callable[["ReplicaReceiver"], None],
+        on_idle: Callable[[ReplicaReceiver], None],
     ) -> None:
         self.leader = leader
         self.is_connected = False

@@ -65,10 +65,10 @@ class Senders:
     def __len__(self) -> int:
         return len(self._senders_by_partition)
 
-    def of(self, partition: Partition) -> "Collection[ReplicaSender]":
+    def of(self, partition: Partition) -> Collection[ReplicaSender]:
         return self._senders_by_partition.get(partition, ())
 
-    def of_any(self, partitions: Iterable[Partition]) -> "Collection[ReplicaSender]":
+    def of_any(self, partitions: Iterable[Partition]) -> Collection[ReplicaSender]:
         """Return the senders that replicate at least one of the partitions."""
         senders: dict[ReplicaSender, None] = {}
         for partition in partitions:
@@ -76,10 +76,10 @@ class Senders:
                 senders |= self._senders_by_partition[partition]
         return senders
 
-    def add(self, partition: Partition, sender: "ReplicaSender") -> None:
+    def add(self, partition: Partition, sender: ReplicaSender) -> None:
         self._senders_by_partition.setdefault(partition, {})[sender] = None
 
-    def remove(self, partition: Partition, sender: "ReplicaSender") -> None:
+    def remove(self, partition: Partition, sender: ReplicaSender) -> None:
         senders = self._senders_by_partition.get(partition)
         if senders is not None:
             senders.pop(sender, None)

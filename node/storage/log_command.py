@@ -94,7 +94,7 @@ def verify(paths: Sequence[str], output: str) -> None:
     incomplete = find_incomplete(paths)
     files = ReadOnlyFiles()
     for path in paths:
-        result = _verified(path, files) | {"incomplete": incomplete.get(path)}
+        result: dict[str, Any] = _verified(path, files) | {"incomplete": incomplete.get(path)}
         results.append(result)
         if output == "text":
             for error in result["errors"]:

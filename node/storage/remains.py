@@ -105,7 +105,7 @@ def salvage_metadata(disk: Disk, salvaged: SalvagedStore, cluster_id: str) -> Ol
             index = entry.index
     except UnsupportedLevel as error:
         raise StorageRefused(str(error)) from error
-    except (Fatal, CorruptRecord):
+    except Fatal, CorruptRecord:
         pass  # the entry is invalid, or is an outdated one that does not fit those before it
     voters = () if admitted is None else admitted.voter_ids or tuple(voter for voter, _ in admitted.voters)
     return OlderMetadata(machine.image, voters)

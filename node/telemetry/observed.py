@@ -182,7 +182,7 @@ class Leaderships:
         self.offline = 0
         self.not_preferred = 0
 
-    def count(self, image: Image) -> "Leaderships":
+    def count(self, image: Image) -> Leaderships:
         """Update the counts if the image's topics have changed, and return this object."""
         if image.topics is not self._topics:
             states = [state for topic in image.topics.values() for state in topic.partitions.values()]

@@ -37,7 +37,7 @@ class RecordsRefused(ClusterError):
         self.record_errors = record_errors
 
     @classmethod
-    def of(cls, tp: TopicPartition, code: ErrorCode, errors: tuple[RecordError, ...]) -> "RecordsRefused":
+    def of(cls, tp: TopicPartition, code: ErrorCode, errors: tuple[RecordError, ...]) -> RecordsRefused:
         """Build the error from one or more record errors, with a message that quotes the first."""
         first = errors[0]
         sentence = f"{tp}: {counted(len(errors), 'record')} cannot be taken; number {first.batch_index}: {first.message}"

@@ -34,11 +34,11 @@ class Chunk(Value, frozen=True):
     offsets: Sequence[Offset]
 
     @classmethod
-    def of(cls, marks: Sequence[LearnedPeriod], pairs: Sequence[Pair]) -> "Chunk":
+    def of(cls, marks: Sequence[LearnedPeriod], pairs: Sequence[Pair]) -> Chunk:
         return cls(marks, b"".join([event_id for event_id, _ in pairs]), [offset for _, offset in pairs])
 
     @classmethod
-    def decode(cls, value: bytes) -> "Chunk":
+    def decode(cls, value: bytes) -> Chunk:
         """Parse a chunk. Raises struct.error if it is malformed."""
         start, end, count = _hashes_in(value)
         marks = [LearnedPeriod(*fields) for fields in PERIOD.iter_unpack(value[_HEAD.size : start])]
@@ -60,15 +60,15 @@ class Chunk(Value, frozen=True):
     def pairs(self) -> list[Pair]:
         return list(zip(self.ids(), self.offsets, strict=True))
 
-    def between(self, start: Offset, end: Offset) -> "Chunk":
+    def between(self, start: Offset, end: Offset) -> Chunk:
         """Return the part with the offsets from `start` to below `end`."""
         return self._part(bisect_left(self.offsets, start), bisect_left(self.offsets, end))
 
-    def pieces(self) -> list["Chunk"]:
+    def pieces(self) -> list[Chunk]:
         """Divide the chunk into those that are stored."""
         return [self._part(first, first + CHUNK_IDS_MAX) for first in range(0, len(self.offsets), CHUNK_IDS_MAX)]
 
-    def _part(self, first: int, end: int) -> "Chunk":
+    def _part(self, first: int, end: int) -> Chunk:
         offsets = self.offsets[first:end]
         if not offsets:
             return Chunk((), b"", ())

@@ -89,7 +89,7 @@ class Split:
         """The distinct pairs of id and record key of the cancellations that have a key."""
         return list(dict.fromkeys((request.id, request.key) for request in self.requests if request.key))
 
-    def with_targets(self, targets: Sequence[CancellationTarget], *, are_cancelled: bool) -> "Split":
+    def with_targets(self, targets: Sequence[CancellationTarget], *, are_cancelled: bool) -> Split:
         """Return a copy with `targets`, the waiting records that a search of all partitions has found for its cancellations.
 
         Unless they `are_cancelled` already, they are also encoded into the first cancellation that has a record key. If a
@@ -104,7 +104,7 @@ class Split:
             requests[first] = requests[first]._replace(body=encode_targets(targets))
         return replace(self, requests=requests, targets=targets)
 
-    def only_cancellations(self) -> "Split":
+    def only_cancellations(self) -> Split:
         """Return a copy without delayed records and ordinary records: only cancellations, and an empty batch without a producer.
 
         A cancellation with the id or the key of a delayed record of the batch is left out, because that record may be the
@@ -253,7 +253,7 @@ def _time(value: bytes) -> int:
         time = datetime.fromisoformat(value[:SHOWN_BYTES].decode("ascii").strip().upper())
         if time.tzinfo is not None and len(value) <= SHOWN_BYTES:
             return max(0, math.ceil(round(time.timestamp() * 1000, 3)))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass  # the message follows
     raise ValueError(
         f"The header {DELIVER_AT} is {_shown(value)}; it must be milliseconds since 1970 in decimal digits, "

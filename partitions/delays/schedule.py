@@ -22,7 +22,7 @@ would not count, and d would be delivered by a new one.
 
 from collections.abc import Callable, Iterable
 from itertools import islice, takewhile
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.batches import BatchError, Buffer, read_header
@@ -44,8 +44,6 @@ from ..log.scan import DamagedBatch
 from ..partition import Partition
 from ..results import AppendResult, CacheMiss, Damage
 from .table import AppliedPosition, WaitingTable
-
-T = TypeVar("T")
 
 STEP_RECORDS_MAX, STEP_BYTES_MAX = 1_000, 512 << 10  # of one decision
 RECORD_OVERHEAD = 64  # bytes that a record takes beside its body, at most
@@ -134,7 +132,7 @@ class Schedule:
         following = self._read(offset + 1, prefetched, read_header)
         return following if isinstance(following, CacheMiss) else is_completed(entry, following)
 
-    def _read(self, offset: Offset, prefetched: PrefetchedRanges, parse: Callable[[Buffer], T]) -> T | CacheMiss:
+    def _read[T](self, offset: Offset, prefetched: PrefetchedRanges, parse: Callable[[Buffer], T]) -> T | CacheMiss:
         """Read the batch at `offset`, and return the result of `parse`. If it is invalid, note that and raise ClusterError."""
         try:
             read = self._log.read(offset, limit=offset + 1, max_bytes=1, prefetched=prefetched)

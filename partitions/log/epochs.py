@@ -47,11 +47,11 @@ class LeaderEpochs:
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
 
     @classmethod
-    def load(cls, store: KVStore, keys: Keys) -> "LeaderEpochs":
+    def load(cls, store: KVStore, keys: Keys) -> LeaderEpochs:
         stored = store.scan(keys.epoch(0), keys.end_of(b"e"))
         return cls(keys, [(keys.number_of(key), EPOCH.unpack(value)[0]) for key, value in stored])
 
-    def copy(self) -> "LeaderEpochs":
+    def copy(self) -> LeaderEpochs:
         """Return an independent copy, which another thread may read."""
         return LeaderEpochs(self._keys, list(zip(self.epochs, self.starts, strict=True)))
 

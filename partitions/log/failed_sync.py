@@ -111,7 +111,7 @@ def _scan_start(segment: Segment, index: OffsetIndex, recovery_point: Offset) ->
     try:
         if read_header(segment.read(entry.position, 128)).base_offset == entry.offset:
             return entry
-    except (BatchError, ValueError):
+    except BatchError, ValueError:
         pass
     return IndexEntry(segment.base_offset, 0, entry.max_timestamp)
 

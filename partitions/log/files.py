@@ -72,5 +72,5 @@ def _next_after(damaged: DamagedBatch) -> tuple[int, int]:
     try:
         position = damaged.position + read_header(segment.read(damaged.position, HEADER_SIZE)).size
         return position, read_header(segment.read(position, HEADER_SIZE)).base_offset
-    except (BatchError, StorageError):
+    except BatchError, StorageError:
         return segment.size, UNKNOWN

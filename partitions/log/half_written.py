@@ -33,7 +33,7 @@ def is_half_written(bad: DamagedBatch, segment_bytes: int | None = None) -> bool
         if segment_bytes is not None and 0 < bad.position <= segment_bytes < bad.position + header.size:
             return False  # such a batch would have begun a new segment, so its length field is corrupt
         return not _is_whole(bad.segment.read(bad.position, size), header)
-    except (BatchError, StorageError):
+    except BatchError, StorageError:
         return False
 
 

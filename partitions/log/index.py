@@ -64,7 +64,7 @@ class _Block(Value, frozen=True):
         )
 
     @classmethod
-    def decode(cls, value: bytes) -> "_Block":
+    def decode(cls, value: bytes) -> _Block:
         count = (len(value) - _BASE.size) // _ENTRY_BYTES
         numbers = struct.unpack_from(f">{count}I{count}I{count}q", value, _BASE.size)
         return cls(_BASE.unpack_from(value)[0], numbers[:count], numbers[count : 2 * count], numbers[2 * count :])
@@ -74,7 +74,7 @@ class _Block(Value, frozen=True):
         index = bisect_right(self.deltas, offset - self.segment_base) - 1
         return IndexEntry(self.segment_base + self.deltas[index], self.positions[index], self.timestamps[index])
 
-    def below(self, offset: Offset) -> "_Block":
+    def below(self, offset: Offset) -> _Block:
         """Return a block with only the entries below `offset`."""
         count = bisect_left(self.deltas, offset - self.segment_base)
         return _Block(self.segment_base, self.deltas[:count], self.positions[:count], self.timestamps[:count])

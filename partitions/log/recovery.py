@@ -417,7 +417,7 @@ class _Recovery:
             try:
                 if read_header(segment.read(entry.position, 128)).base_offset == entry.offset:
                     return entry
-            except (BatchError, ValueError):
+            except BatchError, ValueError:
                 pass
         return IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
 
@@ -550,7 +550,7 @@ class _Recovery:
         try:
             header = read_header(damaged.segment.read(damaged.position, 128))
             next_header = read_header(damaged.segment.read(damaged.position + header.size, 128))
-        except (BatchError, ValueError):
+        except BatchError, ValueError:
             return False
         return next_header.base_offset == header.next_offset
 

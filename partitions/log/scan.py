@@ -88,7 +88,7 @@ def is_unconfirmed_jump(segment: Segment, batch: LocatedBatch, *, offset_max: Of
         return True
     try:
         following = read_header(read_bytes(segment, batch.end, HEADER_SIZE, batch.header.next_offset))
-    except (BatchError, DamagedBatch):
+    except BatchError, DamagedBatch:
         return True
     return following.base_offset < batch.header.next_offset
 
@@ -101,7 +101,7 @@ def _is_valid_and_below(segment: Segment, position: int, offset: Offset) -> bool
     try:
         base_offset = read_header(segment.read(position, HEADER_SIZE)).base_offset
         return base_offset < offset and next(walk(segment, position=position, offset=base_offset), None) is not None
-    except (BatchError, DamagedBatch):
+    except BatchError, DamagedBatch:
         return False
 
 

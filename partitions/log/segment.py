@@ -227,7 +227,7 @@ class Segment:
         size = min(size, self.size - position)
         return self.file.read(position, size) if size > 0 else b""
 
-    def opened_copy(self) -> "Segment":
+    def opened_copy(self) -> Segment:
         """Return a copy of the segment with its own open file, for a reader in another thread. The caller closes that file."""
         self.write_out()
         duplicate = copy(self)

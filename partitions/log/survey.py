@@ -35,7 +35,7 @@ class _ZeroFilledSegment(Segment):
 
     __slots__ = ("_existing_files",)
 
-    def __init__(self, disk: Disk, stored: "StoredSegment") -> None:
+    def __init__(self, disk: Disk, stored: StoredSegment) -> None:
         super().__init__(disk, "", stored.base_offset, created_ms=0, has_gaps=stored.has_gaps)
         self._existing_files = disk
         self.path = stored.path

@@ -6,7 +6,7 @@ no state with the log. The caller runs each step, usually in another thread, and
 
 from collections.abc import Callable, Generator
 from contextlib import closing
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.ids import Offset
@@ -18,8 +18,7 @@ from .log import Log
 from .scan import DamagedBatch, LocatedBatch, read_bytes, walk
 from .segment import Segment
 
-T = TypeVar("T")
-Steps = Generator[Callable[[], Any] | CacheMiss, Any, T]  # the caller runs a callable, and awaits a `CacheMiss`
+type Steps[T] = Generator[Callable[[], Any] | CacheMiss, Any, T]  # the caller runs a callable, and awaits a `CacheMiss`
 
 
 class TimedOffset(NamedTuple):
@@ -97,7 +96,7 @@ class TimeSearch:
             yield from self._step(prefetch)
         return log.index.floor_time(segment.base_offset, segment.next_offset, timestamp_ms)
 
-    def _scan(self, segment: Segment, scan: Callable[..., T], entry: IndexEntry, *arguments: int) -> Steps[T]:
+    def _scan[T](self, segment: Segment, scan: Callable[..., T], entry: IndexEntry, *arguments: int) -> Steps[T]:
         """Yield the call of `scan` on a segment for the caller to run, and return its result.
 
         It reads a separate file, which stays valid if the log closes or deletes the segment. A compacted segment whose file is
@@ -111,7 +110,7 @@ class TimeSearch:
         with closing(copy.file):  # an abandoned step fails at its next read
             return (yield from self._step(lambda: scan(copy, entry, *arguments)))
 
-    def _step(self, work: Callable[[], T]) -> Steps[T]:
+    def _step[T](self, work: Callable[[], T]) -> Steps[T]:
         """Yield blocking work to the caller, check that the log has not changed meanwhile, and return the result."""
 
         def step() -> T | DamagedBatch:
@@ -152,7 +151,7 @@ class TimeSearch:
         batch = next(batch for batch in self._batches(segment, entry) if batch.header.next_offset > offset)
         return max(self._records(segment, batch), key=_time)
 
-    def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[LocatedBatch, None, None]:
+    def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[LocatedBatch]:
         """Yield the segment's batches from `entry` on that are within the searched offsets.
 
         Control batches without a producer are skipped: they have the node's time, and no consumer gets a record of them.

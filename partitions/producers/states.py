@@ -350,7 +350,7 @@ class ProducerStates:
 
     # --- snapshots
 
-    def before(self, offset: Offset) -> "ProducerStates":
+    def before(self, offset: Offset) -> ProducerStates:
         """Return a copy with only the remembered batches below `offset` and their producers, and without transactions."""
         earlier = ProducerStates(expiration_ms=self._expiration_ms, producers_max=self._producers_max)
         for producer_id, state in self._all():

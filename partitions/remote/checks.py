@@ -39,7 +39,7 @@ class OffsetRanges:
     def __contains__(self, offset: Offset) -> bool:
         return any(start <= offset < end for start, end in self.bounds)
 
-    def plus(self, *more: tuple[Offset, Offset]) -> "OffsetRanges":
+    def plus(self, *more: tuple[Offset, Offset]) -> OffsetRanges:
         """Return the union of this set and the given (start, end) ranges."""
         joined: list[tuple[Offset, Offset]] = []
         for start, end in sorted(pair for pair in (*self.bounds, *more) if pair[0] < pair[1]):
@@ -49,7 +49,7 @@ class OffsetRanges:
                 joined.append((start, end))
         return OffsetRanges(tuple(joined))
 
-    def minus(self, start: Offset, end: Offset) -> "OffsetRanges":
+    def minus(self, start: Offset, end: Offset) -> OffsetRanges:
         """Return this set without the offsets from `start` to below `end`."""
         return OffsetRanges().plus(*(rest for low, high in self for rest in ((low, min(high, start)), (max(low, end), high))))
 

@@ -165,7 +165,7 @@ class Manifest:
 
     # --- changes
 
-    def starting_at(self, offset: Offset) -> "Manifest":
+    def starting_at(self, offset: Offset) -> Manifest:
         """Return a copy that starts at `offset`, without the segments, pages and epochs that end at or below it.
 
         If pages remain, the caller corrects `paged_size`.
@@ -183,7 +183,7 @@ class Manifest:
             segments=self.segments[self.position_of(offset) :],
         )
 
-    def with_segment(self, segment: RemoteSegment, epochs: Iterable[EpochStart]) -> "Manifest":
+    def with_segment(self, segment: RemoteSegment, epochs: Iterable[EpochStart]) -> Manifest:
         """Return a copy with `segment` appended, and with those of its leader epochs that are new."""
         assert self.end_offset == segment.base_offset < segment.end_offset, (self.end_offset, segment)
         new_epochs = (epoch_start for epoch_start in epochs if epoch_start[0] > self.last_epoch)
@@ -191,14 +191,14 @@ class Manifest:
             self, end_offset=segment.end_offset, epochs=(*self.epochs, *new_epochs), segments=(*self.segments, segment)
         )
 
-    def with_epochs(self, epochs: Iterable[EpochStart]) -> "Manifest":
+    def with_epochs(self, epochs: Iterable[EpochStart]) -> Manifest:
         """Return a copy with these leader epochs merged in, for objects that fill a gap. The lower first offset counts."""
         starts = dict(self.epochs)
         for epoch, offset in epochs:
             starts[epoch] = min(offset, starts.get(epoch, offset))
         return replace(self, epochs=tuple(sorted(starts.items())))
 
-    def with_page(self, stamp: Stamp, count: int) -> tuple["Manifest", bytes]:
+    def with_page(self, stamp: Stamp, count: int) -> tuple[Manifest, bytes]:
         """Move the first `count` of `segments` to a separate object, a page. Return the new manifest and the page's bytes."""
         moved, rest = self.segments[:count], self.segments[count:]
         pages = (*self.pages, ManifestPage(stamp, moved[-1].end_offset))

@@ -121,7 +121,7 @@ class MergeInput(NamedTuple):
         """Whether the object has a record. It may have only empty batches, such as those of dropped duplicates."""
         return self.has_timestamps or any(header.record_count for _, header in iterate_headers(self.batches))
 
-    def continues(self, before: "MergeInput") -> bool:
+    def continues(self, before: MergeInput) -> bool:
         """Return whether this object and its predecessor agree about the aborted transactions that cross their border.
 
         They do not if an unclean election has lost a marker. If they were merged, a consumer could get both in one response,

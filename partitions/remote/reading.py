@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from typing import TypeVar
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -19,7 +18,6 @@ from .manifest import Manifest, ManifestPage, RemoteSegment
 from .segment_object import INDEX_INTERVAL_BYTES, SegmentTables
 from .tier import CachedSegment, Tier, TierSource
 
-T = TypeVar("T")
 PAGES_AT_ONCE = 32
 
 
@@ -186,7 +184,7 @@ class TieredTimeSearch(TimeSearch):
         if self._tier.start_offset != self._start:  # the object may have been deleted
             raise SegmentsChanged
 
-    def _in_object(self, segment: RemoteSegment, scan: Callable[..., T], *arguments: int) -> Steps[T]:
+    def _in_object[T](self, segment: RemoteSegment, scan: Callable[..., T], *arguments: int) -> Steps[T]:
         """Download the object of a segment if necessary, and return the result of `scan` on its cached copy."""
         offset = max(segment.base_offset, self._start)
         while True:

@@ -50,7 +50,7 @@ class UploadWatermarks:
         watermark = self.reached.get(partition, ())
         return watermark[shard] if shard < len(watermark) else 0
 
-    def merged(self, other: "UploadWatermarks") -> "UploadWatermarks":
+    def merged(self, other: UploadWatermarks) -> UploadWatermarks:
         """Return the combination of both sets of watermarks, with the maximum of each offset and time."""
         pairs = {partition: (self.reached.get(partition, ()), watermark) for partition, watermark in other.reached.items()}
         latest = {pair: _latest(*pair) for pair in set(pairs.values())}  # most partitions have the same
@@ -58,7 +58,7 @@ class UploadWatermarks:
         times_ms = {partition: max(self.times_ms.get(partition, 0), other.times_ms.get(partition, 0)) for partition in reached}
         return UploadWatermarks(_latest(self.decided, other.decided), {**self.reached, **reached}, {**self.times_ms, **times_ms})
 
-    def within(self, topic_ids: Container[UUID]) -> "UploadWatermarks":
+    def within(self, topic_ids: Container[UUID]) -> UploadWatermarks:
         """Return a copy with only the partitions of the given topics."""
         reached = {partition: watermark for partition, watermark in self.reached.items() if partition[0] in topic_ids}
         return UploadWatermarks(self.decided, reached, {partition: self.times_ms.get(partition, 0) for partition in reached})

@@ -50,7 +50,7 @@ def _is_name(name: str) -> bool:
     )
 
 
-def _check_field(field: AvroField, defaults: "_Defaults") -> None:
+def _check_field(field: AvroField, defaults: _Defaults) -> None:
     """Check that a field's default fits its type, and that no value is nested too deeply. Raises ValueError."""
     value = None if field.default is None else field.default.value
     check_depth([value, *field.properties.values()], VALUE_DEPTH_MAX + 1)

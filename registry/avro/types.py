@@ -34,7 +34,7 @@ class Default(Value, frozen=True):
 @dataclass(slots=True, eq=False)
 class AvroField:
     name: str
-    type: "AvroType"
+    type: AvroType
     doc: str | None = None
     default: Default | None = None
     order: str = "ascending"
@@ -57,7 +57,7 @@ class AvroType:
     symbols: tuple[str, ...] = ()
     default: str | None = None  # of an enum
     size: int = 0  # of a fixed, in bytes
-    inner: "tuple[AvroType, ...]" = ()  # the items of an array, the values of a map, or the branches of a union
+    inner: tuple[AvroType, ...] = ()  # the items of an array, the values of a map, or the branches of a union
     properties: Mapping[str, Any] = field(default_factory=dict)  # all others, such as logicalType
 
     @property

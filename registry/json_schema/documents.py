@@ -46,7 +46,7 @@ class Documents:
         self.root = self._add(root, "", draft)
         self._by_name = {name: self._add(document, name, draft) for name, document in others.items()}
 
-    def _add(self, document: Any, name: str, draft: int) -> "SchemaNode":
+    def _add(self, document: Any, name: str, draft: int) -> SchemaNode:
         """Index the resources, anchors and references of a document, and return its root."""
         root = SchemaNode(document, self._resource(document, name, draft_of(document, draft), document), self)
         pending = [(document, root.resource)]
@@ -69,7 +69,7 @@ class Documents:
         self._by_uri.setdefault(resource.uri, SchemaNode(value, resource, self))
         return resource
 
-    def _note(self, node: "SchemaNode") -> None:
+    def _note(self, node: SchemaNode) -> None:
         """Record the anchors and the `$ref` of one schema."""
         dynamic = RECURSIVE if node.get("$recursiveAnchor") is True else node.get("$dynamicAnchor")
         for anchor in (node.get("$anchor"), dynamic, _id_of(node.value, node.draft).partition("#")[2]):
@@ -80,7 +80,7 @@ class Documents:
         if isinstance(node.get("$ref"), str):
             self.references.append(node)
 
-    def find(self, name: str, start: SchemaResource) -> "SchemaNode | None":
+    def find(self, name: str, start: SchemaResource) -> SchemaNode | None:
         """Return the root of the resource that the URI `name` means when it is used within `start`, or None."""
         uri = _joined(start.uri, name)
         if uri == start.uri:
@@ -99,7 +99,7 @@ class SchemaNode:
     resource: SchemaResource
     documents: Documents
 
-    def at(self, value: Any) -> "SchemaNode":
+    def at(self, value: Any) -> SchemaNode:
         """Return the node for `value`, which is a subschema of this schema."""
         return SchemaNode(value, self.documents.resources.get(id(value), self.resource), self.documents)
 
@@ -123,7 +123,7 @@ class SchemaNode:
         """Whether the schema has a `$ref` that hides its other keywords, as it does up to draft 7."""
         return self.draft <= DEFAULT_DRAFT and isinstance(self.get("$ref"), str)
 
-    def follow(self, reference: str) -> "SchemaNode | None":
+    def follow(self, reference: str) -> SchemaNode | None:
         """Return the schema to which a `$ref` leads, or None.
 
         A bare fragment is also looked up in the whole document: many schemas give their parts an `$id`, and still mean the
@@ -134,7 +134,7 @@ class SchemaNode:
         target = None if start is None else start._within(unquote(fragment))
         return target if target is not None or name else self.at(self.resource.document)._within(unquote(fragment))
 
-    def follow_dynamic(self, reference: str) -> "list[SchemaNode]":
+    def follow_dynamic(self, reference: str) -> list[SchemaNode]:
         """Return the schemas that `$dynamicRef` or `$recursiveRef` can mean.
 
         Which of them applies depends on how validation reached this schema.
@@ -146,7 +146,7 @@ class SchemaNode:
             return [] if target is None else [target]
         return [candidate for candidate in candidates if candidate.resource is self.documents.root.resource] or candidates
 
-    def _within(self, fragment: str) -> "SchemaNode | None":
+    def _within(self, fragment: str) -> SchemaNode | None:
         """Return the subschema that a URI fragment names, as an anchor or as a JSON pointer; None if there is none."""
         if fragment and not fragment.startswith("/"):
             return self.at(self.resource.anchors[fragment]) if fragment in self.resource.anchors else None

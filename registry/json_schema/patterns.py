@@ -61,7 +61,7 @@ def is_python_pattern(pattern: str) -> bool:
     try:
         with warnings.catch_warnings(action="ignore"):
             re.compile(pattern)
-    except (re.error, RecursionError, OverflowError, ValueError):
+    except re.error, RecursionError, OverflowError, ValueError:
         return False
     return True
 
@@ -87,7 +87,7 @@ def _compiled(text: str) -> re2._Regexp | None:
     options.never_capture = True
     try:
         return re2.compile(text, options)
-    except (re2.error, UnicodeEncodeError):
+    except re2.error, UnicodeEncodeError:
         return None
 
 

@@ -34,20 +34,20 @@ class SchemaShape:
     """
 
     values: dict[str, Any] = field(default_factory=dict)
-    inner: dict[str, dict[Any, "SchemaShape"]] = field(default_factory=dict)
+    inner: dict[str, dict[Any, SchemaShape]] = field(default_factory=dict)
     has_default: bool = False
     # The result of `dereference`: a chain of references can be long.
-    dereferenced: "SchemaShape | None" = field(default=None, repr=False)
+    dereferenced: SchemaShape | None = field(default=None, repr=False)
 
-    def subschema(self, key: str) -> "SchemaShape":
+    def subschema(self, key: str) -> SchemaShape:
         """Return the single subschema under the keyword; ANYTHING if the keyword is missing."""
         return self.inner[key][""] if key in self.inner else ANYTHING
 
-    def subschemas(self, key: str) -> list["SchemaShape"]:
+    def subschemas(self, key: str) -> list[SchemaShape]:
         """Return the subschemas under the keyword as a list."""
         return list(self.subschemas_by_name(key).values())
 
-    def subschemas_by_name(self, key: str) -> dict[Any, "SchemaShape"]:
+    def subschemas_by_name(self, key: str) -> dict[Any, SchemaShape]:
         """Return the subschemas under the keyword, by name or index."""
         return self.inner.get(key, {})
 
@@ -151,7 +151,7 @@ def _values(node: SchemaNode) -> Iterator[tuple[str, Any]]:
         yield UNKNOWN, unknown
 
 
-def _allowed(node: SchemaNode) -> "EnumValues | None":
+def _allowed(node: SchemaNode) -> EnumValues | None:
     """Return the values that `enum` and `const` allow together; None if the schema has neither."""
     listed = node.get("enum")
     allowed = EnumValues({identity(value): value for value in listed}) if isinstance(listed, list) else None

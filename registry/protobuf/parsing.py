@@ -1,7 +1,7 @@
 """The parser of `.proto` files, which follows the grammar of `protoc`."""
 
 from collections.abc import Callable
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from .tokens import FLOAT, STRING, integer_of, token_location, tokens_of, unescaped
 from .tree import (
@@ -23,8 +23,6 @@ from .tree import (
 DEPTH_MAX = 96  # of braces. Protobuf's library reads 100 levels of a descriptor, and the options of a field take four
 LABELS = ("optional", "required", "repeated")
 CLOSING = {"{": "}", "<": ">"}
-
-T = TypeVar("T")
 
 
 def parse(text: str) -> ProtoFile:
@@ -77,7 +75,7 @@ class Parser:
             return ProtoBlock("enum", self._name(), self._body(self._in_enum), visibility)
         return ProtoBlock("extend", self._type(), self._fields()) if self._take("extend") else None
 
-    def _body(self, read: Callable[[], T]) -> list[T | ProtoOption]:
+    def _body[T](self, read: Callable[[], T]) -> list[T | ProtoOption]:
         """Parse a block in braces. `read` parses each statement that is not an option."""
         self._expect("{")
         self._descend()

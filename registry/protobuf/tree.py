@@ -24,7 +24,7 @@ class ProtoOption:
     """
 
     name: str
-    value: "Value"
+    value: Value
 
 
 @dataclass(slots=True)
@@ -47,7 +47,7 @@ class ProtoField:
     label: str = ""
     options: list[ProtoOption] = field(default_factory=list)
     key: str = ""
-    body: "list[Element] | None" = None
+    body: list[Element] | None = None
 
 
 @dataclass(slots=True)
@@ -86,7 +86,7 @@ class ProtoBlock:
 
     kind: str
     name: str
-    elements: "list[Element]"
+    elements: list[Element]
     visibility: str = ""
 
 

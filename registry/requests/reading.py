@@ -4,7 +4,7 @@ import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from ..call import RegistryCall, RouteResult
 from ..errors import RegistryError, RegistryErrorCode, schema_not_found, subject_not_found, version_not_found
@@ -18,7 +18,6 @@ API_VERSION = "8.2.0"  # of Confluent's registry, whose API this is
 ASSOCIATED = ("associationType", "lifecycle", "resourceType")  # of the query
 LATEST = -1
 ANY_CONTEXT = ":*:"
-T = TypeVar("T")
 
 
 def get_types(_state: RegistryState, _call: RegistryCall) -> RouteResult:
@@ -183,7 +182,7 @@ def find_version(state: RegistryState, subject: str, number: int, *, with_delete
     return version
 
 
-def find_in_any_context(state: RegistryState, subject: str, find: Callable[[str], T | None]) -> T | None:
+def find_in_any_context[T](state: RegistryState, subject: str, find: Callable[[str], T | None]) -> T | None:
     """Return the first result of `find` for the subject or, if it names no context, for its name in any other context."""
     context, name = split(subject)
     others = (
@@ -213,7 +212,7 @@ def _begins(subject: str, prefix: str) -> bool:
     return own_name.startswith(name) and (is_any or own_context == context)
 
 
-def page(items: Sequence[T], call: RegistryCall) -> list[T]:
+def page[T](items: Sequence[T], call: RegistryCall) -> list[T]:
     """Return the part of a list that the query parameters `offset` and `limit` select."""
     first = max(0, call.number("offset", 0))
     limit = call.number("limit", -1)

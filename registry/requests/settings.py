@@ -6,7 +6,7 @@ of the default context are also the general ones: they complete the settings of 
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from ..call import RegistryCall, RouteResult
 from ..compatibility import Level
@@ -25,8 +25,6 @@ INHERITED = ("normalize", "validateFields", "validateNewSchemas", "validateRules
 SETTINGS = ("alias", "aliasForDeks", *INHERITED, "defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet")
 EVERYWHERE = qualified_subject(GLOBAL_CONTEXT, "")
 
-V = TypeVar("V")
-
 
 def config_of(state: RegistryState, subject: str) -> Mapping[str, Any]:
     """Return the effective configuration of a subject, including what it inherits and the defaults."""
@@ -44,7 +42,7 @@ def mode_of(state: RegistryState, subject: str) -> str:
     return state.modes.get(subject) or _outer(state.modes, subject) or READWRITE
 
 
-def _outer(by_scope: Mapping[str, V], subject: str) -> V | None:
+def _outer[V](by_scope: Mapping[str, V], subject: str) -> V | None:
     """Return the setting of the subject's context, or else that of the global context; None if neither has one."""
     return next(
         (by_scope[scope] for scope in (qualified_subject(context_of(subject), ""), EVERYWHERE) if scope in by_scope), None

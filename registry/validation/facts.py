@@ -74,7 +74,7 @@ class SchemaQuery:
     def __bool__(self) -> bool:
         return bool(self.schemas or self.subjects)
 
-    def add(self, other: "SchemaQuery") -> None:
+    def add(self, other: SchemaQuery) -> None:
         self.schemas.update(other.schemas)
         self.subjects.update(other.subjects)
 

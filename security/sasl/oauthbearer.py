@@ -36,7 +36,7 @@ def public_keys(document: Any) -> KeySet:
         if isinstance(jwk, dict) and jwk.get("kty") in PUBLIC_KEY_TYPES and jwk.get("use", "sig") == "sig":
             try:
                 keys.append(JWKRegistry.import_key(jwk))
-            except (JoseError, ValueError, TypeError, KeyError):
+            except JoseError, ValueError, TypeError, KeyError:
                 continue  # of a kind that we do not know; the others may be fine
     if not keys:
         raise ValueError("there is no public key for signatures in it")

@@ -38,7 +38,7 @@ class ScramExchange:
     accounts: Accounts
     nonce: str
     user: str = ""
-    _first: "_First | None" = None
+    _first: _First | None = None
 
     def step(self, message: bytes) -> SaslStep:
         text = text_of(message)
@@ -47,7 +47,7 @@ class ScramExchange:
             return SaslStep(self._first.reply.encode())
         return self._end(self._first, text)
 
-    def _begin(self, text: str) -> "_First":
+    def _begin(self, text: str) -> _First:
         """Parse the client's first message, look up the account, and prepare the challenge."""
         match = FIRST.fullmatch(text)
         if match is None:
@@ -60,7 +60,7 @@ class ScramExchange:
         salt = base64.b64encode(account.credential.salt).decode()
         return _First(match["header"], match["bare"], nonce, f"r={nonce},s={salt},i={account.credential.iterations}", account)
 
-    def _end(self, first: "_First", text: str) -> SaslStep:
+    def _end(self, first: _First, text: str) -> SaslStep:
         """Verify the proof in the client's final message, and reply with the server's signature."""
         match = FINAL.fullmatch(text)
         # librdkafka before 2.6.1 repeats its own nonce (its issue 4895): Kafka 3 accepts that, Kafka 4 does not.

@@ -38,7 +38,7 @@ def send(cluster: Cluster, topic: str, *ids: str, **fields: Any) -> None:
     assert producer.flush(60) == 0
 
 
-def member(cluster: Cluster) -> "closing[Consumer]":
+def member(cluster: Cluster) -> closing[Consumer]:
     return closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "billing", "log_level": 0}))
 
 

@@ -20,7 +20,7 @@ class Screen:
         self._doing = "starting"
         self._live = Live(get_renderable=self._status, console=self._console, refresh_per_second=4, transient=True)
 
-    def __enter__(self) -> "Screen":
+    def __enter__(self) -> Screen:
         if self._console.is_terminal:
             self._live.start()
         return self

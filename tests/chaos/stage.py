@@ -47,7 +47,7 @@ class Victim:
     number: int
 
     @classmethod
-    def draw(cls, rng: random.Random) -> "Victim":
+    def draw(cls, rng: random.Random) -> Victim:
         return cls(rng.choice(list(Role)), rng.randrange(1 << 16))
 
     def __str__(self) -> str:

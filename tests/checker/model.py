@@ -31,8 +31,8 @@ class ModelCluster:
     history: list[Operation] = field(default_factory=list)
     logs: dict[str, list[Record]] = field(default_factory=lambda: {key: [] for key in KEYS})
     places: dict[tuple[int, str], int] = field(default_factory=dict)  # (process, key) -> how many records it has read
-    numbers: "count[int]" = field(default_factory=count)
-    planters: "count[int]" = field(default_factory=lambda: count(FIRST_PLANTER))
+    numbers: count[int] = field(default_factory=count)
+    planters: count[int] = field(default_factory=lambda: count(FIRST_PLANTER))
 
     def value(self) -> str:
         return f"v{next(self.numbers)}"

@@ -66,7 +66,7 @@ class Access:
     password: str = ""
     is_token: bool = False
 
-    def as_user(self, user: str, password: str, *, is_token: bool = False) -> "Access":
+    def as_user(self, user: str, password: str, *, is_token: bool = False) -> Access:
         return replace(self, user=user, password=password, is_token=is_token)
 
     @property

@@ -149,7 +149,7 @@ class Client:
         try:
             self._process.stdin.close()
             self._process.wait(5)
-        except (OSError, subprocess.TimeoutExpired):
+        except OSError, subprocess.TimeoutExpired:
             self.kill()
 
     def _listen(self) -> None:

@@ -1,7 +1,7 @@
 """The two clusters on which the client scenarios run: quorumlog, and Apache Kafka as the reference."""
 
 from pathlib import Path
-from typing import Any, Generic, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from confluent_kafka.admin import AdminClient
 
@@ -36,10 +36,7 @@ class Peer(Protocol):
         ...
 
 
-Cluster = TypeVar("Cluster", ListenersCluster, KafkaCluster)
-
-
-class _Nodes(Generic[Cluster]):
+class _Nodes[Cluster: (ListenersCluster, KafkaCluster)]:
     """The base class with the startup, shutdown and node controls that the quorumlog and Kafka clusters share."""
 
     _cluster: Cluster

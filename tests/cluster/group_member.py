@@ -163,7 +163,7 @@ class KafkaPythonMember:
         }
         try:
             self._consumer.commit(places)
-        except (kafka.errors.CommitFailedError, kafka.errors.RetriableError):
+        except kafka.errors.CommitFailedError, kafka.errors.RetriableError:
             return False
         return True
 

@@ -160,7 +160,7 @@ class Members:
         self._threads.pop(number).join()  # read the rest of its output
         self.owned.pop(number, None)
 
-    def _listen(self, number: int, process: "subprocess.Popen[str]") -> None:
+    def _listen(self, number: int, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None
         with process.stdout:
             for line in process.stdout:

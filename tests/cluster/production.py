@@ -124,7 +124,7 @@ class AiokafkaClient:
             self._unanswered.add(sent)
             sent.add_done_callback(functools.partial(self._on_answer, number_of(value)))
 
-    def _on_answer(self, number: int, answer: "asyncio.Future[Any]") -> None:
+    def _on_answer(self, number: int, answer: asyncio.Future[Any]) -> None:
         self._unanswered.discard(answer)
         if answer.exception() is not None:
             self.promises.failed[number] = repr(answer.exception())
@@ -155,7 +155,7 @@ def produce_with_faults(client: Client, events: Iterable[Event], count: int, fau
     return client.promises
 
 
-def _wait(client: Client, under_way: "Future[None] | None") -> None:
+def _wait(client: Client, under_way: Future[None] | None) -> None:
     while under_way is not None and not under_way.done():
         client.poll(0.05)
     if under_way is not None:

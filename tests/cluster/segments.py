@@ -3,15 +3,12 @@
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import BatchHeader, read_header
 from quorumlog.wire.ids import TopicPartition
 from tests.support.waiting import wait_until
-
-T = TypeVar("T")
 
 
 def segment_files(data_dir: Path, topic: str, partition: int) -> list[Path]:
@@ -28,7 +25,7 @@ def log_bytes(data_dir: Path, topic: str, partition: int) -> bytes:
     return b"".join(_map_segments(data_dir, topic, partition, Path.read_bytes))
 
 
-def _map_segments(data_dir: Path, topic: str, partition: int, read: Callable[[Path], T]) -> list[T]:
+def _map_segments[T](data_dir: Path, topic: str, partition: int, read: Callable[[Path], T]) -> list[T]:
     """Apply `read` to each segment file of a replica, and start again if the node deletes a file meanwhile."""
     while True:
         try:

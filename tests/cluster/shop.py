@@ -70,7 +70,7 @@ class Shop:
             except psycopg.OperationalError:
                 time.sleep(0.1)
 
-    def _order(self, connection: "psycopg.Connection[tuple[int]]", customers: list[int]) -> None:
+    def _order(self, connection: psycopg.Connection[tuple[int]], customers: list[int]) -> None:
         update = "UPDATE customer SET orders = orders + 1 WHERE id = %s RETURNING orders"
         for customer in sorted(customers):  # a fixed lock order prevents deadlocks
             changed = connection.execute(update, (customer,))

@@ -117,7 +117,7 @@ def test_python_clients_read_past_dropped_duplicates(cluster: Cluster) -> None:
                 values.update(record.value for records in consumer.poll(200).values() for record in records)
     assert values == expected
 
-    async def read() -> "Counter[bytes]":
+    async def read() -> Counter[bytes]:
         reader = aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=cluster.bootstrap_servers, auto_offset_reset="earliest")
         await reader.start()
         try:

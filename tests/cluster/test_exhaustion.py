@@ -158,7 +158,7 @@ async def exchange(host: str, port: int, data: bytes, *, closes: bool) -> str | 
             return await reader.readexactly(size)
     except TimeoutError:
         return "silent"
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         return "closed"
     finally:
         writer.close()

@@ -121,7 +121,7 @@ def accepts_tls_without_certificate(node: LocalNode, certs: Path) -> bool:
         ):
             secure.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes(3) + b"\x04" + bytes(5))
             return secure.recv(9) != b""
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False
 
 

@@ -45,9 +45,7 @@ FORMAT = "format new-cluster"
 
 
 @contextmanager
-def container(
-    tmp_path: Path, *, waits_in: str = "", status: int = 0, replaced_disk: str = ""
-) -> Iterator["subprocess.Popen[str]"]:
+def container(tmp_path: Path, *, waits_in: str = "", status: int = 0, replaced_disk: str = "") -> Iterator[subprocess.Popen[str]]:
     """Run deploy/container.sh with a fake node that waits for a signal in the step `waits_in`, or exits with `status`."""
     (tmp_path / "python").write_text(FAKE)
     (tmp_path / "python").chmod(0o755)
@@ -63,7 +61,7 @@ def container(
             process.kill()
 
 
-def next_step(process: "subprocess.Popen[str]") -> str:
+def next_step(process: subprocess.Popen[str]) -> str:
     assert process.stdout is not None
     return process.stdout.readline().strip()
 

@@ -35,12 +35,12 @@ class Tape:
         for database, command, reply in (json.loads(line, object_hook=decoded) for line in self.lines):
             self._replies[text_of(database, command)].append(reply)
 
-    def record(self, database: "Database[Any]", command: object, **options: Any) -> Any:
+    def record(self, database: Database[Any], command: object, **options: Any) -> Any:
         reply = SEND(database, command, check=False, **options)
         self.lines.append(text_of(database.name, command, {name: reply[name] for name in reply if name != "$clusterTime"}))
         return checked(reply)
 
-    def replay(self, database: "Database[Any]", command: object, **options: Any) -> Any:
+    def replay(self, database: Database[Any], command: object, **options: Any) -> Any:
         replies = self._replies[text_of(database.name, command)]
         assert replies, f"the tape has no reply to {command}: record it again"
         return checked(RawBSONDocument(bson.encode(replies.popleft()), options["codec_options"]))

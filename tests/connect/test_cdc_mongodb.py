@@ -61,7 +61,7 @@ class Shop:
     def events(self) -> list[tuple[str, Any]]:
         return [(event["op"], json_util.loads(event["after"] or "null")) for event in values_of(self.memory)]
 
-    def source(self) -> "closing[MongoSource]":
+    def source(self) -> closing[MongoSource]:
         return closing(MongoSource(config_of({"name": "shop", "database": self.url, "tables": ["captured.*"]})))
 
 

@@ -55,7 +55,7 @@ class Shop:
             self.capture(tables)
         self.memory.commits_left = 10**9
 
-    def source(self) -> "closing[CaptureSource]":
+    def source(self) -> closing[CaptureSource]:
         return closing(open_source(config_of({"name": "shop", "database": self.url, "tables": ["captured.*"]})))
 
 

@@ -96,7 +96,7 @@ class SimDisk:
             raise StorageError(f"cannot open {path}: it {reason}")
         return SimFile(self, path, self._files.setdefault(path, _Content()))
 
-    def open_in_place(self, path: str) -> "SimFile":
+    def open_in_place(self, path: str) -> SimFile:
         if _normal(path) not in self._files:
             raise StorageError(f"cannot open {path}: there is no such file")
         return SimFile(self, _normal(path), self._files[_normal(path)])

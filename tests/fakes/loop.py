@@ -13,9 +13,7 @@ import random
 from collections import deque
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
-from typing import Any, TypeVarTuple
-
-Ts = TypeVarTuple("Ts")
+from typing import Any
 
 CALLBACKS_AT_ONE_INSTANT_MAX = 100_000
 TIMER_SLACK_S = 1e-9  # a timer must not fire before its time by a rounding of another process's clock
@@ -39,7 +37,7 @@ class Process:
         self.main = Lane(self)
         self.lanes = [self.main]
 
-    def new_lane(self) -> "Lane":
+    def new_lane(self) -> Lane:
         """Add and return a callback queue that simulates another thread of this process."""
         lane = Lane(self)
         self.lanes.append(lane)
@@ -50,7 +48,7 @@ class Process:
         for lane in self.lanes:
             lane.ready.clear()
 
-    def resume(self, loop: "SimLoop") -> None:
+    def resume(self, loop: SimLoop) -> None:
         self.is_paused = False
         for lane in self.lanes:
             loop.enlist(lane)
@@ -130,14 +128,14 @@ class SimLoop(asyncio.BaseEventLoop):
         if not lane.is_listed:
             self.enlist(lane)
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> asyncio.Handle:
+    def call_soon[*Ts](self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> asyncio.Handle:
         if context is None:
             context = copy_context()
         handle = asyncio.Handle(callback, args, self, context)
         self._put(handle, context)
         return handle
 
-    def call_soon_threadsafe(
+    def call_soon_threadsafe[*Ts](
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         """Schedule a callback from a simulated thread on the main event loop of the same process."""
@@ -145,12 +143,12 @@ class SimLoop(asyncio.BaseEventLoop):
         assert lane is not None
         return self.call_soon(callback, *args, context=lane.process.main.context.copy())
 
-    def call_later(
+    def call_later[*Ts](
         self, delay: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.TimerHandle:
         return self._set_timer(self._now + max(0.0, delay) / self._process.rate, callback, args, context)
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.TimerHandle:
         process = self._process

@@ -6,9 +6,7 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import Context
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
@@ -51,7 +49,7 @@ class _JumpingSelector(selectors.DefaultSelector):
 class InlineWorker:
     """A `Worker` that runs each job immediately in the caller's thread."""
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:

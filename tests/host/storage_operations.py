@@ -51,6 +51,6 @@ def perform(disk: Disk, step: tuple[str, str, Any]) -> object:
 def is_file(disk: Disk, name: str) -> bool:
     try:
         disk.read_file(name)
-    except (FileNotFoundError, StorageError):
+    except FileNotFoundError, StorageError:
         return False
     return True

@@ -18,7 +18,7 @@ def represents(cell, value):
         case list(), dict():  # a map
             return len(cell) == len(value) and all(represents(item, value[key]) for key, item in cell)
         case list(), list():
-            return len(cell) == len(value) and all(map(represents, cell, value))
+            return len(cell) == len(value) and all(map(represents, cell, value, strict=True))
         case str(), _ if cell != value:
             return _matches_json(json.loads(cell, parse_float=Decimal), value)
     return _same(cell, value)
@@ -31,7 +31,7 @@ def _matches_json(found, value):
         case dict(), dict():
             return found.keys() == value.keys() and all(_matches_json(item, value[name]) for name, item in found.items())
         case list(), list():
-            return len(found) == len(value) and all(map(_matches_json, found, value))
+            return len(found) == len(value) and all(map(_matches_json, found, value, strict=True))
     return _same(found, value.decode("latin-1") if isinstance(value, bytes) else value)
 
 

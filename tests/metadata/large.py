@@ -3,7 +3,7 @@
 import cProfile
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import Image, PartitionState
@@ -15,7 +15,6 @@ from quorumlog.metadata.requests import AlterConfigs, AlterIsr, ConfigChange, Co
 
 from .given import image_of, state, uuid
 
-T = TypeVar("T")
 PER_TOPIC = 20
 
 
@@ -42,7 +41,7 @@ def settled(image: Image, **config: Any) -> Controller:
     return controller
 
 
-def counted(call: Callable[..., T], *arguments: Any) -> tuple[int, T]:
+def counted[T](call: Callable[..., T], *arguments: Any) -> tuple[int, T]:
     """Return the number of functions that a call has run, built-in ones included, and its result."""
     profile = cProfile.Profile(subcalls=False)
     result = profile.runcall(call, *arguments)

@@ -38,7 +38,7 @@ class ClusterWithLoads:
     image: Image
     loads: Loads
 
-    def planned(self, weights: tuple[float, ...], threshold: float) -> tuple["ClusterWithLoads", list[PlannedMove], Planner]:
+    def planned(self, weights: tuple[float, ...], threshold: float) -> tuple[ClusterWithLoads, list[PlannedMove], Planner]:
         planner = planner_of(self.image, self.loads, weights)
         moves: list[PlannedMove] = []
         for move in filter(None, planner.steps(threshold)):

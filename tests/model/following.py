@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from .node import Node
 
 
-def actions(node: "Node") -> Iterator[Action]:
+def actions(node: Node) -> Iterator[Action]:
     leader = node.partition.leader_id
     if node.handle is not None:
         yield action(f"loses its stream to node {leader}", disconnect, cost="disconnects")
@@ -27,17 +27,17 @@ def actions(node: "Node") -> Iterator[Action]:
         yield action("prepares the truncation at its damage", prepare_truncation)
 
 
-def begin(node: "Node") -> None:
+def begin(node: Node) -> None:
     partition = node.partition
     node.send(partition.leader_id, Begin(_open_handle(node), partition.follower.position(), partition.damage is not None))
 
 
-def acknowledge(node: "Node") -> None:
+def acknowledge(node: Node) -> None:
     if not rounds.acknowledge(node) and node.handle is not None:
         node.send(node.partition.leader_id, Acknowledgment(node.handle, node.partition.flushed_offset))
 
 
-def disconnect(node: "Node") -> None:
+def disconnect(node: Node) -> None:
     node.handle = None
     node.connection += 1
     node.incoming.clear()
@@ -45,7 +45,7 @@ def disconnect(node: "Node") -> None:
     node.send(node.partition.leader_id, StreamEnd())
 
 
-def prepare_truncation(node: "Node") -> None:
+def prepare_truncation(node: Node) -> None:
     partition = node.partition
     if partition.damage.offset == partition.log_end_offset:  # no valid batch follows
         partition.status.on_event(Event.COPIES_SECURED)
@@ -53,7 +53,7 @@ def prepare_truncation(node: "Node") -> None:
         node.send(partition.leader_id, ReadRange(_open_handle(node)))
 
 
-def on_message(node: "Node", message: Section | Refused | Range) -> None:
+def on_message(node: Node, message: Section | Refused | Range) -> None:
     """Handle a message of the leader. Anything but a valid section ends the handle, so the follower begins again."""
     if message.handle != node.handle:
         return
@@ -89,6 +89,6 @@ def on_message(node: "Node", message: Section | Refused | Range) -> None:
         pass
 
 
-def _open_handle(node: "Node") -> Handle:
+def _open_handle(node: Node) -> Handle:
     node.handle = Handle(node.broker_epoch, node.connection, node.partition.leader_epoch)
     return node.handle

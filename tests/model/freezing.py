@@ -20,7 +20,7 @@ class Frozen:
 
     __slots__ = ("kind", "parts", "plain")
 
-    def __init__(self, kind: type, plain: Any, parts: tuple[tuple[Hashable, "Frozen | int"], ...] = ()) -> None:
+    def __init__(self, kind: type, plain: Any, parts: tuple[tuple[Hashable, Frozen | int], ...] = ()) -> None:
         self.kind = kind
         self.plain = plain  # the items of a set or a list; otherwise the fields or entries by name
         self.parts = parts  # the mutable fields. A number refers to an object that was met before, by the order of meeting

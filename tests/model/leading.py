@@ -34,7 +34,7 @@ class Stream:
     is_level: bool = False
 
 
-def actions(node: "Node") -> Iterator[Action]:
+def actions(node: Node) -> Iterator[Action]:
     for follower, stream in node.streams.items():
         if stream.next_offset < node.log.end_offset:
             yield action(f"sends record {stream.next_offset} to node {follower}", send, follower)
@@ -54,7 +54,7 @@ def actions(node: "Node") -> Iterator[Action]:
         yield action("reaches the deadline of its comparison", end_comparison, cost="deadlines")
 
 
-def after_action(node: "Node") -> None:
+def after_action(node: Node) -> None:
     """End a comparison that is complete, and take those actions at once that the scope does not delay."""
     node.partition.comparison.end_wait_if_due(NOW, node.live.__contains__)
     if Delay.WATERMARKS not in node.delays:
@@ -68,14 +68,14 @@ def after_action(node: "Node") -> None:
             propose(node, isr)
 
 
-def append(node: "Node", key: bytes, value: bytes | None) -> None:
+def append(node: Node, key: bytes, value: bytes | None) -> None:
     node.log.records += (Record(node.log.end_offset, node.partition.leader_epoch, key, value),)
     node.partition.replica.on_appended(node.log.end_offset, NOW)
     if node.has_rounds:
         rounds.on_appended(node, node.log.records[-1])
 
 
-def send(node: "Node", follower: NodeId) -> None:
+def send(node: Node, follower: NodeId) -> None:
     """Send the follower's next record, if there is one, and the high watermark."""
     log = node.log
     stream = node.streams[follower]
@@ -90,7 +90,7 @@ def send(node: "Node", follower: NodeId) -> None:
     node.send(follower, Section(stream.handle, record, stream.high_watermark))
 
 
-def propose(node: "Node", isr: tuple[NodeId, ...]) -> None:
+def propose(node: Node, isr: tuple[NodeId, ...]) -> None:
     partition = node.partition
     epochs = {follower: stream.handle.broker_epoch for follower, stream in node.streams.items()}
     epochs[node.node_id] = node.broker_epoch
@@ -100,15 +100,15 @@ def propose(node: "Node", isr: tuple[NodeId, ...]) -> None:
     node.request(AlterIsr(node.node_id, node.broker_epoch, (proposal,)))
 
 
-def hand_over(node: "Node") -> None:
+def hand_over(node: Node) -> None:
     node.request(HandoverRequest(node.node_id, node.broker_epoch, (node.handover,)))
 
 
-def end_comparison(node: "Node") -> None:
+def end_comparison(node: Node) -> None:
     node.partition.comparison.end_wait_if_due(LATER, node.live.__contains__)
 
 
-def on_message(node: "Node", follower: NodeId, message: Begin | Acknowledgment | ReadRange | StreamEnd) -> None:
+def on_message(node: Node, follower: NodeId, message: Begin | Acknowledgment | ReadRange | StreamEnd) -> None:
     partition = node.partition
     stream = node.streams.get(follower)
     match message:
@@ -126,12 +126,12 @@ def on_message(node: "Node", follower: NodeId, message: Begin | Acknowledgment |
                 partition.replica.on_lost(follower)
 
 
-def _is_watermark_due(node: "Node", follower: NodeId) -> bool:
+def _is_watermark_due(node: Node, follower: NodeId) -> bool:
     """Return whether the high watermark needs a message of its own."""
     return node.streams[follower].high_watermark < node.partition.high_watermark and not rounds.is_queued(node, follower)
 
 
-def _on_begin(node: "Node", follower: NodeId, begin: Begin) -> None:
+def _on_begin(node: Node, follower: NodeId, begin: Begin) -> None:
     node.streams.pop(follower, None)
     try:
         refusal = _check_position(node, follower, begin)
@@ -146,7 +146,7 @@ def _on_begin(node: "Node", follower: NodeId, begin: Begin) -> None:
     node.send(follower, Refused(begin.handle, refusal))
 
 
-def _check_position(node: "Node", follower: NodeId, begin: Begin) -> Refusal | ErrorCode | None:
+def _check_position(node: Node, follower: NodeId, begin: Begin) -> Refusal | ErrorCode | None:
     partition = node.partition
     position = begin.position
     if partition is None or partition.role is not LEADER:
@@ -167,7 +167,7 @@ def _check_position(node: "Node", follower: NodeId, begin: Begin) -> Refusal | E
     return ErrorCode.leader_not_available
 
 
-def _isr_wanted(node: "Node", now: float) -> tuple[NodeId, ...] | None:
+def _isr_wanted(node: Node, now: float) -> tuple[NodeId, ...] | None:
     partition = node.partition
     wanted = partition.leader.isr_wanted(now)
     if wanted is None or node.awaits(AlterIsr):

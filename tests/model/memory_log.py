@@ -121,7 +121,7 @@ class MemoryLog:
     # --- the store
 
     @property
-    def store(self) -> "MemoryLog":
+    def store(self) -> MemoryLog:
         return self
 
     def get(self, key: bytes) -> None:

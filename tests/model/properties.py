@@ -43,7 +43,7 @@ class History(NamedTuple):
     abandoned: frozenset[RecordId] = frozenset()  # committed, and a leader was permitted to continue without them
     has_disk_fault: bool = False
 
-    def after_change(self, node: NodeId, chosen: Action, before: NodeFacts, processes: Sequence[Snapshot]) -> "History":
+    def after_change(self, node: NodeId, chosen: Action, before: NodeFacts, processes: Sequence[Snapshot]) -> History:
         """Return the history after a node's action. Raises Violation if that has destroyed a committed record."""
         after = processes[node].facts
         history = self

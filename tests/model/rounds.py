@@ -35,23 +35,23 @@ class Batch(NamedTuple):
 # --- the leader
 
 
-def actions(node: "Node") -> Iterator[Action]:
+def actions(node: Node) -> Iterator[Action]:
     for follower, rounds in node.outgoing.items():
         if rounds.queued:
             yield action(f"sends round {rounds.queued[0].number} to node {follower}", send, follower)
 
 
-def on_appended(node: "Node", record: Record) -> None:
+def on_appended(node: Node, record: Record) -> None:
     for follower, stream in node.streams.items():
         rounds = node.outgoing.setdefault(follower, OutgoingRounds(RECORDS_MAX, on_behind=_leave_to_sections))
         rounds.add([(stream, Batch(record, record.offset, record.offset))])
 
 
-def is_queued(node: "Node", follower: NodeId) -> bool:
+def is_queued(node: Node, follower: NodeId) -> bool:
     return follower in node.outgoing and node.outgoing[follower].is_queued(node.streams[follower])
 
 
-def send(node: "Node", follower: NodeId) -> None:
+def send(node: Node, follower: NodeId) -> None:
     sent = node.outgoing[follower].take(NOW)
     watermark = None
     if (stream := node.streams.get(follower)) is not None and stream.is_level:
@@ -61,7 +61,7 @@ def send(node: "Node", follower: NodeId) -> None:
     node.send(follower, Round(sent.number, node.broker_epoch, records, watermark))
 
 
-def on_synced(node: "Node", follower: NodeId, message: RoundsSynced) -> None:
+def on_synced(node: Node, follower: NodeId, message: RoundsSynced) -> None:
     if message.leader_broker_epoch != node.broker_epoch or follower not in node.outgoing:  # of a stream that has ended
         return
     if follower in node.streams and node.streams[follower].handle != message.open_handle:
@@ -71,14 +71,14 @@ def on_synced(node: "Node", follower: NodeId, message: RoundsSynced) -> None:
             node.partition.leader.on_acknowledged(follower, stream.handle.leader_epoch, flushed_offset, NOW)
 
 
-def _leave_to_sections(stream: "Stream") -> None:
+def _leave_to_sections(stream: Stream) -> None:
     stream.is_level = False
 
 
 # --- the follower
 
 
-def on_round(node: "Node", leader: NodeId, message: Round) -> None:
+def on_round(node: Node, leader: NodeId, message: Round) -> None:
     first_handle = message.records[0][0]
     if (first_handle.broker_epoch, first_handle.connection) != (node.broker_epoch, node.connection):  # its stream has ended
         return
@@ -97,7 +97,7 @@ def on_round(node: "Node", leader: NodeId, message: Round) -> None:
     acknowledge(node)
 
 
-def acknowledge(node: "Node") -> bool:
+def acknowledge(node: Node) -> bool:
     """Acknowledge the rounds that are synced, and return whether that reports the partition's flushed offset."""
     reported = {}
     for (leader, broker_epoch), rounds in node.incoming.items():

@@ -44,7 +44,7 @@ class Process(Protocol):
 
 
 class Transition(NamedTuple):
-    snapshot: "Snapshot"
+    snapshot: Snapshot
     sent: tuple[Any, ...]
 
 

@@ -95,7 +95,7 @@ class Browser:
     async def _nothing(self) -> bytes:
         return b""
 
-    async def __aenter__(self) -> "Browser":
+    async def __aenter__(self) -> Browser:
         await self._listener.start(Address("127.0.0.1", 0))
         return self
 

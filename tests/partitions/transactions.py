@@ -60,7 +60,7 @@ class ScannedTransactions:
     ended: list[Ended] = field(default_factory=list)
 
     @classmethod
-    def of(cls, batches: list[tuple[int, int, bytes]]) -> "ScannedTransactions":
+    def of(cls, batches: list[tuple[int, int, bytes]]) -> ScannedTransactions:
         twin = cls()
         for base_offset, _, batch in batches:
             header = read_header(batch)

@@ -139,7 +139,7 @@ class RaftCluster:
         self.stores[voter], self.disks[voter] = self.make_store(rng), self.make_disk(rng)
         self.format(voter, storage_id, **options)
 
-    def start_all(self) -> "RaftCluster":
+    def start_all(self) -> RaftCluster:
         for voter in self.members:
             self.start(voter)
         return self

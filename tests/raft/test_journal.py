@@ -34,7 +34,7 @@ class RaftJournalModel:
     term: int = 0
     vote: int | None = None
 
-    def copy(self) -> "RaftJournalModel":
+    def copy(self) -> RaftJournalModel:
         return RaftJournalModel(dict(self.log), self.term, self.vote)
 
 

@@ -33,7 +33,7 @@ class RealClock:
 class Process:
     """One voter on its own Raft thread, whose callbacks `pump` runs on the test's thread."""
 
-    def __init__(self, voter: int, voters: tuple[int, ...], network: dict[int, "Process"], **arguments: int) -> None:
+    def __init__(self, voter: int, voters: tuple[int, ...], network: dict[int, Process], **arguments: int) -> None:
         self.store, self.machine, self.listener = SimStore(random.Random(voter)), ListMachine(), EventListener()
         self.delivered: queue.Queue[Callable[[], None]] = queue.Queue()
         self.fatal: queue.Queue[BaseException] = queue.Queue()

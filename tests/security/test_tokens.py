@@ -25,7 +25,7 @@ LIMITS = TokenLifetimes(total_ms=1_000, renewal_ms=100)
 TOKEN = DelegationToken("User:alice", "User:alice", ("User:bob",), issued_ms=0, expires_ms=100, max_ms=1_000)
 
 
-def refused(code: ErrorCode) -> "pytest.RaisesExc[ClusterError]":
+def refused(code: ErrorCode) -> pytest.RaisesExc[ClusterError]:
     return pytest.raises(ClusterError, check=lambda error: error.code is code)
 
 

@@ -24,7 +24,6 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
 from functools import partial
 from itertools import product
-from typing import TypeVar
 
 import click
 from rich.console import Console
@@ -41,7 +40,6 @@ from tests.sim.shrink import Shrinker
 
 FAILURES_SHOWN = 20
 RUNS_PER_PROGRESS_LINE = 100  # for logs, which show no progress bar
-Item = TypeVar("Item")
 console = Console(stderr=True)
 
 
@@ -203,7 +201,9 @@ def report_run(result: Result, plan: Plan, output: str) -> None:
         sys.exit(1)
 
 
-def run_and_summarize(items: Collection[Item], run: Callable[[Item], Result], output: str, *, jobs: int | None = None) -> None:
+def run_and_summarize[Item](
+    items: Collection[Item], run: Callable[[Item], Result], output: str, *, jobs: int | None = None
+) -> None:
     """Run one simulation per item, print a summary, and exit with status 1 if any failed."""
     results: list[Result] = []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn(), TimeRemainingColumn())

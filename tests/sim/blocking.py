@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import patch
 from uuid import UUID
 
@@ -23,7 +23,6 @@ from tests.fakes.loop import SimLoop
 from tests.sim.machine import WALL_START_MS
 from tests.sim.wire import ClientStream, SimWire
 
-T = TypeVar("T")
 WITH_RANDOM_IDS = ("admin.flushing", "admin.mirrors.verifying", "admin.topics", "node.recovery.disk", "node.recovery.restoration")
 
 
@@ -31,7 +30,7 @@ class _Call(greenlet):
     """A greenlet that runs one blocking call, and in which the patched `time` functions use virtual time."""
 
 
-async def blocking(function: Callable[..., T], *arguments: Any, **named: Any) -> T:
+async def blocking[T](function: Callable[..., T], *arguments: Any, **named: Any) -> T:
     """Run a blocking function in virtual time and return its result; call this inside `simulated_commands`."""
     call = _Call(function)
     call.gr_context = copy_context()
@@ -65,7 +64,7 @@ async def interrupted(waits: int, function: Callable[..., Any], *arguments: Any)
                 awaited = call.switch(result) if waits > 0 else call.throw(KeyboardInterrupt())
 
 
-def _wait(awaited: Awaitable[T]) -> T:
+def _wait[T](awaited: Awaitable[T]) -> T:
     return getcurrent().parent.switch(awaited)
 
 
@@ -88,7 +87,7 @@ def simulated_commands(
         name, _, node_id = host.rpartition("-")
         return _Socket(wait(wires[name].connect("command", int(node_id), timeout_s)), wait)
 
-    def either(simulated: Callable[..., T], real: Callable[..., T]) -> Callable[..., T]:
+    def either[T](simulated: Callable[..., T], real: Callable[..., T]) -> Callable[..., T]:
         return lambda *arguments, **named: simulated(*arguments, **named) if is_virtual() else real(*arguments, **named)
 
     replacements = {
@@ -135,7 +134,7 @@ def _pool(*_: object) -> SimpleNamespace:
     return SimpleNamespace(submit=_at_once, shutdown=lambda **_: None)
 
 
-def _at_once(function: Callable[..., T], *arguments: Any) -> Future[T]:
+def _at_once[T](function: Callable[..., T], *arguments: Any) -> Future[T]:
     future = Future[T]()
     future.set_result(function(*arguments))
     return future

@@ -16,7 +16,7 @@ BALANCE_RESTS_S = 12.0  # the balancer looks every 5 s
 class Conditions:
     """Checks of a simulated cluster's state, each of which describes what is still missing or returns None."""
 
-    def __init__(self, world: "SimulatedCluster") -> None:
+    def __init__(self, world: SimulatedCluster) -> None:
         self._world = world
         self._rotten: dict[tuple[int, str], None] = {}  # (node, directory of a log)
         self._placed: tuple[dict[tuple[str, int], tuple[int, ...]], float] = {}, 0.0  # replicas, and since when

@@ -65,14 +65,14 @@ TORN_POLL_S = 0.001
 PASSED_MAX = 5  # of the same step, until a trap strikes
 
 
-def inject_fault(world: "SimulatedCluster", fault: Fault) -> tuple[str, End]:
+def inject_fault(world: SimulatedCluster, fault: Fault) -> tuple[str, End]:
     """Inject the fault. Return its description and a callback that ends it."""
     victim = find_victim(world, fault)
     other = _other_machine(world, victim, fault.chance)
     return f"{fault.kind} of node {victim.node_id}", STRIKES[fault.kind](world, victim, other, fault)
 
 
-def find_victim(world: "SimulatedCluster", fault: Fault) -> Machine:
+def find_victim(world: SimulatedCluster, fault: Fault) -> Machine:
     """Return the machine that now has the role that the fault targets, or else a random eligible machine."""
     node_id = None
     if fault.victim == "leader":
@@ -89,7 +89,7 @@ def find_victim(world: "SimulatedCluster", fault: Fault) -> Machine:
     return world.machines[node_id] if node_id is not None else machines[int(fault.chance * len(machines))]
 
 
-def _other_machine(world: "SimulatedCluster", victim: Machine, chance: float) -> Machine:
+def _other_machine(world: SimulatedCluster, victim: Machine, chance: float) -> Machine:
     others = [world.machines[number] for number in sorted(world.machines) if number != victim.node_id]
     return others[int(chance * 1000) % len(others)] if others else victim
 
@@ -97,12 +97,12 @@ def _other_machine(world: "SimulatedCluster", victim: Machine, chance: float) ->
 # --- processes and machines
 
 
-def _kill(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _kill(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     victim.kill()
     return lambda: world.ensure_up(victim)
 
 
-def _kill_at_start(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _kill_at_start(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Kill the node, restart it, and kill it again during startup."""
     victim.kill()
     victim.boot()
@@ -110,12 +110,12 @@ def _kill_at_start(world: "SimulatedCluster", victim: Machine, _other: Machine, 
     return lambda: world.ensure_up(victim)
 
 
-def _cut_power(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _cut_power(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     victim.kill(power=True)
     return lambda: world.ensure_up(victim)
 
 
-def _cut_power_of_all(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _cut_power_of_all(world: SimulatedCluster, _victim: Machine, _other: Machine, _fault: Fault) -> End:
     for number in sorted(world.machines):
         world.machines[number].kill(power=True)
 
@@ -126,14 +126,14 @@ def _cut_power_of_all(world: "SimulatedCluster", _victim: Machine, _other: Machi
     return boot_all
 
 
-def _pause(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _pause(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     process = victim.process
     assert process is not None
     process.is_paused = True
     return lambda: process.resume(world.loop)
 
 
-def _busy(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _busy(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Slow down each event loop step of the node, so that its input queues up as on a busy machine."""
     process = victim.process
     assert process is not None
@@ -153,7 +153,7 @@ def _busy(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fa
     return end
 
 
-def _stutter(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _stutter(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Pause the node repeatedly, letting it run just long enough to send its heartbeats."""
     process = victim.process
     assert process is not None
@@ -179,7 +179,7 @@ def _stutter(world: "SimulatedCluster", victim: Machine, _other: Machine, fault:
     return end
 
 
-def _overload(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+def _overload(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
     """Make all nodes wait for a CPU most of the time, with occasional long waits.
 
     Unlike a pause, these waits show in the machine's CPU statistics.
@@ -206,15 +206,15 @@ def _overload(world: "SimulatedCluster", _victim: Machine, _other: Machine, faul
     return end
 
 
-def _restart(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _restart(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.stop_and_start(victim)
     return lambda: None
 
 
-def _trap(step: str, *, power: bool) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
+def _trap(step: str, *, power: bool) -> Callable[[SimulatedCluster, Machine, Machine, Fault], End]:
     """Return a fault that kills a node that reaches `step`, or the coordinator, after a random number of passes."""
 
-    def arm(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+    def arm(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
         trap = Trap(step, to_pass=int(fault.chance * PASSED_MAX), victim=fault.victim, power=power)
         world.traps.append(trap)
         return lambda: world.traps.remove(trap)
@@ -225,7 +225,7 @@ def _trap(step: str, *, power: bool) -> Callable[["SimulatedCluster", Machine, M
 # --- maintenance
 
 
-def _drain(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _drain(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Drain the node, either until the fault ends or for the rest of the run."""
     world.operate(lambda operator: operator.take_out(DRAINED_NODES, victim.node_id))
     if int(fault.chance * 1e5) % 2:
@@ -233,7 +233,7 @@ def _drain(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: F
     return lambda: world.operate(lambda operator: operator.take_back(victim.node_id))
 
 
-def _hand_over(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+def _hand_over(world: SimulatedCluster, victim: Machine, other: Machine, fault: Fault) -> End:
     """Move leadership away from `victim` and back, while its responses are delayed and a slow follower lags."""
     end_slow_disk = _slow_disk(world, other, victim, fault)
     world.wire.cut(victim.node_id, Direction.FROM_NODE)
@@ -246,12 +246,12 @@ def _hand_over(world: "SimulatedCluster", victim: Machine, other: Machine, fault
     return end
 
 
-def _decommission(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _decommission(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.operate(lambda operator: operator.take_out(DECOMMISSIONED_NODES, victim.node_id))
     return lambda: None
 
 
-def _balance(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _balance(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Start balancing the replicas. In half of the cases, the end of the fault cancels the moves in progress."""
     moves_max = 1 + int(fault.chance * 1e3) % 5
     world.operate(lambda operator: operator.balance(moves_max, victim.node_id))
@@ -260,7 +260,7 @@ def _balance(world: "SimulatedCluster", victim: Machine, _other: Machine, fault:
     return lambda: world.operate(lambda operator: operator.end_balance())
 
 
-def _change_voters(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _change_voters(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Remove `victim` from the Raft voters if the newest metadata log lists it as a voter, or else add it."""
     if victim.node_id in world.present_voters():
         world.operate(lambda operator: operator.remove_voter(victim.node_id))
@@ -269,21 +269,21 @@ def _change_voters(world: "SimulatedCluster", victim: Machine, _other: Machine, 
     return lambda: None
 
 
-def _new_version(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _new_version(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Restart the node cleanly with the newest software version."""
     victim.levels = SUPPORTED
     world.stop_and_start(victim)
     return lambda: None
 
 
-def _change_level(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+def _change_level(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
     """Upgrade the cluster to the newest format level, or in one of four cases downgrade it to the oldest."""
     level, kind = (SUPPORTED.least, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (SUPPORTED.most, UPGRADE)
     world.operate(lambda operator: operator.change_level(level, kind))
     return lambda: None
 
 
-def _move_node(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _move_node(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Kill the node, and restart it at a new address.
 
     The configurations of the other nodes lack that address, so only one node moves at a time.
@@ -295,7 +295,7 @@ def _move_node(world: "SimulatedCluster", victim: Machine, _other: Machine, faul
     return lambda: world.ensure_up(victim)
 
 
-def _would_find_a_voter(world: "SimulatedCluster", machine: Machine) -> bool:
+def _would_find_a_voter(world: SimulatedCluster, machine: Machine) -> bool:
     """Return whether the machine could find another voter after a move, from its log or configuration alone.
 
     Otherwise its move would be that of all voters at once, for which an operator must change `voters` (docs/operations/nodes.md).
@@ -311,29 +311,29 @@ def _would_find_a_voter(world: "SimulatedCluster", machine: Machine) -> bool:
 # --- links
 
 
-def _cut_one_way(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+def _cut_one_way(world: SimulatedCluster, victim: Machine, other: Machine, fault: Fault) -> End:
     ends = (victim.node_id, other.node_id) if fault.chance < 0.5 else (other.node_id, victim.node_id)
     world.network.cut(*ends)
     return lambda: world.network.heal_link(*ends)
 
 
-def _cut_both(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _cut_both(world: SimulatedCluster, victim: Machine, other: Machine, _fault: Fault) -> End:
     return _cut_links(world, [(victim.node_id, other.node_id)])
 
 
-def _isolate(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _isolate(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Cut the links between `victim` and all other nodes. Clients can still reach it."""
     return _cut_links(world, [(victim.node_id, number) for number in sorted(world.machines) if number != victim.node_id])
 
 
-def _bridge(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _bridge(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Split the network into two halves, such that only `victim` can reach both."""
     rest = [number for number in sorted(world.machines) if number != victim.node_id]
     left, right = rest[: len(rest) // 2], rest[len(rest) // 2 :]
     return _cut_links(world, [(left_id, right_id) for left_id in left for right_id in right])
 
 
-def _cut_links(world: "SimulatedCluster", links: list[tuple[int, int]]) -> End:
+def _cut_links(world: SimulatedCluster, links: list[tuple[int, int]]) -> End:
     for one, other in links:
         world.network.cut_both(one, other)
 
@@ -345,13 +345,13 @@ def _cut_links(world: "SimulatedCluster", links: list[tuple[int, int]]) -> End:
     return heal
 
 
-def _half_open(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+def _half_open(world: SimulatedCluster, victim: Machine, other: Machine, fault: Fault) -> End:
     """Make the connections between two nodes half-open: one side reconnects while the other keeps the old streams."""
     world.network.break_streams(victim.node_id, other.node_id, late_s=fault.lasts_s)
     return lambda: None
 
 
-def _slow_link(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _slow_link(world: SimulatedCluster, victim: Machine, other: Machine, _fault: Fault) -> End:
     link = (victim.node_id, other.node_id)
     world.slow_links[link] = SLOW_LINK_S
 
@@ -361,7 +361,7 @@ def _slow_link(world: "SimulatedCluster", victim: Machine, other: Machine, _faul
     return end
 
 
-def _sick_links(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _sick_links(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Add latency to all links to and from `victim`."""
     links = [link for other in sorted(world.machines) for link in ((victim.node_id, other), (other, victim.node_id))]
     world.slow_links.update(dict.fromkeys(links, SICK_LINK_S))
@@ -373,7 +373,7 @@ def _sick_links(world: "SimulatedCluster", victim: Machine, _other: Machine, _fa
     return end
 
 
-def _lossy_link(world: "SimulatedCluster", victim: Machine, other: Machine, _fault: Fault) -> End:
+def _lossy_link(world: SimulatedCluster, victim: Machine, other: Machine, _fault: Fault) -> End:
     link = (victim.node_id, other.node_id)
     world.lossy_links[link] = LOSS
 
@@ -383,12 +383,12 @@ def _lossy_link(world: "SimulatedCluster", victim: Machine, other: Machine, _fau
     return end
 
 
-def _isolate_from_clients(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _isolate_from_clients(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     world.wire.cut(victim.node_id)
     return lambda: world.wire.heal(victim.node_id)
 
 
-def _reset(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _reset(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Reset the client connections of the node, which drops the responses in flight."""
     world.wire.reset(victim.node_id)
     return lambda: None
@@ -397,23 +397,23 @@ def _reset(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: 
 # --- disks and clocks
 
 
-def _slow_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _slow_disk(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], SLOW_SYNC_S)
 
 
-def _sick_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _sick_disk(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], SICK_SYNC_S)
 
 
-def _hung_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _hung_disk(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, [victim], HUNG_SYNC_S)
 
 
-def _sick_disks(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _sick_disks(world: SimulatedCluster, _victim: Machine, _other: Machine, _fault: Fault) -> End:
     return _slow_syncs(world, list(world.machines.values()), SICK_SYNC_S)
 
 
-def _slow_syncs(world: "SimulatedCluster", machines: list[Machine], sync_s: tuple[float, float]) -> End:
+def _slow_syncs(world: SimulatedCluster, machines: list[Machine], sync_s: tuple[float, float]) -> End:
     def set_all(to: tuple[float, float]) -> None:
         for machine in machines:
             machine.sync_s = to
@@ -422,8 +422,8 @@ def _slow_syncs(world: "SimulatedCluster", machines: list[Machine], sync_s: tupl
     return lambda: set_all(world.plan.options.sync_s)
 
 
-def _failing_disk(operation: str, error: int) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
-    def fail(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _failing_disk(operation: str, error: int) -> Callable[[SimulatedCluster, Machine, Machine, Fault], End]:
+    def fail(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
         victim.is_damaged = True
         victim.disk.fail_next(operation, error)
         return lambda: world.ensure_up(victim)
@@ -431,7 +431,7 @@ def _failing_disk(operation: str, error: int) -> Callable[["SimulatedCluster", M
     return fail
 
 
-def _unreadable(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _unreadable(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Make the next read of one segment fail, as a bad sector does."""
     paths = _segments(victim, newest=int(fault.chance * 1e5) % 2 == 0)
     if paths:
@@ -441,13 +441,13 @@ def _unreadable(world: "SimulatedCluster", victim: Machine, _other: Machine, fau
     return lambda: None
 
 
-def _failing_store(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _failing_store(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     victim.is_damaged = True
     victim.store.fail_next("write" if fault.chance < 0.5 else "sync")
     return lambda: world.ensure_up(victim)
 
 
-def _corrupt_segments(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _corrupt_segments(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Corrupt one to three bytes in the log segments of the node."""
     paths = _segments(victim, newest=int(fault.chance * 1e5) % 2 == 0)
     for place in range(1 + int(fault.chance * 1e4) % ROTTEN_PLACES_MAX if paths else 0):
@@ -458,7 +458,7 @@ def _corrupt_segments(world: "SimulatedCluster", victim: Machine, _other: Machin
     return lambda: None
 
 
-def _corrupt_closed_segment(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _corrupt_closed_segment(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Corrupt one byte of a closed log segment of the node."""
     newest = set(_segments(victim, newest=True))
     if paths := [path for path in _segments(victim, newest=False) if path not in newest]:
@@ -491,7 +491,7 @@ def _segments(victim: Machine, *, newest: bool) -> list[str]:
     return list({path.rpartition("/")[0]: path for path in sorted(paths)}.values()) if newest else paths
 
 
-def _journal_rot(world: "SimulatedCluster", victim: Machine, other: Machine, fault: Fault) -> End:
+def _journal_rot(world: SimulatedCluster, victim: Machine, other: Machine, fault: Fault) -> End:
     """Crash the node, and delete or corrupt its journal, mostly in the blocks that recovery needs.
 
     If all nodes lose power, its replicas stay eligible, and only their torn tails prevent their election.
@@ -510,7 +510,7 @@ def _journal_rot(world: "SimulatedCluster", victim: Machine, other: Machine, fau
     return end
 
 
-def _torn_journal(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _torn_journal(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Cut the power between a journal write and its fsync, on a disk where only single sectors are atomic."""
 
     def poll() -> None:
@@ -529,7 +529,7 @@ def _torn_journal(world: "SimulatedCluster", victim: Machine, _other: Machine, _
     return end
 
 
-def _no_space_for_journal(world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _no_space_for_journal(world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     """Fail a journal operation with ENOSPC: a write, or the replay or file creation after a power cut.
 
     A write in place can fail in this way on a copy-on-write file system.
@@ -542,7 +542,7 @@ def _no_space_for_journal(world: "SimulatedCluster", victim: Machine, _other: Ma
     return lambda: world.ensure_up(victim)
 
 
-def _wipe(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _wipe(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Kill the node, and replace its disk with an empty one."""
     victim.kill()
     world.on_wiped(victim)
@@ -550,7 +550,7 @@ def _wipe(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: F
     return lambda: world.ensure_up(victim)
 
 
-def _replace_voter_disk(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _replace_voter_disk(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Replace a voter's disk with an empty one, unless it has the only copy of committed data."""
     if not world.may_lose_disk(victim):
         return lambda: None
@@ -560,7 +560,7 @@ def _replace_voter_disk(world: "SimulatedCluster", victim: Machine, _other: Mach
     return lambda: world.ensure_up(victim)
 
 
-def _older_copy(world: "SimulatedCluster", victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _older_copy(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
     """Copy the disk of a running node, and roll the node back to that copy when the fault ends."""
     copy = victim.copied_disk()
 
@@ -573,13 +573,13 @@ def _older_copy(world: "SimulatedCluster", victim: Machine, _other: Machine, _fa
     return put_in_place
 
 
-def _wall_clock(_world: "SimulatedCluster", victim: Machine, _other: Machine, fault: Fault) -> End:
+def _wall_clock(_world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
     victim.clock.wall_start_ms += int((fault.chance - 0.5) * 2 * WALL_JUMP_MS)
     return lambda: None
 
 
-def _object_fault(**faults: float) -> Callable[["SimulatedCluster", Machine, Machine, Fault], End]:
-    def begin(world: "SimulatedCluster", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+def _object_fault(**faults: float) -> Callable[[SimulatedCluster, Machine, Machine, Fault], End]:
+    def begin(world: SimulatedCluster, _victim: Machine, _other: Machine, _fault: Fault) -> End:
         store = world.objects
         assert store is not None
         store.faults = replace(store.faults, **faults)
@@ -592,13 +592,13 @@ def _object_fault(**faults: float) -> Callable[["SimulatedCluster", Machine, Mac
     return begin
 
 
-def _lost_manifest(world: "SimulatedCluster", _victim: Machine, _other: Machine, fault: Fault) -> End:
+def _lost_manifest(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
     assert world.tiers is not None
     world.tiers.lose_manifest(int(fault.at_s * 10_000))
     return lambda: None
 
 
-STRIKES: dict[str, Callable[["SimulatedCluster", Machine, Machine, Fault], End]] = {
+STRIKES: dict[str, Callable[[SimulatedCluster, Machine, Machine, Fault], End]] = {
     "kill": _kill,
     "kill at start": _kill_at_start,
     "power": _cut_power,

@@ -43,7 +43,7 @@ class LeaderReads:
     Create it in the context of the clients. Internal topics are read, too. The order of the replicas is changed for good.
     """
 
-    def __init__(self, world: "SimulatedCluster") -> None:
+    def __init__(self, world: SimulatedCluster) -> None:
         self._world = world
         self._model = world.watch.model
         self._rng = random.Random(f"{world.plan.seed} leader reads")

@@ -33,7 +33,7 @@ FIRST_PORT = 19192  # for other nodes
 class Machine:
     """A simulated machine that boots, kills and stops one real node. `node` is None while no process runs."""
 
-    def __init__(self, world: "SimulatedCluster", node_id: int) -> None:
+    def __init__(self, world: SimulatedCluster, node_id: int) -> None:
         options = world.plan.options
         self.node_id = node_id
         self.node: Node | None = None

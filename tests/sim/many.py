@@ -6,11 +6,9 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import replace
 from itertools import islice
 from multiprocessing import get_context
-from typing import TypeVar
 
 from tests.sim.run import Result, run_seed
 
-Item = TypeVar("Item")
 RUNS_PER_PROCESS = 100  # then a new one: what a run leaves to the garbage collector goes with it
 
 
@@ -22,7 +20,7 @@ def run_twice(seed: int, workload: str = "records") -> Result:
     return first
 
 
-def run_many(items: Iterable[Item], run: Callable[[Item], Result], *, jobs: int | None = None) -> Iterator[Result]:
+def run_many[Item](items: Iterable[Item], run: Callable[[Item], Result], *, jobs: int | None = None) -> Iterator[Result]:
     """Call `run` for each seed or plan name in a process pool, and yield the results as they complete."""
     count, waiting = jobs or os.cpu_count() or 1, iter(items)
     # No `max_tasks_per_child`: the pools of Python 3.11 and 3.12 can stop for ever when a process has done its share.

@@ -42,7 +42,7 @@ class SimNetwork:
         self._firewalled: set[tuple[int, int]] = set()
         self._pipes: dict[_Pipe, None] = {}  # in order of their making, so that a seed decides every order
 
-    def peers(self, node_id: int) -> "SimPeers":
+    def peers(self, node_id: int) -> SimPeers:
         """Return the network endpoint for a new process of the node, and kill its previous one, if any."""
         self.kill(node_id)
         if node_id in self._without_power:
@@ -52,7 +52,7 @@ class SimNetwork:
         self._nodes[node_id] = SimPeers(self, node_id)
         return self._nodes[node_id]
 
-    def find(self, node_id: int) -> "SimPeers | None":
+    def find(self, node_id: int) -> SimPeers | None:
         """Return the network endpoint of the node's running process, or None."""
         return self._nodes.get(node_id)
 
@@ -119,17 +119,17 @@ class SimNetwork:
         """Return whether a cut link or a power cut blocks messages from `source` to `destination`."""
         return (source, destination) in self._cut or source in self._without_power or destination in self._without_power
 
-    def open_pipe(self, client: "SimPeers", server: int, service: str) -> "_Pipe":
+    def open_pipe(self, client: SimPeers, server: int, service: str) -> _Pipe:
         """Create and register a connection from `client` to a service of the node `server`."""
         pipe = _Pipe(self, client, server, service)
         self._pipes[pipe] = None
         return pipe
 
-    def on_over(self, pipe: "_Pipe") -> None:
+    def on_over(self, pipe: _Pipe) -> None:
         """Forget a connection that both sides have seen closed."""
         self._pipes.pop(pipe, None)
 
-    def _pipes_of(self, node_id: int) -> "list[_Pipe]":
+    def _pipes_of(self, node_id: int) -> list[_Pipe]:
         return [pipe for pipe in self._pipes if node_id in pipe.node_ids]
 
     def _fixed_delay(self, source: int, destination: int) -> float:
@@ -207,7 +207,7 @@ class SimPeers:
         for task in list(self.handling):
             task.cancel()
 
-    def accept(self, stream: "_End", service: str) -> None:
+    def accept(self, stream: _End, service: str) -> None:
         """Start the service's handler for an incoming connection. Raise PeerGone if there is no such service."""
         if service not in self._services:
             raise PeerGone(f"node {self.node_id} does not serve {service}")
@@ -254,7 +254,7 @@ class _Pipe:
 class _End:
     """Implements `PeerStream` for one side of a pipe."""
 
-    other: "_End"
+    other: _End
 
     def __init__(self, pipe: _Pipe, *, here: int, there: int, owner: SimPeers | None) -> None:
         self.node_id = there

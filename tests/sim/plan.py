@@ -74,37 +74,37 @@ class Plan:
     bounds_delays: bool = False  # its only fault is slowness, which must not delay commits
     schedules: SchedulesPlan | None = None  # delayed records beside it
     shares: SharesPlan | None = None  # share groups beside it
-    mirror: "MirrorPlan | None" = None  # a second cluster, which this one copies
+    mirror: MirrorPlan | None = None  # a second cluster, which this one copies
     tenants: TenantsPlan | None = None  # tenants beside it
-    everything: "EverythingPlan | None" = None  # topics with many features instead of it
+    everything: EverythingPlan | None = None  # topics with many features instead of it
     has_double_faults: bool = False  # records may be lost, so other invariants apply
     is_keyed: bool = False  # the operations of `workload` are those of clients/keyed_plan.py
 
-    def without_faults(self, numbers: set[int]) -> "Plan":
+    def without_faults(self, numbers: set[int]) -> Plan:
         return replace(self, faults=tuple(fault for number, fault in enumerate(self.faults) if number not in numbers))
 
-    def without_operations(self, numbers: set[int]) -> "Plan":
+    def without_operations(self, numbers: set[int]) -> Plan:
         return replace(self, workload=self.workload.without(numbers))
 
-    def without_group_operations(self, numbers: set[int]) -> "Plan":
+    def without_group_operations(self, numbers: set[int]) -> Plan:
         return self if self.groups is None else replace(self, groups=self.groups.without(numbers))
 
-    def without_transactions(self, numbers: set[int]) -> "Plan":
+    def without_transactions(self, numbers: set[int]) -> Plan:
         return self if self.transactions is None else replace(self, transactions=self.transactions.without(numbers))
 
-    def without_access(self, numbers: set[int]) -> "Plan":
+    def without_access(self, numbers: set[int]) -> Plan:
         return self if self.access is None else replace(self, access=self.access.without(numbers))
 
-    def without_tenants(self, numbers: set[int]) -> "Plan":
+    def without_tenants(self, numbers: set[int]) -> Plan:
         return self if self.tenants is None else replace(self, tenants=self.tenants.without(numbers))
 
-    def without_schedules(self, numbers: set[int]) -> "Plan":
+    def without_schedules(self, numbers: set[int]) -> Plan:
         return self if self.schedules is None else replace(self, schedules=self.schedules.without(numbers))
 
-    def without_shares(self, numbers: set[int]) -> "Plan":
+    def without_shares(self, numbers: set[int]) -> Plan:
         return self if self.shares is None else replace(self, shares=self.shares.without(numbers))
 
-    def with_source(self, change: Callable[["Plan"], "Plan"]) -> "Plan":
+    def with_source(self, change: Callable[[Plan], Plan]) -> Plan:
         return self if self.mirror is None else replace(self, mirror=replace(self.mirror, source=change(self.mirror.source)))
 
     def describe(self) -> str:

@@ -4,13 +4,12 @@ import asyncio
 import random
 from collections.abc import Callable
 from contextvars import Context
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.quorum import Quorum
 from tests.fakes.loop import LANE, SimLoop
 
-T = TypeVar("T")
 ROUND_EVERY_S = 0.05  # production lets time pass every 10 ms, unless the quorum rests; elections take ten times this
 REST_MIN_S = 0.01
 
@@ -76,7 +75,7 @@ class SlowWorker:
         self._rng = rng
         self._delay = delay
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         delay_s = self._delay()
         if self._rng.random() < 0.5:
             await asyncio.sleep(delay_s)

@@ -53,7 +53,7 @@ class SimWire:
 
     # --- for nodes and clients
 
-    def listen(self, node_id: int, protocol_factory: Factory) -> "SimServer":
+    def listen(self, node_id: int, protocol_factory: Factory) -> SimServer:
         """Start accepting connections for a node, with callbacks in the caller's context. Raise OSError if it already listens."""
         if node_id in self._servers:
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE), f"node {node_id}")
@@ -61,7 +61,7 @@ class SimWire:
         self._servers[node_id] = server
         return server
 
-    async def connect(self, client_id: str, node_id: int, timeout_s: float) -> "ClientStream":
+    async def connect(self, client_id: str, node_id: int, timeout_s: float) -> ClientStream:
         """Connect a client to a node. Raise ConnectionRefusedError if it does not listen, or TimeoutError if it is cut off."""
         assert len(self._connections) < CONNECTIONS_MAX, f"{len(self._connections)} connections are open"
         self.connections_made += 1
@@ -128,17 +128,17 @@ class SimWire:
 
     # --- inside
 
-    def find_server(self, node_id: int) -> "SimServer | None":
+    def find_server(self, node_id: int) -> SimServer | None:
         return self._servers.get(node_id)
 
-    def remove_server(self, server: "SimServer") -> None:
+    def remove_server(self, server: SimServer) -> None:
         if self._servers.get(server.node_id) is server:
             del self._servers[server.node_id]
 
     def forget(self, number: int) -> None:
         self._connections.pop(number, None)
 
-    def _connections_to(self, node_id: int) -> "list[_Connection]":
+    def _connections_to(self, node_id: int) -> list[_Connection]:
         """Return the established connections to the node."""
         connections = self._connections.values()
         return [

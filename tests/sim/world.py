@@ -191,7 +191,7 @@ class SimulatedCluster:
     def _listen(self, node_id: int, factory: Factory) -> SimServer:
         return self.wire.listen(node_id, factory)
 
-    def _all(self, *tasks: "asyncio.Task[None]") -> "asyncio.Task[None]":
+    def _all(self, *tasks: asyncio.Task[None]) -> asyncio.Task[None]:
         async def all_of_them() -> None:
             await asyncio.gather(*tasks)
 
@@ -265,7 +265,7 @@ class SimulatedCluster:
             self.watch.on_given_up,
         )
 
-    async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
+    async def _finish(self, workload: Workload, running: asyncio.Task[None], clients: Process) -> None:
         """Wait for the cluster to recover and all workloads to end, run the final checks, and stop the nodes."""
         healed_at = self.loop.now
         await self.until_whole()

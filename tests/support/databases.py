@@ -141,7 +141,7 @@ class MongoServer(Server):
         self.run = ["mongod", "--dbpath=data", "--replSet=test", "--bind_ip=127.0.0.1", f"--port={port}", "--nounixsocket"]
         super().__init__(directory)
 
-    def connect(self, **options: Any) -> "pymongo.MongoClient[Any]":
+    def connect(self, **options: Any) -> pymongo.MongoClient[Any]:
         return pymongo.MongoClient(self.url, serverSelectionTimeoutMS=5000, **options)
 
     def is_ready(self) -> bool:

@@ -4,9 +4,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
-T = TypeVar("T")
 Description = str | Callable[[], object] | None
 
 TIMEOUT_S = 60.0
@@ -17,7 +15,7 @@ class WaitTimeout(AssertionError):
     """A condition did not come true in time."""
 
 
-def wait_until(
+def wait_until[T](
     condition: Callable[[], T | None],
     what: Description = None,
     *,
@@ -46,7 +44,7 @@ def wait_until(
         time.sleep(pause_s)
 
 
-async def async_wait_until(
+async def async_wait_until[T](
     condition: Callable[[], Awaitable[T | None] | T | None],
     what: Description = None,
     *,

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import confluent_kafka
 import kafka
@@ -26,7 +25,6 @@ from .released import RELEASES, Program
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
-Result = TypeVar("Result")
 
 NODES = (1, 2, 3)
 EVENTS_PER_S = 200
@@ -88,13 +86,13 @@ def level_of(bootstrap: str) -> int:
         return level
 
 
-def patiently(action: Callable[[], Result]) -> Result:
+def patiently[Result](action: Callable[[], Result]) -> Result:
     """Return the result of `action`, retrying after Kafka client errors for up to PATIENCE_S."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
         try:
             return action()
-        except (confluent_kafka.KafkaException, kafka.errors.KafkaError):
+        except confluent_kafka.KafkaException, kafka.errors.KafkaError:
             if time.monotonic() > deadline:
                 raise
         time.sleep(0.5)

@@ -49,12 +49,12 @@ def random_struct(random: Random, entity_type: type[Any]) -> tuple[Any, dict[str
     return entity_type(**entity), body
 
 
-def plain_name(field: "Field[Any]") -> str:
+def plain_name(field: Field[Any]) -> str:
     name = "id" if field.name == "id_" else field.name
     return f"{name}_ms" if field.metadata.get("kafka_type") in TIMES else name
 
 
-def _random_field(random: Random, field: "Field[Any]") -> tuple[Any, Any]:
+def _random_field(random: Random, field: Field[Any]) -> tuple[Any, Any]:
     kind = field.metadata.get("kafka_type")
     value_type, may_be_null = _split(field.type)
     is_array = get_origin(value_type) is tuple

@@ -166,7 +166,7 @@ def _sized(scale: Scale, text: str) -> Scale:
     name, _, number = text.partition("=")
     try:
         changed = replace(scale, **{name: type(getattr(scale, name))(number)})
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         raise click.UsageError(f"--size {text}: NAME=NUMBER, with one of {SIZES}") from None
     if getattr(changed, name) <= 0:
         raise click.UsageError(f"--size {text}: more than nothing")

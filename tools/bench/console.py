@@ -238,7 +238,7 @@ def _console(cluster: LocalCluster) -> Iterator[Running]:
 
 
 @contextmanager
-def _page() -> Iterator["Page"]:
+def _page() -> Iterator[Page]:
     from tests.support.machine import find_chromium
     from tests.web.browsing import WIDE, chromium
 

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import count, cycle, product
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import AsyncMock, Mock
 from uuid import UUID
 
@@ -47,8 +47,6 @@ from quorumlog.node.controller.active_controller import ActiveController
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.metadata_stream import MetadataObserver, MetadataPublisher
 from quorumlog.proto.peers_pb2 import MetadataUpdate
-
-T = TypeVar("T")
 
 LEVEL = 3  # of the formats; the other version must support it
 ROUNDS = 3
@@ -148,7 +146,7 @@ class _Cost:
     hold_s: float = 0.0
     note: str = ""
 
-    def step(self, call: Callable[..., T], *arguments: Any) -> T:
+    def step[T](self, call: Callable[..., T], *arguments: Any) -> T:
         """Time a call that a node makes on its event loop, and return its result."""
         began = time.process_time()
         result = call(*arguments)

@@ -45,7 +45,7 @@ class Crew:
             self._lines.append(ours)
             self._processes.append(process)
 
-    def __enter__(self) -> "Crew":
+    def __enter__(self) -> Crew:
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(self.__exit__)
             for line in self._lines:

@@ -63,7 +63,7 @@ class Measured:
     figure: Figure
 
     @property
-    def key(self) -> "Key":
+    def key(self) -> Key:
         return self.workload, self.figure.case, self.figure.what, self.figure.unit
 
 
@@ -121,7 +121,7 @@ class Figures:
         ]
 
     @classmethod
-    def from_json(cls, entries: Iterable[dict[str, Any]]) -> "Figures":
+    def from_json(cls, entries: Iterable[dict[str, Any]]) -> Figures:
         figures = cls()
         for one in entries:
             figure = Figure(one["case"], one["what"], UNITS[one["unit"]], one["value"])

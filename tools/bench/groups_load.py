@@ -55,7 +55,7 @@ class Nodes:
         self._stack = ExitStack()
         self._open = {node: self._stack.enter_context(RawConnection(address)) for node, address in self._addresses.items()}
 
-    def __enter__(self) -> "Nodes":
+    def __enter__(self) -> Nodes:
         return self
 
     def __exit__(self, *_: object) -> None:

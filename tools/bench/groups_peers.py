@@ -4,7 +4,7 @@ import json
 import statistics
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import click
 
@@ -12,7 +12,6 @@ from quorumlog.testing import LocalCluster
 from tests.clients.kafka_peer import KafkaCluster
 from tools.bench.deployed import DEPLOYED
 
-F = TypeVar("F", bound=Callable[..., Any])
 Round = dict[str, object]
 
 
@@ -36,13 +35,13 @@ def cluster_on(peer: str, settings: Mapping[str, object]) -> Iterator[Any]:
             yield cluster
 
 
-def peer_option(command: F) -> F:
+def peer_option[F: Callable[..., Any]](command: F) -> F:
     return click.option("--on", "peer", type=click.Choice(["quorumlog", "kafka"]), default="quorumlog", show_default=True)(
         command
     )
 
 
-def output_option(command: F) -> F:
+def output_option[F: Callable[..., Any]](command: F) -> F:
     return click.option("--output", type=click.Choice(["table", "json"]), default="table", show_default=True)(command)
 
 

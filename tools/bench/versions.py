@@ -10,7 +10,6 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
 from statistics import median
-from typing import TypeVar
 
 import click
 
@@ -27,7 +26,6 @@ POLL_S, FAILOVER_S_MAX = 0.002, 30.0
 LOADS = {"100/s": (100, 1000), "1,000/s": (1000, 1000), "bulk of 1,000 B": (0, 1000), "bulk of 100 B": (0, 100)}
 
 Figures = dict[str, float]
-Side = TypeVar("Side")
 
 
 def node_command(python: str) -> list[str]:
@@ -59,7 +57,7 @@ def compare_loads(clusters: Sequence[LocalCluster], turns: int) -> None:
         _compare(name, clusters, partial(_load, rate, size), turns)
 
 
-def _compare(case: str, sides: Sequence[Side], measure: Callable[[Side], Figures], turns: int) -> None:
+def _compare[Side](case: str, sides: Sequence[Side], measure: Callable[[Side], Figures], turns: int) -> None:
     pairs = [[measure(side) for side in sides] for _ in range(turns)]
     for what in pairs[0][0]:
         ratios = [ours[what] / other[what] for other, ours in pairs]

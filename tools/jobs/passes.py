@@ -26,7 +26,7 @@ def digest_inputs(job: Job) -> str | None:
     try:
         listing = _git("ls-files", "-z", "--cached", "--others", "--exclude-standard")
         committed = _git("rev-parse", "HEAD^{tree}") if job.committed else b""
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     ignored = [pattern for group in job.ignores for pattern in IGNORABLE[group]]
     files = [

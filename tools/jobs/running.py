@@ -119,5 +119,5 @@ def _end(process: subprocess.Popen[bytes]) -> None:
 def _is_in_group(process: psutil.Process, group: int) -> bool:
     try:
         return process.status() != psutil.STATUS_ZOMBIE and os.getpgid(process.pid) == group
-    except (psutil.NoSuchProcess, ProcessLookupError):
+    except psutil.NoSuchProcess, ProcessLookupError:
         return False

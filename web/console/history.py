@@ -38,7 +38,7 @@ class _Sample:
 
     time_ms: int
     indexes: Mapping[Hashable, int]  # position in `values`, by key; shared with the previous sample if the keys are equal
-    values: "array[float]"
+    values: array[float]
 
     def point(self, key: Hashable) -> Point:
         index = self.indexes.get(key)

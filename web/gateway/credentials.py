@@ -44,7 +44,7 @@ def _token(text: str) -> BearerToken:
     claims = match[1] if (match := JWT.fullmatch(text)) else ""
     try:
         expires_at = float(json.loads(base64.urlsafe_b64decode(claims + "=="))["exp"])
-    except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
+    except ValueError, KeyError, TypeError, OverflowError, RecursionError:
         raise GatewayError(GatewayErrorCode.LOGIN, "the bearer token is not a signed JWT with the claim 'exp'") from None
     check_unexpired(token := BearerToken(text, min(expires_at, time.time() + LIFETIME_S_MAX)))
     return token

@@ -233,7 +233,7 @@ class BufferedConsumer:
         while self._waiting and ((size := size_of(self._waiting[0])) <= bytes_max or not records):
             try:
                 records.append(record := show(self._waiting[0]))
-            except (GatewayError, AdminError):
+            except GatewayError, AdminError:
                 if records:
                     break
                 raise

@@ -153,7 +153,7 @@ class Producers:
             sender = await to_thread.run_sync(self._prepared, kind, topic)
         return await sender.send(topic.name, records)
 
-    def _prepared(self, kind: _Kind, topic: Topic) -> "_Sender":
+    def _prepared(self, kind: _Kind, topic: Topic) -> _Sender:
         """Return a working producer of this kind, created if needed, with fresh metadata of the topic."""
         settings = SETTINGS | {"batch.size": kind.batch_size, "enable.idempotence": kind.is_idempotent}
         with self._lock:
@@ -233,7 +233,7 @@ class _Sender:
         unknown = self._fatal or Unavailable("the record was not acknowledged in time; it may have been stored")
         return [unknown if outcome is None else outcome for outcome in receipts.outcomes]
 
-    async def _wait(self, receipts: "_Receipts") -> None:
+    async def _wait(self, receipts: _Receipts) -> None:
         self._requests += 1
         try:
             if self._timer is None:

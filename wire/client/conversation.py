@@ -95,7 +95,7 @@ class Conversation:
         # Kafka's clients ignore bytes after a response, and the mock cluster of librdkafka sends one.
         return decode_response(api, version, frame, position, allows_rest=True)
 
-    def handshake_requests(self, login: SaslLogin | None) -> Generator[OutgoingRequest, Struct, None]:
+    def handshake_requests(self, login: SaslLogin | None) -> Generator[OutgoingRequest, Struct]:
         """Yield the requests that open a connection: ApiVersions, and then those of the SASL login, if there is one.
 
         Send each response into the generator. Raises LoginFailed and DecodeError.
@@ -114,7 +114,7 @@ class Conversation:
     def _note_offered(self, response: Struct) -> None:
         self.offered = {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
 
-    def login_requests(self, login: SaslLogin) -> Generator[OutgoingRequest, Struct, None]:
+    def login_requests(self, login: SaslLogin) -> Generator[OutgoingRequest, Struct]:
         """Yield the requests of a SASL login, as part of `handshake_requests` or later to reauthenticate (KIP-368).
 
         Send each response into the generator. Raises LoginFailed.

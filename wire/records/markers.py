@@ -47,6 +47,6 @@ def read_marker(batch: Buffer, header: BatchHeader) -> Marker | None:
             kind: int = KEY.unpack_from(key)[1]
             epoch: int = VALUE.unpack_from(value)[1]
             return Marker(kind == COMMIT, epoch, value[VALUE.size :]) if kind in (ABORT, COMMIT) else None
-    except (BatchError, struct.error):
+    except BatchError, struct.error:
         return None
     return None

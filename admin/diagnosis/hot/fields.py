@@ -83,7 +83,7 @@ class Fields:
         self.records += 1
         try:
             document = json.loads(value or b"null")
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return
         if isinstance(document, dict):
             self.objects += 1

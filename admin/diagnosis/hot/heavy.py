@@ -11,13 +11,10 @@ import heapq
 import itertools
 from collections.abc import Hashable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
-
-Item = TypeVar("Item", bound=Hashable)
 
 
 @dataclass(frozen=True, slots=True)
-class Heavy(Generic[Item]):
+class Heavy[Item: Hashable]:
     """A frequent item of a stream, with its estimated count and the maximum error of that estimate."""
 
     item: Item
@@ -25,7 +22,7 @@ class Heavy(Generic[Item]):
     error: int  # and at most this much more
 
 
-class SpaceSaving(Generic[Item]):
+class SpaceSaving[Item: Hashable]:
     """An approximate counter of the heaviest items of a stream, with a fixed number of counters. `total` is exact."""
 
     def __init__(self, capacity: int) -> None:

@@ -34,7 +34,7 @@ class Node:
     """A value of the document. The line of a mapping's value is that of its key."""
 
     line: int
-    value: "str | list[Node] | dict[str, Node] | None"
+    value: str | list[Node] | dict[str, Node] | None
 
 
 def parse_document(text: str) -> Node:

@@ -29,7 +29,7 @@ class Lease:
         is_free = {"$or": [IS_OVER, {"$eq": ["$owner", self._owner]}]}
         update = [{"$replaceWith": {"$cond": [is_free, ours, "$$ROOT"]}}]
         reply = self._change(query={"_id": self._name}, update=update, upsert=True, new=True)
-        self._is_ours = reply["value"]["owner"] == self._owner
+        self._is_ours = bool(reply["value"]["owner"] == self._owner)
         return self._is_ours
 
     def check(self) -> None:

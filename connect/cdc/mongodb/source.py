@@ -134,7 +134,7 @@ class MongoSource:
         command = {"listCollections": 1, "filter": {"name": lease.COLLECTION}}
         return next((collection["info"]["uuid"].hex() for collection in results(self._connection, lease.DATABASE, command)), "")
 
-    def snapshot(self) -> "MongoSnapshot":
+    def snapshot(self) -> MongoSnapshot:
         return MongoSnapshot(self._connection, self.log_end() + 1, by_value=self._by_value)
 
     def scan(self, full_name: str, stored: CapturePosition) -> tuple[CapturedTable, Rows]:

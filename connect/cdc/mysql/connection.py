@@ -77,7 +77,7 @@ class MySqlConnection:
             finally:
                 cursor._result.unbuffered_active = False  # otherwise PyMySQL reads the rest of the table
 
-    def socket(self) -> socket.socket:
+    def socket(self) -> "socket.socket":
         """Return the driver's socket, logged in and with TLS if that is used. PyMySQL has no calls for replication.
 
         A socket of our own would not do: the driver hides its TLS, and takes a Unix socket for safe only if it has opened it.

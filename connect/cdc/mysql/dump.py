@@ -104,7 +104,7 @@ class Dump:
         try:
             self._socket.settimeout(timeout_s)
             data = self._socket.recv(RECEIVE_BYTES)
-        except (TimeoutError, BlockingIOError, ssl.SSLWantReadError):
+        except TimeoutError, BlockingIOError, ssl.SSLWantReadError:
             if time.monotonic() - self._received_at >= SILENCE_S:
                 raise TransientDatabaseError(f"the server has sent no heartbeat for {SILENCE_S} s") from None
             return False

@@ -44,11 +44,11 @@ class MariaGtids:
         """Return the server and the sequence number of the domain's last transaction, or zeros if it has none."""
         return self._last.get(domain, (0, 0))
 
-    def of_server(self, server_id: str) -> "MariaGtids":
+    def of_server(self, server_id: str) -> MariaGtids:
         """Return the domains whose last transaction began on this server."""
         return MariaGtids(",".join(gtid for gtid in self.last_ids() if gtid.split("-")[1] == server_id))
 
-    def before(self, gtid: str) -> "MariaGtids":
+    def before(self, gtid: str) -> MariaGtids:
         """Return the position from which the log begins with this transaction, if the previous one is of the same server."""
         domain, server, number = map(int, gtid.split("-"))
         others = [other for other in self.last_ids() if not other.startswith(f"{domain}-")]
@@ -87,11 +87,11 @@ class MySqlGtids:
         """Return the GTID of each server's last transaction."""
         return [f"{server}:{ranges[-1][-1]}" for server, ranges in self._ranges.items()]
 
-    def of_server(self, server_uuid: str) -> "MySqlGtids":
+    def of_server(self, server_uuid: str) -> MySqlGtids:
         """Return the transactions that began on this server."""
         return MySqlGtids(",".join(gtids for gtids in str(self).split(",") if gtids.startswith(server_uuid)))
 
-    def before(self, gtid: str) -> "MySqlGtids":
+    def before(self, gtid: str) -> MySqlGtids:
         """Return the set without this transaction, so that the log begins with it."""
         server, _, text = gtid.partition(":")
         number = int(text)

@@ -17,9 +17,7 @@ from quorumlog.connect.wal.pgoutput import Row
 ROWS_MAX, CHARACTERS_MAX = 1000, 2**22  # in one step
 
 
-def refresh(
-    streaming: StreamRun, log_end: Callable[[], int], snapshot_of: Callable[[str], DatabaseSnapshot]
-) -> Generator[bool, None, None]:
+def refresh(streaming: StreamRun, log_end: Callable[[], int], snapshot_of: Callable[[str], DatabaseSnapshot]) -> Generator[bool]:
     """Publish the rows of stale tables again, one step for each `next`.
 
     Advance it only between transactions. A step yields True if the stream must wait, and False if it may read on.
@@ -38,13 +36,13 @@ def refresh(
                 yield from _send(streaming, snapshot, names[0])
 
 
-def _reach(streaming: StreamRun, lsn: int) -> Generator[bool, None, None]:
+def _reach(streaming: StreamRun, lsn: int) -> Generator[bool]:
     """Let the stream read on until it has reached `lsn`."""
     while streaming.position.lsn < lsn:
         yield False
 
 
-def _send(streaming: StreamRun, snapshot: DatabaseSnapshot, name: str) -> Generator[bool, None, None]:
+def _send(streaming: StreamRun, snapshot: DatabaseSnapshot, name: str) -> Generator[bool]:
     table, rows = snapshot.read(name, streaming.position.stale[name])
     origin = EventOrigin(time.time_ns() // 1000, {}, is_copy=True)
     with closing(rows):

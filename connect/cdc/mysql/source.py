@@ -195,7 +195,7 @@ class MySqlSource:
     def log_end(self) -> int:
         return self._connection.committed().lsn
 
-    def stream(self, streaming: StreamRun) -> "BinlogStream":
+    def stream(self, streaming: StreamRun) -> BinlogStream:
         self._discovery.streaming = streaming
         gtids = self._connection.gtids(streaming.position.token)
         binlog = Binlog(
@@ -246,7 +246,7 @@ def _lacking(published: str, committed: Gtids) -> str:
 class BinlogStream:
     """The `LogStream` of the binary log, which also refreshes stale tables between transactions. It closes its parts."""
 
-    def __init__(self, dump: Dump, binlog: Binlog, streaming: StreamRun, refreshing: Generator[bool, None, None]) -> None:
+    def __init__(self, dump: Dump, binlog: Binlog, streaming: StreamRun, refreshing: Generator[bool]) -> None:
         self._dump = dump
         self._binlog = binlog
         self._streaming = streaming

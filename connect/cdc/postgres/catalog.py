@@ -270,7 +270,8 @@ def read_catalog(
     horizon, user, may_create = connection.rows(SESSION)[0]
     existing = None
     for *options, members in connection.rows(PUBLICATION, [publication]):
-        existing = Publication(*(*options, {int(table_id): name for table_id, name in (members or {}).items()}))
+        values: list[Any] = [*options, {int(table_id): name for table_id, name in (members or {}).items()}]
+        existing = Publication(*values)
     has_generated = existing.has_generated if existing else connection.version >= GENERATED_VERSION
     names = [(only, "", True)] if only else [row for row in connection.rows(NAMES) if matches(patterns, row[1])]
     trees: dict[int, list[Any]] = {}
@@ -296,12 +297,14 @@ def _table(rows: Sequence[Any], *, has_generated: bool) -> SourceTable:
         attribute for attribute in attributes if not attribute.generated or (attribute.generated == "s" and has_generated)
     ]
     partitions = [_relation(row) for row in rows if row is not root]
-    return SourceTable(*(_relation(root), partitions, *facts, membership, is_filtered, published))
+    values: list[Any] = [_relation(root), partitions, *facts, membership, is_filtered, published]
+    return SourceTable(*values)
 
 
 def _relation(row: Sequence[Any]) -> CatalogRelation:
     *facts, generated, indexes, has_toast, _ = row
-    return CatalogRelation(*(*facts, generated or {}, [Index(*index) for index in indexes or ()], has_toast))
+    values: list[Any] = [*facts, generated or {}, [Index(*index) for index in indexes or ()], has_toast]
+    return CatalogRelation(*values)
 
 
 def read_types(connection: PostgresConnection, ids: Collection[int]) -> dict[int, PostgresType]:

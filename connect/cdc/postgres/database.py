@@ -198,7 +198,7 @@ class CaptureDatabase:
         query = f"SELECT EXISTS(SELECT FROM (SELECT xmin FROM ONLY {partition.sql_name} LIMIT {SAMPLE_ROWS}) sample{condition})"
         try:
             return bool(self.connection.wait_for(f"read {partition.sql_name}", query)[0][0])
-        except (CaptureError, TransientDatabaseError):
+        except CaptureError, TransientDatabaseError:
             self.ping()
             return None
 

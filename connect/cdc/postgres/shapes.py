@@ -53,7 +53,7 @@ class TableShape:
     former: list[str] = field(default_factory=list)  # dropped columns, which events still have
     stale_partitions: list[int] = field(default_factory=list)  # to which `CapturePosition.stale` is limited, if any
 
-    def is_like(self, other: "TableShape") -> bool:
+    def is_like(self, other: TableShape) -> bool:
         """Return whether both shapes have the same table, key, columns and files, so that a query gives the same rows."""
         return (self.id, self.key, self.columns, self.files) == (other.id, other.key, other.columns, other.files)
 

@@ -92,7 +92,7 @@ class PostgresSnapshot:
     def _lock(self, full_name: str, table: SourceTable) -> None:
         try:
             self._connection.wait_for(f"copy {full_name}", f"SELECT FROM {table.sql_only} LIMIT 0")
-        except (CaptureError, TransientDatabaseError):
+        except CaptureError, TransientDatabaseError:
             self._current(full_name)
             raise
 

@@ -275,7 +275,7 @@ class PostgresSource:
         self._database.connection.rows(f"SET statement_timeout = {STATUS_MS}")
         try:
             return bool(self._how_gone_back(position, slot))
-        except (CaptureError, TransientDatabaseError):
+        except CaptureError, TransientDatabaseError:
             return bool(self._how_gone_back(position, None))
         finally:
             self._database.connection.rows("RESET statement_timeout")

@@ -30,7 +30,7 @@ class ClassicMember:
     is_new: bool = False  # its first JoinGroup still waits; it cannot send heartbeats yet, and has a fixed timeout instead
 
     @classmethod
-    def of_saved(cls, saved: MemberMetadata, protocol: str) -> "ClassicMember":
+    def of_saved(cls, saved: MemberMetadata, protocol: str) -> ClassicMember:
         """Rebuild a member from its logged form, which has only the protocol that the group had chosen."""
         return cls(
             saved.member_id,

@@ -23,7 +23,6 @@ Kafka 4.0 wrote type 4. Since 4.1, and here, the hash in type 3 replaces it. A v
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from struct import Struct
-from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.metadata.records import CorruptRecord
@@ -279,8 +278,6 @@ def _int32s(items: tuple[int, ...]) -> bytes:
 
 # --- decoding keys and values
 
-Item = TypeVar("Item")
-
 
 def _open_value(value: bytes) -> Cursor:
     cursor = Cursor(value, items_max=len(value))
@@ -289,7 +286,7 @@ def _open_value(value: bytes) -> Cursor:
     return cursor
 
 
-def _done(cursor: Cursor, item: Item) -> Item:
+def _done[Item](cursor: Cursor, item: Item) -> Item:
     """Skip the trailing tags, check that the value has no further bytes, and return `item`."""
     cursor.skip_tags()
     cursor.finish()
@@ -300,7 +297,7 @@ def _key_text(key: Cursor, name: str) -> str:
     return key.required_text(flexible=False, name=name)
 
 
-def _read_tagged(value: Cursor, read: Callable[[Cursor], Item], default: Item) -> Item:
+def _read_tagged[Item](value: Cursor, read: Callable[[Cursor], Item], default: Item) -> Item:
     """Read the tagged field 0 with `read`, or return `default` if it is absent. Other tags are skipped."""
     item = default
     for tag in value.tags():

@@ -10,7 +10,6 @@ Numbers are big-endian, and `text` is an int16 length and UTF-8. A value is an i
 """
 
 from struct import Struct
-from typing import TypeVar
 from uuid import UUID
 
 from google.protobuf import message
@@ -25,8 +24,6 @@ from quorumlog.wire.values import Value
 GROUP_TYPE, MEMBER_TYPE, POSITION_TYPE, CHANGE_TYPE = SHARE_KEY_TYPES = (1000, 1001, 1002, 1003)
 VERSION = INT16.pack(0)
 PLACE = Struct(">16si")
-
-M = TypeVar("M", bound=message.Message)
 
 
 class ShareGroupEpoch(Value, frozen=True):
@@ -107,7 +104,7 @@ def _place(key: bytes, cursor: Cursor) -> TopicIdPartition:
     return UUID(bytes=topic_id), partition
 
 
-def _parsed(kind: type[M], value: bytes | None) -> M | None:
+def _parsed[M: message.Message](kind: type[M], value: bytes | None) -> M | None:
     if value is None:
         return None
     if not value.startswith(VERSION):

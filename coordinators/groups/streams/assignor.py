@@ -247,4 +247,4 @@ class _Standbys:
 
     def _overlap(self, zone: Zone, holders: list[str]) -> int:
         """Count the values of tags that a zone has in common with these processes."""
-        return sum(sum(map(eq, zone, self._zones[holder])) for holder in holders) if zone else 0
+        return sum(sum(map(eq, zone, self._zones[holder], strict=False)) for holder in holders) if zone else 0

@@ -34,7 +34,7 @@ FIRST_USE = "create_topic_on_first_use"
 KNOWN_SETTINGS = frozenset({*TOPIC_SETTINGS, *BROKER_SETTINGS, *GROUP_SETTINGS, *CLIENT_METRICS_SETTINGS, DURATION})
 
 
-def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Worker], topic: AuditTopic) -> "Audit":
+def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Worker], topic: AuditTopic) -> Audit:
     """Create the audit log with the file and the topic that the configuration enables.
 
     Raises ConfigError if the file cannot be written.

@@ -97,7 +97,7 @@ class CutDriver:
         try:
             cut = await self._take()
             is_whole = await self._wait_until_fetched(cut)
-        except (SourceError, TimeoutError):  # this may be the disaster, so the copy stays at its cut for any time
+        except SourceError, TimeoutError:  # this may be the disaster, so the copy stays at its cut for any time
             self._source.close()
             self._source.distrust_contact()
         except CutsNotOffered as error:

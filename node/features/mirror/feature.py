@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.host.ports import StorageError
@@ -55,8 +54,6 @@ from .source_watch import SourceWatch
 from .stragglers import find_members
 from .sync import Sync
 from .verifier import MirrorVerifier
-
-T = TypeVar("T")
 
 METHOD = "ReadMirroredEnds"
 CALL_TIMEOUT_S = 3.0
@@ -162,7 +159,7 @@ class Mirrors(NodeFeature):
         watched = self._watched.get(question.resource)
         return None if watched is None else watched.watch.report
 
-    def _ask_source(self, ask: Callable[[Round], Awaitable[T]], question: ReportRequest) -> Awaitable[T] | None:
+    def _ask_source[T](self, ask: Callable[[Round], Awaitable[T]], question: ReportRequest) -> Awaitable[T] | None:
         watched = self._watched.get(question.resource)
         return None if watched is None else watched.watch.ask(ask)
 

@@ -8,7 +8,6 @@ all resources: what the source revoked while this cluster was down must not retu
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import TypeVar
 
 from quorumlog.metadata.access.requests import ItemResults
 from quorumlog.metadata.levels import DISASTER_RECOVERY, STANDBYS
@@ -18,12 +17,10 @@ from quorumlog.wire.errors import ClusterError
 
 from .round import Round
 
-V = TypeVar("V")
-
 KEYS_PER_REQUEST = 500
 
 
-async def reconcile_resources(
+async def reconcile_resources[V](
     sync_round: Round,
     source_resources: Mapping[str, V],
     local_resources: Mapping[str, V],

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from functools import partial
-from typing import TypeVar
 from uuid import UUID
 
 import msgspec
@@ -32,7 +31,6 @@ BROKER = 4  # the type of resource in DescribeConfigs
 CODES = {int(code): code for code in ErrorCode}
 SOFTWARE = {"client_software_name": "quorumlog-mirror", "client_software_version": "1"}
 
-T = TypeVar("T")
 Send = Callable[[OutgoingRequest], Awaitable[Struct]]
 
 
@@ -207,7 +205,7 @@ class SourceCluster:
         """Send a request that any broker can serve to the current contact broker, and return the response. Raises SourceError."""
         return await self.send(self.contact, request)
 
-    async def report(self, report: ReportName[T], value_type: type[T], broker_id: int | None = None) -> T | None:
+    async def report[T](self, report: ReportName[T], value_type: type[T], broker_id: int | None = None) -> T | None:
         """Request a report of one broker, or of all from the contact broker. Return None if it has none. Raises SourceError."""
         name = "" if broker_id is None else str(broker_id)
         resource = {"resource_type": BROKER, "resource_name": name, "configuration_keys": [report.name]}
@@ -252,7 +250,7 @@ class SourceCluster:
             self._connections.popitem()[1].close()
 
 
-def _next_request(opening: Generator[OutgoingRequest, Struct, None], response: Struct) -> OutgoingRequest | None:
+def _next_request(opening: Generator[OutgoingRequest, Struct], response: Struct) -> OutgoingRequest | None:
     """Pass a response to the connection's handshake, and return its next request, or None when it is complete."""
     try:
         return opening.send(response)

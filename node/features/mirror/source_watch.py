@@ -5,7 +5,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import replace
-from typing import TypeVar
 
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
@@ -23,7 +22,6 @@ from .stragglers import find_members, find_surplus, promoted_topics
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 ROLES_INTERVAL_S = 1.0  # an old primary that returns accepts records for about so long
 STRAGGLERS_INTERVAL_S = 5.0
@@ -54,7 +52,7 @@ class SourceWatch:
         """The last findings, or None if another node is the controller."""
         return self._report if self._parts.is_controller() else None
 
-    async def ask(self, question: Callable[[Round], Awaitable[T]]) -> T:
+    async def ask[T](self, question: Callable[[Round], Awaitable[T]]) -> T:
         """Answer an operator's question about the source over new connections. Raises ClusterError if the source fails."""
         with closing(SourceCluster(self._config, self._dialer)) as source:
             try:

@@ -76,7 +76,7 @@ class SchemaChecks(WriteStep):
         try:
             examination = self._examination(partition, batch, decompressed_bytes_max=AT_ONCE_BYTES_MAX)
             examination.run(Effort(AT_ONCE_UNITS), may_parse=False)
-        except (BatchError, TooMuchWork):
+        except BatchError, TooMuchWork:
             return None
         return None if examination.question else self._judged(partition, batch, examination)
 

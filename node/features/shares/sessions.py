@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
 from quorumlog.metadata.configs.share import ShareConfig
@@ -16,8 +15,6 @@ INITIAL_EPOCH = 0
 FINAL_EPOCH = -1
 EPOCH_MAX = 2**31 - 1
 PARTITIONS_MAX = 20_000  # of one session
-
-Key = TypeVar("Key")
 
 
 @dataclass(slots=True)
@@ -201,7 +198,7 @@ class ShareSessions:
         _remove_from(self._of_tenants, session.tenant, session)
 
 
-def _remove_from(index: dict[Key, dict[ShareSession, None]], key: Key, session: ShareSession) -> None:
+def _remove_from[Key](index: dict[Key, dict[ShareSession, None]], key: Key, session: ShareSession) -> None:
     del index[key][session]
     if not index[key]:
         del index[key]

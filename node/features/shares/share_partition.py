@@ -63,11 +63,11 @@ class ShareContext(Value, frozen=True):
     new_reader: Callable[[Partition, ShareConfig], ShareReader]
     new_lease: Callable[[], int]
     has_level: Callable[[], bool]  # whether the cluster's level allows stored changes, locks and backlogs
-    send: Callable[["SharePartition"], None]  # queues the share partition's `request` for the coordinator
-    write_dead_letters: Callable[["SharePartition"], None]  # starts to write its dead-letter records
-    wake: Callable[["SharePartition"], None]  # wakes the fetches that wait for it
-    note_readiness: Callable[["SharePartition"], None]  # summons members if it has records to deliver
-    on_dropped: Callable[["SharePartition"], None]
+    send: Callable[[SharePartition], None]  # queues the share partition's `request` for the coordinator
+    write_dead_letters: Callable[[SharePartition], None]  # starts to write its dead-letter records
+    wake: Callable[[SharePartition], None]  # wakes the fetches that wait for it
+    note_readiness: Callable[[SharePartition], None]  # summons members if it has records to deliver
+    on_dropped: Callable[[SharePartition], None]
 
 
 class SharePartition:

@@ -288,7 +288,7 @@ class Backups:
         """Download and parse a backup list. Return None if it is missing or damaged."""
         try:
             return decode_backup(await self._bucket.store.get(str(key)))
-        except (NoSuchObject, CorruptObject):
+        except NoSuchObject, CorruptObject:
             return None
 
     def _empty_backup(self, partition: Partition) -> LastBackup:

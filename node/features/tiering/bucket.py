@@ -13,7 +13,6 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from quorumlog.host.objects import PAGE_KEYS_MAX, NoSuchObject, ObjectLocked, ObjectStore, ObjectStoreError
 from quorumlog.host.sleep import sleep
@@ -27,7 +26,6 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..feature import NodeParts
 from .health import TieringHealth
 
-T = TypeVar("T")
 CONTROLLER_TIMEOUT_S = 10.0
 STOPPING_TIMEOUT_S = 0.5  # the same during a stop: the other voters may be gone
 CLAIM_RECHECK_INTERVALS = 30  # intervals until a claim that was seen is checked again
@@ -173,7 +171,7 @@ class ClaimedBucket:
         await self._controller.request(ClaimBucket(claim), timeout_s=CONTROLLER_TIMEOUT_S)
 
 
-async def map_concurrently(
+async def map_concurrently[T](
     call: Callable[..., Awaitable[T]], items: Iterable[object], concurrency: int = REQUESTS_AT_ONCE
 ) -> list[T]:
     """Await `call` for each item, `concurrency` at a time, and return the results in the order of the items.

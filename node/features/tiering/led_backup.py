@@ -34,7 +34,7 @@ class BackupQueue:
     """
 
     interval_s: float
-    leaders: dict["LedBackup", None] = field(default_factory=dict)
+    leaders: dict[LedBackup, None] = field(default_factory=dict)
     has_urgent: bool = False  # a partition does not wait for the interval
     upload_requested: asyncio.Event = field(default_factory=asyncio.Event)  # wakes the queue's task
     begun_at: float | None = None  # of a round that has not succeeded yet

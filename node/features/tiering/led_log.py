@@ -41,7 +41,7 @@ class LedLog(PartitionTask):
     The node's tiering runs `run_upload_round` when it `is_due`, one call at a time, and its `maintenance_jobs` beside that.
     """
 
-    def __init__(self, partition: Partition, shared: TieringContext, on_end: Callable[["LedLog"], None]) -> None:
+    def __init__(self, partition: Partition, shared: TieringContext, on_end: Callable[[LedLog], None]) -> None:
         self.partition = partition
         self._tier = partition.tier
         self._shared = shared

@@ -207,7 +207,7 @@ class ManifestStore:
         async with self.write_lock:
             try:
                 yield
-            except (ObjectStoreError, ClusterError):
+            except ObjectStoreError, ClusterError:
                 self.orphans_after = self.orphans_after or Stamp(*self.recorded.manifest)
                 raise
 

@@ -103,7 +103,7 @@ class Rebuild(MaintenanceJob):
                 size += size_of(
                     PageEntries(page, await self._store.get(manifest_store.directory + page.name)).after(newer.start_offset)
                 )
-        except (NoSuchObject, CorruptObject):
+        except NoSuchObject, CorruptObject:
             return None
         if self.partition.tier.agrees_with(newer):
             return replace(newer, paged_size=size)

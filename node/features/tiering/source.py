@@ -82,7 +82,7 @@ class RemoteSource:
             async with self._shared.loads:
                 await load()
             health.on_end(self)
-        except (ManifestChanged, ManifestUnreadable):  # the rebuild reports that
+        except ManifestChanged, ManifestUnreadable:  # the rebuild reports that
             await sleep(PAUSE_S)
         except ObjectStoreError as error:
             health.on_transient_failure(self, error)

@@ -102,7 +102,7 @@ class WatermarkWriter:
         """
         try:
             return self._stored.get(key) or decode_watermarks(await self._bucket.store.get(key))
-        except (NoSuchObject, CorruptObject):
+        except NoSuchObject, CorruptObject:
             return UploadWatermarks()
 
     def _decided(self) -> Decisions:

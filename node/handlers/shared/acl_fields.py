@@ -1,15 +1,12 @@
 """Converts the fields of Kafka's ACL requests to ACLs and ACL filters."""
 
 from enum import IntEnum
-from typing import TypeVar
 
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.metadata.access.requests import AclFilter
 from quorumlog.wire import requests
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
-
-E = TypeVar("E", bound=IntEnum)
 
 
 def acl_of(creation: requests.CreateAclsCreation) -> Acl:
@@ -41,7 +38,7 @@ def filter_of(wanted: requests.DescribeAcls | requests.DeleteAclsFilter) -> AclF
     )
 
 
-def _enum_member(enum_type: type[E], number: int) -> E:
+def _enum_member[E: IntEnum](enum_type: type[E], number: int) -> E:
     """Return the member of an enum that has this number. Raises INVALID_REQUEST if there is none."""
     try:
         return enum_type(number)

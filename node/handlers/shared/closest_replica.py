@@ -21,7 +21,7 @@ class ClosestReplica:
         self._racks = racks  # node id -> rack, for the live brokers that the client can reach
 
     @classmethod
-    def of(cls, services: Basics, rack: str, listener: str) -> "ClosestReplica | None":
+    def of(cls, services: Basics, rack: str, listener: str) -> ClosestReplica | None:
         """Return a selector for a client's rack, or None if the client names no rack or rack-aware selection is off."""
         if not rack or services.config.replica_selector_class != RACK_AWARE_SELECTOR:
             return None

@@ -1,7 +1,6 @@
 """Kafka's numbers for the types of configurable resources, and the code that AlterConfigs and IncrementalAlterConfigs share."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from quorumlog.metadata.configs.mirror import IDENTITY, RULES, SERVERS, STANDBY
 from quorumlog.metadata.configs.tenant import THROTTLED
@@ -35,8 +34,6 @@ KINDS = {
 }
 TYPES = {kind: number for number, kind in KINDS.items()}
 
-Resource = TypeVar("Resource", requests.AlterConfigsResource, requests.IncrementalAlterConfigsResource)
-
 
 def not_configurable_error(resource_type: int) -> ClusterError:
     """Return the INVALID_REQUEST error for a resource type that cannot be configured."""
@@ -49,7 +46,7 @@ def not_configurable_error(resource_type: int) -> ClusterError:
     )
 
 
-async def alter(
+async def alter[Resource: (requests.AlterConfigsResource, requests.IncrementalAlterConfigsResource)](
     services: ControllerServices,
     client: Client,
     resources: Sequence[Resource],

@@ -9,7 +9,6 @@ parts of 25, 25 and 10. An item that is heavier than the limit is a part by itse
 
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
-from typing import TypeVar
 
 from quorumlog.metadata.access.requests import ItemResult, ItemResults
 from quorumlog.metadata.configs.tenant import DEFAULT_PARTITIONS
@@ -20,14 +19,12 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ...controller.client import PROMPT_S
 from ...kafka.services import ControllerServices
 
-T = TypeVar("T")
-
 QUOTA_EXCEEDED = ClusterError(ErrorCode.throttling_quota_exceeded, "too many partitions were created or deleted lately")
 PART_WEIGHT = 200  # about 20 ms of the controller's time, or of a broker's
 PARTITION_WEIGHT = 8  # of a partition that brokers have to create or to delete
 
 
-async def submit_in_parts(
+async def submit_in_parts[T](
     services: ControllerServices,
     items: Sequence[T],
     request_of: Callable[[tuple[T, ...]], Request],
@@ -76,7 +73,7 @@ def item_results(reply: Reply | ClusterError, count: int) -> Sequence[ItemResult
     return reply.items
 
 
-def _parts(items: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[T], int]) -> Iterator[tuple[T, ...]]:
+def _parts[T](items: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[T], int]) -> Iterator[tuple[T, ...]]:
     """Split items into parts of at most PART_WEIGHT. All items with a repeated key form the first part, whatever its weight."""
     times_named = Counter(map(key, items))
     repeated = tuple(item for item in items if times_named[key(item)] > 1)

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import GroupRequest, ShardResult, Waiter
@@ -15,15 +15,10 @@ from ...kafka.api import Call
 from ...kafka.services import Basics, CoordinatorServices
 from .authorized_operations import authorized_operations
 
-Body = TypeVar("Body")
-Message = TypeVar("Message")
-Described = TypeVar(
-    "Described", responses.DescribeGroupsGroup, responses.ConsumerGroupDescribeGroup, responses.ShareGroupDescribeGroup
-)
-Refused = Callable[[ClusterError], Body]
+type Refused[Body] = Callable[[ClusterError], Body]
 
 
-def request_of(call: Call[Message], waiter: Waiter) -> GroupRequest[Message]:
+def request_of[Message](call: Call[Message], waiter: Waiter) -> GroupRequest[Message]:
     """Convert a client's call to a request for a group shard, which sends its reply to `waiter`."""
     return GroupRequest(waiter, call.version, call.message, call.client_id or "", host_of(call))
 
@@ -38,7 +33,7 @@ def refusal(error: ClusterError) -> Any:
     return {"error_code": error.code, "error_message": error.message}
 
 
-def response_body_of(answer: Answer, refused: Refused[Body]) -> Body | Awaitable[Body]:
+def response_body_of[Body](answer: Answer, refused: Refused[Body]) -> Body | Awaitable[Body]:
     """Return the response body for a shard's reply: at once if the reply is ready, otherwise as an awaitable.
 
     `refused` builds the body if the reply is an error.
@@ -46,16 +41,16 @@ def response_body_of(answer: Answer, refused: Refused[Body]) -> Body | Awaitable
     return _body(answer.result(), refused) if answer.done() else _answered_later(answer, refused)
 
 
-async def _answered_later(answer: Answer, refused: Refused[Body]) -> Body:
+async def _answered_later[Body](answer: Answer, refused: Refused[Body]) -> Body:
     return _body(await answer, refused)
 
 
-def _body(outcome: Outcome, refused: Refused[Body]) -> Body:
+def _body[Body](outcome: Outcome, refused: Refused[Body]) -> Body:
     """Return a shard's reply as a response body, or the body that `refused` builds if the reply is an error."""
     return refused(outcome) if isinstance(outcome, ClusterError) else cast(Body, outcome)
 
 
-async def wait_for_response_bodies(answers: Sequence[Answer], refused: Iterable[Refused[Body]]) -> list[Body]:
+async def wait_for_response_bodies[Body](answers: Sequence[Answer], refused: Iterable[Refused[Body]]) -> list[Body]:
     """Wait for several replies of shards, and return their response bodies. `refused` has an error converter for each."""
     return [_body(await answer, on_error) for answer, on_error in zip(answers, refused, strict=True)]
 
@@ -90,7 +85,9 @@ def check_group_id(group_id: str) -> None:
         raise ClusterError(ErrorCode.invalid_group_id, "the group id is empty")
 
 
-def add_operations(services: Basics, call: Call[Any], groups: Iterable[Described]) -> None:
+def add_operations[
+    Described: (responses.DescribeGroupsGroup, responses.ConsumerGroupDescribeGroup, responses.ShareGroupDescribeGroup)
+](services: Basics, call: Call[Any], groups: Iterable[Described]) -> None:
     """Add the client's authorized operations (KIP-430) to each described group that has no error."""
     for group in groups:
         if not group.get("error_code"):

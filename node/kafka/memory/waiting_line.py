@@ -1,15 +1,12 @@
 """A queue of clients that wait for memory, in which the tenants take turns."""
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-Waiter = TypeVar("Waiter")
 
 NO_TENANT = ""
 TENANT_DIVISOR = 2  # the clients of one tenant get half of a limit
 
 
-class WaitingLine(Generic[Waiter]):
+class WaitingLine[Waiter]:
     """The waiters of each tenant in the order of their arrival. Clients outside all tenants count as one more tenant."""
 
     def __init__(self) -> None:

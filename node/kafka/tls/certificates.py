@@ -178,11 +178,11 @@ def _peer_fault(config: NodeConfig, credentials: PeerCredentials) -> str | None:
     return fault and f"other nodes would refuse {_peer_file(config)}: {fault}"
 
 
-def _chain_for_clients(config: NodeConfig) -> list["x509.Certificate"]:
+def _chain_for_clients(config: NodeConfig) -> "list[x509.Certificate]":
     """Read the certificate chain that the node shows to clients. The list is empty if there is none, or if it cannot be read."""
     try:
         return _parse(read_chain(config)) if config.tls_certificate_file else []
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 
@@ -234,7 +234,7 @@ def read_expiries(config: NodeConfig) -> dict[str, float]:
     return expiries
 
 
-def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
+def _first_expiry(authorities: "Sequence[x509.Certificate]") -> float:
     """Return the Unix time at which the first of these CAs expires.
 
     A CA that was renewed with the same name and key is valid as long as its latest certificate.
@@ -252,11 +252,11 @@ def _key_of(certificate: "x509.Certificate") -> bytes:
 
     try:
         return certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    except (UnsupportedAlgorithm, ValueError):
+    except UnsupportedAlgorithm, ValueError:
         return certificate.signature
 
 
-def _parse(pem: bytes) -> list["x509.Certificate"]:
+def _parse(pem: bytes) -> "list[x509.Certificate]":
     """Parse certificates in PEM, of which there is at least one. Raises ValueError."""
     from cryptography import x509  # only for a node with certificates, which reads them at its start
 

@@ -5,17 +5,14 @@ record waits neither for a long queue on the link, nor for the whole of a large 
 """
 
 from collections import deque
-from typing import Generic, TypeVar
 
 from quorumlog.host.ports import Buffer
 
 from ..messages import encode_piece
 from .copy_window import CopyWindow
 
-T = TypeVar("T")
 
-
-class CopyLane(Generic[T]):
+class CopyLane[T]:
     """The partitions that wait for their turn to be copied on one stream, and the message that is being sent.
 
     `ReplicaSender` owns it.

@@ -16,7 +16,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, ClassVar, Self
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
@@ -26,8 +26,6 @@ from tests.chaos.faults.fault import Fault, FaultImpact
 from tests.chaos.stage import ClusterMisbehaved, FaultContext, PartitionLeader
 from tests.chaos.targets import Ability
 from tests.cluster.segments import segment_files
-
-T = TypeVar("T")
 
 LEADER_EPOCH_BYTES = range(12, 16)  # of a batch: its CRC does not cover them, so a change there cannot be detected
 BLOCK_NUMBER = slice(68, 76)
@@ -208,7 +206,7 @@ class DamagedSnapshot(DamagedFile):
         return [path for path in (self._directory(stage) / "raft").glob("snapshot") if path.stat().st_size]
 
 
-def pick(things: Sequence[T], share: float) -> T | None:
+def pick[T](things: Sequence[T], share: float) -> T | None:
     """Return the element at the fraction `share` (0 to 1) of the sequence, or None if the sequence is empty."""
     return things[int(share * len(things))] if things else None
 

@@ -24,7 +24,7 @@ class FakeLog:
     def lose_one(self) -> None:
         self.records[0].pop()
 
-    def connect(self) -> "FakeConsumer":
+    def connect(self) -> FakeConsumer:
         self.connections += 1
         return FakeConsumer(self)
 

@@ -2,12 +2,10 @@
 
 import asyncio
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def run_bounded(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
+def run_bounded[T](loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
     """Run a coroutine on `loop`, and return its result, or raise TimeoutError after `timeout_s`.
 
     A cancellation also becomes a TimeoutError, because aiokafka leaks the cancellation of its own tasks.

@@ -136,12 +136,12 @@ class AiokafkaProducer:
     async def _send(self, partition: int | None, key: bytes | None, value: bytes, answered: OnAnswer) -> None:
         try:
             sent = await asyncio.wait_for(self._producer.send(self._topic, value, key, partition), ATTEMPT_S)
-        except (TimeoutError, aiokafka.errors.KafkaError):  # waiting for room or metadata, before it was taken
+        except TimeoutError, aiokafka.errors.KafkaError:  # waiting for room or metadata, before it was taken
             answered(REFUSED)
             return
         sent.add_done_callback(lambda done: self._on_done(done, answered))
 
-    def _on_done(self, done: "asyncio.Future[Any]", answered: OnAnswer) -> None:
+    def _on_done(self, done: asyncio.Future[Any], answered: OnAnswer) -> None:
         if done.cancelled() or done.exception() is not None:
             # A batch that it gave up leaves a gap in the sequence, which the broker refuses ever after.
             answered(Answer(Outcome.UNKNOWN, is_fatal=True))

@@ -102,6 +102,6 @@ class AiokafkaTransactions:
         return run_bounded(self._loop, work, timeout_s)
 
 
-def _answer_of(done: "asyncio.Future[Any]", partition: int) -> Answer:
+def _answer_of(done: asyncio.Future[Any], partition: int) -> Answer:
     failed = done.cancelled() or done.exception() is not None
     return REFUSED if failed else Answer(Outcome.OK, partition, done.result().offset)

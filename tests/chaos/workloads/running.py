@@ -61,7 +61,7 @@ def start(
     kinds: Sequence[str] | None = None,
     groups: Sequence[GroupKind] = GROUPS,
     records_per_s: float = RECORDS_PER_S,
-) -> "Running":
+) -> Running:
     """Create the topics of the given workload kinds on a healthy cluster, and start their clients and groups.
 
     `kinds` defaults to all of WORKLOADS. Each kind has one topic, except `transactional`, which has two. `seed` determines the

@@ -27,14 +27,14 @@ class FakeTransactionalId:
         self.refuses = 0
         """The number of upcoming calls of `connect` that will raise Unusable."""
 
-    def connect(self) -> "FakeClient":
+    def connect(self) -> FakeClient:
         if self.refuses > 0:
             self.refuses -= 1
             raise Unusable("nobody answers")
         self.instances.append(FakeClient(self))
         return self.instances[-1]
 
-    def outcome_of(self, client: "FakeClient") -> Outcome:
+    def outcome_of(self, client: FakeClient) -> Outcome:
         if self.instances[-1] is not client:
             return Outcome.UNKNOWN
         return self._commits[sum(one.commits for one in self.instances) % len(self._commits)]

@@ -78,7 +78,7 @@ class Database:
 class Client:
     """A fake of the parts of confluent-kafka's consumer that `once.Consumer` uses."""
 
-    def __init__(self, world: "ExactlyOnceSimulation") -> None:
+    def __init__(self, world: ExactlyOnceSimulation) -> None:
         self.world = world
         self.positions: dict[int, int] = {}
         self.paused: set[int] = set()  # as in librdkafka, a pause outlasts the assignment

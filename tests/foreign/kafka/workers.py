@@ -47,7 +47,7 @@ class Result:
     cpu_s: float = 0.0  # of the JVM and the nodes
 
 
-def run_all(tests: Sequence[str], worker_count: int, logs: Path) -> Generator[Result, None, None]:
+def run_all(tests: Sequence[str], worker_count: int, logs: Path) -> Generator[Result]:
     """Run Kafka's tests on `worker_count` parallel workers, and yield each result as its test finishes."""
     idle: LifoQueue[Worker] = LifoQueue()
 

@@ -46,7 +46,7 @@ class Side:
         self.sent[stream_id].append(message)
         return self.http2.send_data(stream_id, framed([message[:3], b"", memoryview(message)[3:]]))
 
-    def read(self, other: "Side", size: int = 1 << 30) -> bool:
+    def read(self, other: Side, size: int = 1 << 30) -> bool:
         """Process up to `size` bytes that the other endpoint has sent, and return False if there were none.
 
         The read buffer is overwritten afterwards, as a real connection reuses its buffer.

@@ -4,7 +4,7 @@ import asyncio
 import random
 from collections.abc import Callable, Coroutine
 from types import SimpleNamespace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from unittest.mock import patch
 from uuid import UUID
 
@@ -39,7 +39,6 @@ from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import LoopClock, SlowWorker, run, turns
 from tests.partitions.appending import inspect_and_append
 
-T = TypeVar("T")
 OFFSETS_ID, TOPIC_ID, INCARNATION = UUID(int=1), UUID(int=2), UUID(int=11)
 PLACE = Endpoint("localhost", 9092)
 GROUP, OTHER = "g", "h"  # in partitions 1 and 0 of 2
@@ -49,7 +48,7 @@ NODES = (1, 2)
 class InlineWorker:
     """A flush worker that runs jobs immediately, so that commits depend only on the scripted follower."""
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:

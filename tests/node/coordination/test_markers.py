@@ -56,7 +56,7 @@ class MarkerSenderHarness:
     async def _write(self, orders: list[MarkerOrder]) -> list[ErrorCode]:
         return [ErrorCode.unknown_topic_or_partition for order in orders for _ in order.targets]
 
-    def send(self, producer_id: int, count: int = 1, *, node_id: int = 2) -> "asyncio.Task[list[ErrorCode]]":
+    def send(self, producer_id: int, count: int = 1, *, node_id: int = 2) -> asyncio.Task[list[ErrorCode]]:
         order = order_of(producer_id, *((TOPIC, index) for index in range(count)))
         return asyncio.create_task(self.sender.send(node_id, order))
 
@@ -192,7 +192,7 @@ class MarkerWriterHarness:
         self.partition.high_watermark = self.partition.log_end_offset
         self.committed.release(self.partition.tp, self.partition.high_watermark)
 
-    def write(self, *places: tuple[UUID, int]) -> "asyncio.Task[list[ErrorCode]]":
+    def write(self, *places: tuple[UUID, int]) -> asyncio.Task[list[ErrorCode]]:
         return asyncio.create_task(self.writer.write([order_of(7, *places)]))
 
 

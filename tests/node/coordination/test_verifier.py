@@ -63,7 +63,7 @@ class VerifierHarness:
             raise answer
         return encode_codes(answer)
 
-    def ask(self, tp: TopicPartition, guard: VerificationGuard, *, is_adding: bool = False) -> "asyncio.Future[ErrorCode]":
+    def ask(self, tp: TopicPartition, guard: VerificationGuard, *, is_adding: bool = False) -> asyncio.Future[ErrorCode]:
         return self.verifier.verify(tp, guard, "x", PRODUCER, is_adding=is_adding)
 
 

@@ -84,11 +84,11 @@ class Partition:
         self._leads = leads
 
     @property
-    def appender(self) -> "Partition":
+    def appender(self) -> Partition:
         return self
 
     @property
-    def leader(self) -> "Partition":
+    def leader(self) -> Partition:
         return self
 
     status = replica = leader

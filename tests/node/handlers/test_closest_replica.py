@@ -21,7 +21,7 @@ class FakeLeader:
     high_watermark = 19
 
     @property
-    def leader(self) -> "FakeLeader":
+    def leader(self) -> FakeLeader:
         return self
 
     status = replica = leader

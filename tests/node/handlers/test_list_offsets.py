@@ -34,7 +34,7 @@ class FakePartition:
     config = SimpleNamespace(remote_storage_enable=False)
 
     @property
-    def reader(self) -> "FakePartition":
+    def reader(self) -> FakePartition:
         return self
 
     status = replica = log = reader

@@ -83,10 +83,10 @@ class FakeTransactionServices:
     def stamp_ms(self) -> int:
         return WALL_MS
 
-    def led_shards(self) -> "list[FakeTransactionServices]":
+    def led_shards(self) -> list[FakeTransactionServices]:
         return [self]
 
-    def require_led_shard(self, _name: str) -> "FakeTransactionServices":
+    def require_led_shard(self, _name: str) -> FakeTransactionServices:
         if self.refusal is not None:
             raise ClusterError(self.refusal, "no")
         return self

@@ -52,7 +52,7 @@ class FakePartition:
         return self.end
 
     @property
-    def reader(self) -> "FakePartition":
+    def reader(self) -> FakePartition:
         return self
 
     def read(self, offset: int, *, max_bytes: int, **_: Any) -> ReadResult:

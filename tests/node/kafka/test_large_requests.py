@@ -5,7 +5,7 @@ import struct
 import sys
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -22,8 +22,6 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 from tests.fakes.virtual_time import InlineWorker, LoopClock, count_served, run, turns
 from tests.node.asking import UNCHECKED
-
-T = TypeVar("T")
 
 DELETE_RECORDS = 21
 SERVICES: Any = SimpleNamespace(
@@ -197,7 +195,7 @@ def test_a_large_answer_is_encoded_beside_the_event_loop() -> None:
 class CountingWorker(InlineWorker):
     pieces = 0
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         self.pieces += 1
         return await super().run(work)
 

@@ -56,7 +56,7 @@ def test_a_burst_of_producers_waits_within_the_limit(seed):
         senders = [Sender(scene, chance.choice(("", "a", "b"))) for _ in range(100)]
         streams = [b"".join(request(PRODUCE, bytes(chance.choice((10, 70_000, 900_000)))) for _ in range(2)) for _ in senders]
         async with asyncio.timeout(60):
-            await asyncio.gather(*map(Sender.send, senders, streams))
+            await asyncio.gather(*map(Sender.send, senders, streams, strict=True))
         assert [len(sender.transport.answers) for sender in senders] == [2] * 100
         assert all(sender.transport.reading and not sender.transport.closed for sender in senders)
         assert max(sender.peak_bytes for sender in senders) <= LIMIT + 100 * FREE_BYTES

@@ -49,7 +49,7 @@ class TlsListenerHarness:
         self.results: list[tuple[str, str, bool]] = []
         self.config: NodeConfig = load_config(environment={}, overrides=self.settings)
 
-    def play(self, scene: Callable[["TlsListenerHarness"], Awaitable[None]]) -> None:
+    def play(self, scene: Callable[[TlsListenerHarness], Awaitable[None]]) -> None:
         async def main() -> None:
             self.clients = ClientConnections(self.config)
             fatal: list[BaseException] = []
@@ -88,7 +88,7 @@ class TlsListenerHarness:
         try:
             writer.write(FRAME)
             return await answer_in(reader)
-        except (ssl.SSLError, ConnectionError, asyncio.IncompleteReadError):
+        except ssl.SSLError, ConnectionError, asyncio.IncompleteReadError:
             return b""
         finally:
             writer.transport.abort()

@@ -55,7 +55,7 @@ class FakePartition:
         return TopicPartition("events", self.index)
 
     @property
-    def leader(self) -> "FakePartition":
+    def leader(self) -> FakePartition:
         return self
 
     status = replica = leader

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.host.ports import WriteBatch
@@ -19,8 +18,6 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.node.replication.single_node import BEFORE, NOW, TOPIC_ID, TP, image_of, make_replicas
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
-
-T = TypeVar("T")
 
 
 def test_a_restarted_node_does_not_resume_the_leadership_of_its_old_process() -> None:
@@ -114,7 +111,7 @@ class HeldWorker:
     def __init__(self) -> None:
         self.may_go_on = asyncio.Semaphore(0)
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         await self.may_go_on.acquire()
         return work()
 

@@ -31,7 +31,7 @@ class AccessOp:
 class AccessPlan:
     ops: tuple[AccessOp, ...]  # by time
 
-    def without(self, numbers: set[int]) -> "AccessPlan":
+    def without(self, numbers: set[int]) -> AccessPlan:
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 

@@ -98,7 +98,7 @@ class Connection:
     Its client owns it. On any close, the pending requests fail first, and then `on_lost` is called once.
     """
 
-    def __init__(self, stream: ClientStream, client_id: str, node_id: int, on_lost: Callable[["Connection"], None]) -> None:
+    def __init__(self, stream: ClientStream, client_id: str, node_id: int, on_lost: Callable[[Connection], None]) -> None:
         self.node_id = node_id
         self._stream = stream
         self._client_id = client_id
@@ -112,7 +112,7 @@ class Connection:
         self._reading = self._loop.create_task(self._read(), name=f"{client_id} reads from node {node_id}")
 
     @classmethod
-    async def open(cls, wire: SimWire, client_id: str, node_id: int, on_lost: Callable[["Connection"], None]) -> "Connection":
+    async def open(cls, wire: SimWire, client_id: str, node_id: int, on_lost: Callable[[Connection], None]) -> Connection:
         """Connect to a node and check its API versions, and return the connection or raise OSError."""
         connection = cls(await wire.connect(client_id, node_id, CONNECT_TIMEOUT_S), client_id, node_id, on_lost)
         try:

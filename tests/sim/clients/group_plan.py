@@ -58,7 +58,7 @@ class GroupsPlan:
     groups: tuple[GroupPlan, ...]
     ops: tuple[GroupOp, ...]  # by time
 
-    def without(self, numbers: set[int]) -> "GroupsPlan":
+    def without(self, numbers: set[int]) -> GroupsPlan:
         """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 

@@ -53,7 +53,7 @@ class KeyedTraffic:
     is permitted and has happened, after which a coordinator or a leader can refuse a transactional producer.
     """
 
-    def __init__(self, world: "SimulatedCluster", *, may_have_lost: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, world: SimulatedCluster, *, may_have_lost: Callable[[], bool] = lambda: False) -> None:
         self._world = world
         self._may_have_lost = may_have_lost
         self._rng = random.Random(f"{world.plan.seed} keyed traffic")

@@ -72,7 +72,7 @@ class WorkloadPlan:
     later: tuple[TopicPlan, ...] = ()
     reads_committed: bool = False  # readers skip what transactions have not committed
 
-    def without(self, numbers: set[int]) -> "WorkloadPlan":
+    def without(self, numbers: set[int]) -> WorkloadPlan:
         """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 

@@ -42,7 +42,7 @@ class SchedulesPlan:
     topics: tuple[TopicPlan, ...]
     ops: tuple[ScheduleOp, ...]
 
-    def without(self, numbers: set[int]) -> "SchedulesPlan":
+    def without(self, numbers: set[int]) -> SchedulesPlan:
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 

@@ -37,7 +37,7 @@ class SharesPlan:
     sends: tuple[Op, ...]
     ops: tuple[GroupOp, ...]
 
-    def without(self, numbers: set[int]) -> "SharesPlan":
+    def without(self, numbers: set[int]) -> SharesPlan:
         return replace(self, sends=tuple(op for number, op in enumerate(self.sends) if number not in numbers))
 
 

@@ -33,7 +33,7 @@ class TenantsPlan:
     stored_max: int
     ops: tuple[TenantOp, ...]  # by time
 
-    def without(self, numbers: set[int]) -> "TenantsPlan":
+    def without(self, numbers: set[int]) -> TenantsPlan:
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 

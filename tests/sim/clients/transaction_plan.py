@@ -48,7 +48,7 @@ class TransactionsPlan:
     output_partitions: int
     ops: tuple[TransactionOp, ...]  # by time
 
-    def without(self, numbers: set[int]) -> "TransactionsPlan":
+    def without(self, numbers: set[int]) -> TransactionsPlan:
         """Return a copy of the plan without the operations at the given indexes."""
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 

@@ -61,10 +61,10 @@ class TransactionalIdUsers:
     def __init__(self) -> None:
         self._askers: dict[str, dict[Transactor, None]] = {}
 
-    def on_asked(self, writer: "Transactor") -> None:
+    def on_asked(self, writer: Transactor) -> None:
         self._askers.setdefault(writer.name, {})[writer] = None
 
-    def is_alone(self, writer: "Transactor") -> bool:
+    def is_alone(self, writer: Transactor) -> bool:
         return len(self._askers[writer.name]) == 1
 
 

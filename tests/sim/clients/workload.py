@@ -113,7 +113,7 @@ class Workload:
 
     # --- making clients
 
-    def _make(self, number: int, plan: ClientPlan) -> "Producer | Reader | Admin":
+    def _make(self, number: int, plan: ClientPlan) -> Producer | Reader | Admin:
         name = f"{plan.kind}-{number}"
         match plan.kind:
             case "reader":

@@ -25,21 +25,21 @@ class Inventory(NamedTuple):
     settings: dict[tuple[str, str], Any]  # by their subject and their name
     positions: dict[tuple[str, str, int], int]  # by group, topic and partition
 
-    def without_records(self, topics: tuple[str, ...]) -> "Inventory":
+    def without_records(self, topics: tuple[str, ...]) -> Inventory:
         """Return the inventory without the given topics' group offsets and growth settings, which refer to records."""
         return Inventory(
             {key: value for key, value in self.settings.items() if key[1] != GROWTH or key[0] not in topics},
             {key: value for key, value in self.positions.items() if key[1] not in topics},
         )
 
-    def mirrored(self) -> "Inventory":
+    def mirrored(self) -> Inventory:
         return self._replace(settings={key: value for key, value in self.settings.items() if key[1] not in SETTINGS[TIERS]})
 
-    def constant(self) -> "Inventory":
+    def constant(self) -> Inventory:
         """Return only the part of the inventory that never changes after creation, and so must survive a disaster."""
         return self.without_records(tuple(subject for subject, _ in self.settings))
 
-    def check_arrived(self, found: "Inventory") -> None:
+    def check_arrived(self, found: Inventory) -> None:
         for key, value in self.settings.items():
             if found.settings.get(key) != value:
                 raise Violation("settings-arrive", f"{key} was {value}, and is {found.settings.get(key)}")

@@ -3,7 +3,7 @@
 import asyncio
 import random
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumlog.admin import Admin
 from tests.fakes.loop import Process, SimLoop
@@ -16,8 +16,6 @@ from tests.sim.mirror.drawing import CUT_OFF
 from tests.sim.mirror.lines import SourceLinks
 from tests.sim.plan import Fault, Options, Plan
 from tests.sim.world import SimulatedCluster
-
-T = TypeVar("T")
 
 
 class Site(SimulatedCluster):
@@ -33,7 +31,7 @@ class Site(SimulatedCluster):
     def client(self, name: str) -> Client:
         return Client(name, self.wire, sorted(self.machines), random.Random(self.rng.getrandbits(64)))
 
-    def within(self, process: Process, work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
+    def within[T](self, process: Process, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         return self.loop.create_task(work, context=process.main.context.copy())
 
     def more_ports(self, node_id: int) -> dict[str, Any]:

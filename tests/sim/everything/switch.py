@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from itertools import count
-from typing import TypeVar
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.health import check_health
@@ -31,8 +30,6 @@ from tests.sim.everything.world import EverythingWorld
 from tests.sim.invariants.sight import Violation
 from tests.sim.mirror.drawing import ALONE, CUT_OFF, _by_time, _random_faults
 from tests.sim.plan import EverythingPlan, Options, Plan
-
-T = TypeVar("T")
 
 SWITCHES = "switches"
 PLANNED, CUT, KILLED, ONE_WAY, REHEARSAL = "planned switch", "cut primary", "killed primary", "one-way link", "rehearsal"

@@ -45,7 +45,7 @@ class RefusableTransactor(Transactor):
 class Residents:
     """A producer, a transactional producer and a group at one cluster. A write that a closed cluster accepts is a Violation."""
 
-    def __init__(self, site: Site, numbers: "count[int]") -> None:
+    def __init__(self, site: Site, numbers: count[int]) -> None:
         self.site = site
         self.acknowledged = Acknowledged()
         self._numbers = numbers

@@ -118,7 +118,7 @@ class ShareBook:
             return partition == partition_of(self.group, image, topic)
         return topic in self.topics or topic == self._settings.get("errors.deadletterqueue.topic.name")
 
-    def check_against_logs(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
+    def check_against_logs(self, logs: Mapping[Key, Log], letters: list[Record]) -> None:
         """Check all deliveries against the logs and dead-letter records, after the group has finished. Raises Violation."""
         fates, of_replays = self._fates(letters), self._fates(letters, of_replays=True)
         for (key, offset), replay in self.replays.items():
@@ -166,10 +166,10 @@ class ShareBook:
                 fate((context["topic"], int(context["partition"])), int(context["offset"])).letters.append(letter)
         return fates
 
-    def _hides(self, log: "Log", offset: int) -> bool:
+    def _hides(self, log: Log, offset: int) -> bool:
         return offset in log.aborted and self._settings["share.isolation.level"] == "read_committed"
 
-    def _check_contents(self, fate: DeliveryHistory, log: "Log", offset: int) -> None:
+    def _check_contents(self, fate: DeliveryHistory, log: Log, offset: int) -> None:
         for delivery in fate.deliveries:
             if self._hides(log, offset) or delivery.record is None or delivery.record != log.records.get(offset, delivery.record):
                 raise Violation(

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def watched_snapshots(world: "SimulatedCluster") -> Iterator[None]:
+def watched_snapshots(world: SimulatedCluster) -> Iterator[None]:
     """Check the snapshots of the world's own nodes. A cluster that is restored from it has the same topic ids."""
     model, write = world.watch.model, ShardSnapshots._write_file
 

@@ -83,7 +83,7 @@ class FakeLog:
         return len(self.records)
 
     @property
-    def reader(self) -> "FakeLog":
+    def reader(self) -> FakeLog:
         return self
 
     def read(self, offset: int, **_: Any) -> Any:

@@ -18,7 +18,7 @@ class SourceLinks:
         self.wire = wire
         self._name = f"mirror-{node_id}"
 
-    async def dial(self, host: str, _port: int, _tls: object) -> "SourceLink":
+    async def dial(self, host: str, _port: int, _tls: object) -> SourceLink:
         await self.passable()
         return SourceLink(self, self.wire, await self.wire.connect(self._name, int(host.rpartition("-")[2]), CONNECT_TIMEOUT_S))
 

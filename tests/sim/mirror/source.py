@@ -129,7 +129,7 @@ class SourceWorld(SimulatedCluster):
         timer = self.loop.call_later(ALONE_S[0] + (ALONE_S[1] - ALONE_S[0]) * fault.chance, swap)
         return f"node {leader.node_id} leads {REWRITTEN} without node {follower.node_id}", end
 
-    async def _finish(self, workload: Workload, running: "asyncio.Task[None]", _clients: Process) -> None:
+    async def _finish(self, workload: Workload, running: asyncio.Task[None], _clients: Process) -> None:
         await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes of the source are back")
         async with asyncio.timeout(FINISH_WITHIN_S):
             await asyncio.gather(running, *self._beside)

@@ -82,7 +82,7 @@ class MirrorWorld(SimulatedCluster):
         self._serving = self._spawn(self.source.serve())
         await super()._run()
 
-    def _spawn(self, work: Coroutine[Any, Any, None], process: Process | None = None) -> "asyncio.Task[None]":
+    def _spawn(self, work: Coroutine[Any, Any, None], process: Process | None = None) -> asyncio.Task[None]:
         """Run `work` as a background task whose failure ends the simulation."""
         task = self.loop.create_task(work, context=None if process is None else process.main.context.copy())
         self._background[task] = None
@@ -172,7 +172,7 @@ class MirrorWorld(SimulatedCluster):
 
     # --- the end
 
-    async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
+    async def _finish(self, workload: Workload, running: asyncio.Task[None], clients: Process) -> None:
         await self.until_whole()
         await self._serving
         await self._spawn(self._finish_mirror(), clients)

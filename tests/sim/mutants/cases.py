@@ -49,5 +49,5 @@ def _known_seeds() -> dict[str, int]:
     """Return the cached seeds; none if the cache is missing, or if an interrupted run has left half of it."""
     try:
         return json.loads(KNOWN_SEEDS.read_text())
-    except (FileNotFoundError, json.JSONDecodeError):
+    except FileNotFoundError, json.JSONDecodeError:
         return {}

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 ZEROED_BYTES = (1, 60, 512, 4096)  # the most, of which a fault draws one
 
 
-def _roll_back_disks(world: "OutageWorld", rng: random.Random, *, count: int) -> End:
+def _roll_back_disks(world: OutageWorld, rng: random.Random, *, count: int) -> End:
     """Copy the disks of up to `count` running nodes, and roll back to the copies during the outage.
 
     A voter whose log has changed meanwhile keeps its disk, because an older copy can lose committed metadata.
@@ -42,7 +42,7 @@ def _roll_back_disks(world: "OutageWorld", rng: random.Random, *, count: int) ->
     return put_in_place
 
 
-def _roll_back_voter(world: "OutageWorld", rng: random.Random) -> End:
+def _roll_back_voter(world: OutageWorld, rng: random.Random) -> End:
     """Copy the disk of a voter, and roll back to the copy during the outage, unless another voter lags behind it.
 
     Each majority then still has all committed metadata, although no voter may be able to detect the older copy.
@@ -65,7 +65,7 @@ def _roll_back_voter(world: "OutageWorld", rng: random.Random) -> End:
     return put_in_place
 
 
-def _never_return(world: "OutageWorld", rng: random.Random) -> End:
+def _never_return(world: OutageWorld, rng: random.Random) -> End:
     """Remove one machine and its disk permanently, unless a machine has been removed already."""
     if len(world.last_copies.reachable) == len(world.machines):
         victim = rng.choice(_dispensable(world))
@@ -77,7 +77,7 @@ def _never_return(world: "OutageWorld", rng: random.Random) -> End:
     return _nothing
 
 
-def _corrupt_different_batches(world: "OutageWorld", rng: random.Random) -> End:
+def _corrupt_different_batches(world: OutageWorld, rng: random.Random) -> End:
     """Corrupt one or two independently chosen batches on each replica of a partition, often near the log end."""
     with world.last_copies.harming():
         for machine, on_disk in _replicas(world, rng).items():
@@ -86,7 +86,7 @@ def _corrupt_different_batches(world: "OutageWorld", rng: random.Random) -> End:
     return _nothing
 
 
-def _corrupt_same_batch(world: "OutageWorld", rng: random.Random) -> End:
+def _corrupt_same_batch(world: OutageWorld, rng: random.Random) -> End:
     """Corrupt the same batch on all replicas of a partition, or on all but one."""
     replicas = list(_replicas(world, rng).items())
     rng.shuffle(replicas)
@@ -100,7 +100,7 @@ def _corrupt_same_batch(world: "OutageWorld", rng: random.Random) -> End:
     return _nothing
 
 
-def _zero_tails(world: "OutageWorld", rng: random.Random) -> End:
+def _zero_tails(world: OutageWorld, rng: random.Random) -> End:
     """Replace the last bytes of one, two or all replicas of a partition with zeros, whether they were synced or not."""
     replicas = list(_replicas(world, rng).items())
     with world.last_copies.harming(loses_writes=True):
@@ -116,7 +116,7 @@ def _end(located: BatchOnDisk) -> int:
     return located.position + located.header.size
 
 
-def _corrupt_batch(world: "OutageWorld", machine: Machine, located: BatchOnDisk, rng: random.Random) -> None:
+def _corrupt_batch(world: OutageWorld, machine: Machine, located: BatchOnDisk, rng: random.Random) -> None:
     """Corrupt one byte of a batch on disk, often in its header."""
     byte = rng.randrange(rng.choice((HEADER_SIZE, located.header.size)))
     machine.disk.corrupt(located.path, located.position + byte)
@@ -125,7 +125,7 @@ def _corrupt_batch(world: "OutageWorld", machine: Machine, located: BatchOnDisk,
     world.note(f"node {machine.node_id}: byte {byte} of the batch at offset {located.header.base_offset} rots in {located.path}")
 
 
-def _replicas(world: "OutageWorld", rng: random.Random) -> dict[Machine, list[BatchOnDisk]]:
+def _replicas(world: OutageWorld, rng: random.Random) -> dict[Machine, list[BatchOnDisk]]:
     """Choose a partition, and return the valid batches of each reachable replica that has any."""
     partitions: list[CommittedBatches] = [committed for _, committed in sorted(world.last_copies.partitions.items())]
     replicas: dict[Machine, list[BatchOnDisk]] = {}
@@ -138,7 +138,7 @@ def _replicas(world: "OutageWorld", rng: random.Random) -> dict[Machine, list[Ba
     return replicas
 
 
-def _dispensable(world: "OutageWorld") -> list[Machine]:
+def _dispensable(world: OutageWorld) -> list[Machine]:
     """Return the reachable machines without which the quorum can work."""
     return [machine for machine in world.last_copies.reachable.values() if world.voters != [machine.node_id]]
 
@@ -147,7 +147,7 @@ def _nothing() -> None:
     """Do nothing. This is the end callback of a permanent fault."""
 
 
-STRIKES: dict[str, Callable[["OutageWorld", random.Random], End]] = {
+STRIKES: dict[str, Callable[[OutageWorld, random.Random], End]] = {
     GONE_BACK: partial(_roll_back_disks, count=1),
     TWO_GONE_BACK: partial(_roll_back_disks, count=2),
     VOTER_GONE_BACK: _roll_back_voter,

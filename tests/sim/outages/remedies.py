@@ -22,7 +22,7 @@ LEADER_EPOCH_MAX = 2**31 - 1
 class Remedies:
     """A simulated operator that forces unclean elections and gives up lost records when nothing else helps."""
 
-    def __init__(self, world: "OutageWorld") -> None:
+    def __init__(self, world: OutageWorld) -> None:
         self._world = world
         self._admin = Admin([f"{world.kafka_host}-{node_id}:19092" for node_id in world.last_copies.reachable])
 

@@ -44,7 +44,7 @@ class CountingWorld(SimulatedCluster):
     It checks no invariants, because they would read every partition at each instant.
     """
 
-    def __init__(self, nodes: int, scenario: Callable[["CountingWorld"], Awaitable[None]], *, seed: int = 1) -> None:
+    def __init__(self, nodes: int, scenario: Callable[[CountingWorld], Awaitable[None]], *, seed: int = 1) -> None:
         super().__init__(Plan(seed, Options(nodes=nodes, settings=DEFAULTS), (), 0.0, WorkloadPlan((), (), ())))
         self._scenario = scenario
         self._counts = Counts()

@@ -79,7 +79,7 @@ class RegistryWorld(SimulatedCluster):
         self.answers["none" if answer is None else str(answer.status)] += 1
         return answer
 
-    async def _answer(self, task: "asyncio.Task[RegistryResponse]", process: Process) -> RegistryResponse | None:
+    async def _answer(self, task: asyncio.Task[RegistryResponse], process: Process) -> RegistryResponse | None:
         deadline = self.loop.now + ANSWER_WITHIN_S
         while not process.is_dead and self.loop.now < deadline:
             await asyncio.wait({task}, timeout=0.5)
@@ -87,7 +87,7 @@ class RegistryWorld(SimulatedCluster):
                 return None if isinstance(task.exception(), StorageError) else task.result()
         return None
 
-    async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
+    async def _finish(self, workload: Workload, running: asyncio.Task[None], clients: Process) -> None:
         await super()._finish(workload, self._all(running, self.loop.create_task(self._compare())), clients)
 
     async def _compare(self) -> None:

@@ -37,7 +37,7 @@ class Age:
     event_ids: int = 10_000_000
     producers: int = 100_000
 
-    def scaled(self, factor: float) -> "Age":
+    def scaled(self, factor: float) -> Age:
         return Age(*(round(value * factor) for value in vars(self).values()))
 
 

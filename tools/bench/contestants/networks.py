@@ -6,6 +6,6 @@ from tests.chaos.network import NamespaceNetwork, NetworkError
 def offered() -> bool:
     try:
         NamespaceNetwork((1,)).close()
-    except (NetworkError, OSError):
+    except NetworkError, OSError:
         return False
     return True

@@ -52,7 +52,7 @@ class SteadyClients:
         self._stop = threading.Event()
         self._threads = [threading.Thread(target=run, daemon=True) for run in (self._produce, self._consume)]
 
-    def __enter__(self) -> "SteadyClients":
+    def __enter__(self) -> SteadyClients:
         for thread in self._threads:
             thread.start()
         return self

@@ -19,11 +19,11 @@ class Data:
     figures: Figures
 
     @classmethod
-    def load(cls, path: Path) -> "Data":
+    def load(cls, path: Path) -> Data:
         content = json.loads(path.read_text(encoding="utf-8"))
         return cls(content["runs"], Figures.from_json(content["figures"]))
 
-    def with_run(self, conditions: dict[str, Any], figures: Figures) -> "Data":
+    def with_run(self, conditions: dict[str, Any], figures: Figures) -> Data:
         """The run replaces the figures and failures of its workloads. All other figures keep the conditions of their runs."""
         replaced, runs = conditions["workloads"], []
         for run in self.runs:

@@ -69,7 +69,7 @@ def new_group(bootstrap: str, settings: dict[str, str]) -> str:
 
 
 @contextmanager
-def _workers(cluster: Cluster, bench: Bench) -> Iterator["subprocess.Popen[str]"]:
+def _workers(cluster: Cluster, bench: Bench) -> Iterator[subprocess.Popen[str]]:
     command = [*bench.site.cores.command_prefix, *java.command("Workers"), cluster.bootstrap_servers]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -78,7 +78,7 @@ def _workers(cluster: Cluster, bench: Bench) -> Iterator["subprocess.Popen[str]"
             process.kill()
 
 
-def _run(workers: "subprocess.Popen[str]", cluster: Cluster, order: str) -> tuple[int, float, float]:
+def _run(workers: subprocess.Popen[str], cluster: Cluster, order: str) -> tuple[int, float, float]:
     """The records, the seconds, and the brokers' processor seconds."""
     assert workers.stdin is not None and workers.stdout is not None
     limit = Timer(TIMEOUT_S + float(order.rsplit(maxsplit=1)[-1]), workers.kill)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator
 from contextlib import closing
 from functools import cache
 from itertools import chain
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 from urllib.parse import quote
 
 import anyio
@@ -22,7 +22,6 @@ from quorumlog.web.console.settings import ConsoleSettings
 from quorumlog.web.console.viewers import Viewer, Viewers
 from quorumlog.web.errors import HttpError
 
-Endpoint = TypeVar("Endpoint", bound=Callable[..., Any])
 DECIMAL = "-?[0-9]{1,19}"
 STREAMS_MAX = 8  # each has a consumer with its queue, and mostly a thread
 STREAMS_OF_USER_MAX = 4
@@ -60,7 +59,7 @@ class Body(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, str_max_length=BODY_BYTES_MAX)
 
 
-def changes_nothing(endpoint: Endpoint) -> Endpoint:
+def changes_nothing[Endpoint: Callable[..., Any]](endpoint: Endpoint) -> Endpoint:
     """Mark a route that is not GET, and yet may be used in read-only mode."""
     _read_only_endpoints.add(endpoint)
     return endpoint
@@ -117,13 +116,13 @@ def _viewer(request: Request) -> Viewer:
 Viewing = Annotated[Viewer, Depends(_viewer)]
 
 
-def streamed(viewer: Viewer, items: Generator[Any, None, None]) -> StreamingResponse:
+def streamed(viewer: Viewer, items: Generator[Any]) -> StreamingResponse:
     """Return a streaming response with one line of JSON for each item.
 
     `items` must yield twice a second, because it can be stopped only between items.
     """
 
-    def lines() -> Generator[bytes, None, None]:
+    def lines() -> Generator[bytes]:
         try:
             for item in _while_logged_in(viewer, items):
                 yield _line(item)
@@ -135,7 +134,7 @@ def streamed(viewer: Viewer, items: Generator[Any, None, None]) -> StreamingResp
     return _Stream(viewer.user, lines(), LINES_TYPE, {"X-Accel-Buffering": "no"})
 
 
-def streamed_bytes(viewer: Viewer, chunks: Generator[bytes, None, None], media_type: str, file_name: str) -> StreamingResponse:
+def streamed_bytes(viewer: Viewer, chunks: Generator[bytes], media_type: str, file_name: str) -> StreamingResponse:
     """Return a streaming response that downloads the chunks as a file.
 
     After the first chunk, an error breaks the connection, so that the browser does not keep half a file.
@@ -145,7 +144,7 @@ def streamed_bytes(viewer: Viewer, chunks: Generator[bytes, None, None], media_t
     return _Stream(viewer.user, _while_logged_in(viewer, chunks), media_type, headers, starts_now=True)
 
 
-def _while_logged_in(viewer: Viewer, items: Generator[Any, None, None]) -> Generator[Any, None, None]:
+def _while_logged_in(viewer: Viewer, items: Generator[Any]) -> Generator[Any]:
     with closing(items):
         for item in items:
             yield item
@@ -162,7 +161,7 @@ class _Stream(StreamingResponse):
     def __init__(
         self,
         user: str | None,
-        chunks: Generator[bytes, None, None],
+        chunks: Generator[bytes],
         media_type: str,
         headers: dict[str, str],
         *,

@@ -70,7 +70,7 @@ class LetterSelection(Body):
         """Return each partition's range of offsets to read, from `start` to the end."""
         return spans(viewer.admin, viewer.admin.topics.describe(self.topic).places(), goal_of(self.start, EARLIEST))
 
-    def batches(self, viewer: Viewer, wanted: Spans) -> Generator[tuple[list[Letter], float], None, None]:
+    def batches(self, viewer: Viewer, wanted: Spans) -> Generator[tuple[list[Letter], float]]:
         """Yield batches of the matching dead-letter records, each with the fraction read so far. `error` is not applied here."""
         positions = [(letter.partition, letter.offset) for letter in self.letters]
         accepts = wants(positions, expression(self.cause) if self.cause else None, self.group or None)
@@ -209,7 +209,7 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
     warnings: list[str] = []
     guard = LetterGuard(viewer.admin, request.topic, warnings.append)
 
-    def lines() -> Generator[LettersProgress, None, None]:
+    def lines() -> Generator[LettersProgress]:
         causes = list[Cause]()
         shown = list[ShownLetter]()
         count = 0
@@ -239,7 +239,7 @@ def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse
     routing = request.router(viewer)
     guard = LetterGuard(viewer.admin, request.topic)
 
-    def lines() -> Generator[LetterPlan, None, None]:
+    def lines() -> Generator[LetterPlan]:
         counts = Counter[tuple[str, str]]()
         last_s = time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
@@ -283,7 +283,7 @@ def _in_steps(
 ) -> StreamingResponse:
     """Apply `step` to the selected dead-letter records, a batch at a time, and stream the progress."""
 
-    def lines() -> Generator[LettersReplayed, None, None]:
+    def lines() -> Generator[LettersReplayed]:
         guard = LetterGuard(viewer.admin, request.topic)
         replay = Replay(viewer.admin, request.topic)  # before the ends are requested: it stops any other replay
         wanted = request.spans(viewer)

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Collection, Sequence
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 from anyio import to_thread
@@ -13,7 +13,6 @@ from quorumlog.web.gateway.failures import Failure, GatewayError, GatewayErrorCo
 from quorumlog.web.gateway.formats import Format, Undecodable, in_utf8, masked
 from quorumlog.web.gateway.producing import ProduceTarget
 
-Body = TypeVar("Body")
 V2, JSON = "application/vnd.kafka.v2+json", "application/json"
 GENERAL = (V2, JSON, "application/vnd.kafka+json", "application/vnd.kafka.v1+json")
 KAFKA_TYPE = re.compile(r"application/vnd\.kafka(?:\.(binary|json|avro|jsonschema|protobuf))?(?:\.v[12])?\+json")
@@ -66,7 +65,7 @@ async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> 
     return target
 
 
-async def run_in_thread_if_large(request: Request, work: Callable[[], Body]) -> Body:
+async def run_in_thread_if_large[Body](request: Request, work: Callable[[], Body]) -> Body:
     """Run `work` in a thread if the request's body is large, else directly, and return its result.
 
     Work on a large body would block the event loop. For a small one, a thread costs more than the work.
@@ -94,7 +93,7 @@ def format_of(request: Request) -> Format:
     return form  # type: ignore[no-any-return]  # the pattern has the names of the formats
 
 
-def body_of(request: Request, kind: type[Body], code: int = 422, *, usage: str = "") -> Body:
+def body_of[Body](request: Request, kind: type[Body], code: int = 422, *, usage: str = "") -> Body:
     """Decode the request's JSON body as `kind`. Raises GatewayError with `code` if it does not fit that type.
 
     A missing body counts as an empty object. Numbers and booleans may be written as strings. Each `Raw` is still masked.

@@ -1,7 +1,7 @@
 """Produce as in REST Proxy v2. All records of a request are checked and encoded before the first is sent."""
 
 from collections.abc import Callable, Sequence
-from typing import Annotated, Any, Generic, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 from anyio import to_thread
@@ -30,7 +30,6 @@ from .common import (
 )
 
 router = APIRouter(tags=["Produce"])
-Item = TypeVar("Item")
 RECORDS_MAX = 10_000
 NULL = msgspec.Raw(b"null")
 
@@ -56,7 +55,7 @@ class JsonRecord(Placed):
     value: msgspec.Raw = msgspec.field(default_factory=lambda: NULL)
 
 
-class Batch(Strict, Generic[Item]):
+class Batch[Item](Strict):
     """The records of a produce request, and the schemas of their keys and values.
 
     A schema is registered in the subject TOPIC-key or TOPIC-value. An id must belong to a version of that subject.

@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.admin import Admin, AdminError, NotFound
@@ -34,8 +34,6 @@ from .outages import Outages
 from .receiver import NoResponse, ReceiverClient, ReceiverResponse, ReceiverUnreachable
 from .reports import Reports
 from .waiting import WaitingQueues
-
-T = TypeVar("T")
 
 GONE = 410
 RETRY_S = 0.5
@@ -247,7 +245,7 @@ class SubscriptionDelivery:
 
     # --- for the client
 
-    def _in_thread(self, work: Callable[[], T]) -> Awaitable[T]:
+    def _in_thread[T](self, work: Callable[[], T]) -> Awaitable[T]:
         return self._loop.run_in_executor(self._threads, work)
 
     def _call_in_loop(self, function: Callable[..., None], *arguments: object) -> None:

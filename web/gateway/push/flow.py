@@ -8,13 +8,14 @@ tells the two apart: the first few records that fail are blamed themselves, and 
 """
 
 from collections import deque
+from collections.abc import Hashable
 from email.utils import mktime_tz, parsedate_tz
 from itertools import islice
 
 from quorumlog.admin.sharing.locked import LockedRecord, RecordPosition
 from quorumlog.host.waiting import pause_after
 
-from .waiting import Source, WaitingQueues
+from .waiting import WaitingQueues
 
 LIMIT_AT_START = 4
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 30.0
@@ -58,7 +59,7 @@ class Flow:
         """Return how many more requests may begin now."""
         return 0 if now < self.paused_until else max(0, self.limit - open_requests)
 
-    def begin(self, waiting: WaitingQueues[Source], now: float) -> tuple[Source, LockedRecord] | None:
+    def begin[Source: Hashable](self, waiting: WaitingQueues[Source], now: float) -> tuple[Source, LockedRecord] | None:
         """Take the next waiting record and count its request as open, or return None if no request may begin now.
 
         Retries get at most half of the requests, because they may hang.
@@ -147,5 +148,5 @@ def retry_after_s(header: str, wall_s: float) -> float:
             return min(RETRY_AFTER_MAX_S, float(header))
         date = parsedate_tz(header)
         return 0.0 if date is None else min(RETRY_AFTER_MAX_S, max(0.0, mktime_tz(date) - wall_s))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0

@@ -173,7 +173,7 @@ class ReceiverClient:
         try:
             async with asyncio.timeout(CONNECT_S):
                 return await asyncio.get_running_loop().run_in_executor(self._lookups, self._resolve, self._host)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             raise ReceiverUnreachable(f"the name {self._host} cannot be resolved") from None
 
     def _keep(self, line: HttpConnection) -> None:
@@ -201,7 +201,7 @@ async def _is_reusable(line: HttpConnection) -> bool:
             while isinstance(await line.next_event(), h11.Data):
                 pass
         line.http.start_next_cycle()
-    except (OSError, NoResponse, h11.ProtocolError):
+    except OSError, NoResponse, h11.ProtocolError:
         return False
     return not line.http.trailing_data[0] and not line.transport.get_write_buffer_size()
 

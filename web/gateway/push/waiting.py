@@ -2,16 +2,13 @@
 
 from collections import Counter, deque
 from collections.abc import Hashable
-from typing import Generic, TypeVar
 
 from quorumlog.admin.sharing.locked import LockedRecord
-
-Source = TypeVar("Source", bound=Hashable)
 
 PASSED_MAX = 100
 
 
-class WaitingQueues(Generic[Source]):
+class WaitingQueues[Source: Hashable]:
     """The queues of new and retried records of one subscription in one gateway.
 
     Each record comes with its source, which bounds their number.

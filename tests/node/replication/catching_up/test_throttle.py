@@ -4,7 +4,6 @@ import asyncio
 import random
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 from uuid import UUID
 
 import pytest
@@ -27,7 +26,6 @@ from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.appending import inspect_and_append
 from tests.sim.peers import SimNetwork
 
-T = TypeVar("T")
 TOPIC_ID = UUID(int=7)
 PLACE = Endpoint("localhost", 9092)
 LEADER, FOLLOWER = 1, 2
@@ -37,7 +35,7 @@ EXPECTED_S = BATCH_BYTES * BATCHES / RATE
 
 
 class InlineWorker:
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:

@@ -27,7 +27,7 @@ class FakeStore:
 class FakeDisk:
     """A fake disk that records each fsync, and blocks it until the harness's `gate` is set."""
 
-    def __init__(self, stage: "FlusherHarness") -> None:
+    def __init__(self, stage: FlusherHarness) -> None:
         self._stage = stage
 
     def sync_all(self, files: list[str], _directories: list[str]) -> None:
@@ -42,7 +42,7 @@ class FakeDisk:
 class FakeFlush:
     """A fake flush of one partition that records when its checkpoint is added to a batch."""
 
-    def __init__(self, stage: "FlusherHarness", name: str) -> None:
+    def __init__(self, stage: FlusherHarness, name: str) -> None:
         self._stage, self._name = stage, name
         self.disk, self.files, self.directories, self.store = FakeDisk(stage), [name], list[str](), None
         self.unneeded = None
@@ -53,7 +53,7 @@ class FakeFlush:
 
 
 class FakePartition:
-    def __init__(self, stage: "FlusherHarness", name: str) -> None:
+    def __init__(self, stage: FlusherHarness, name: str) -> None:
         self._stage, self.name = stage, name
         self.is_due = True
         self.flushes = self

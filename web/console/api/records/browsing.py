@@ -156,7 +156,7 @@ def record_bytes(
 ) -> StreamingResponse:
     """Download the stored bytes of a record's key or value as a file."""
 
-    def chunks() -> Generator[bytes, None, None]:
+    def chunks() -> Generator[bytes]:
         message = _read(viewer, topic, partition, offset)
         if (content := message.key() if part == "key" else message.value()) is None:
             raise NotFound(f"the record at {topic}-{partition}, offset {offset} has no {part}")

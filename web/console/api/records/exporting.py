@@ -36,7 +36,7 @@ def export_records(viewer: Viewing, request: Annotated[ExportRequest, Query()]) 
     is_csv = request.format == "csv"
     accepts = request.accepts(decoder)
 
-    def chunks() -> Generator[bytes, None, None]:
+    def chunks() -> Generator[bytes]:
         buffer = bytearray(csv_head() if is_csv else b"")
         last_s = time.monotonic()
         has_begun = False

@@ -26,6 +26,6 @@ def _members(text: bytes | Raw) -> Mapping[str, Raw]:
     """Return the members of a JSON object, or the items of an array by index. Empty for anything else."""
     try:
         container = CONTAINER.decode(text)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return {}
     return container if isinstance(container, dict) else {str(index): item for index, item in enumerate(container)}

@@ -84,7 +84,7 @@ def search_records(viewer: Viewing, request: SearchRequest) -> StreamingResponse
     wanted = remaining_spans(viewer, logs.spans, request.position, request.cursor, is_backward=is_backward)
     unmoved = logs.missing_partitions_cursor(request.cursor, is_backward=is_backward)
 
-    def lines() -> Generator[SearchProgress, None, None]:
+    def lines() -> Generator[SearchProgress]:
         def line(*, is_over: bool = False) -> SearchProgress:
             cursor = (ends_of if is_backward else starts_of)(search.rest) + unmoved
             notes = [*logs.notes, *notes_of(decoder)]
@@ -118,7 +118,7 @@ def tail_records(viewer: Viewing, request: TailRequest) -> StreamingResponse:
     starts = {partition: log.end for partition, log in logs.spans.items()}
     wanted = {partition: Span(start, ENDLESS) for partition, start in (starts | dict.fromkeys(logs.missing, END)).items()}
 
-    def lines() -> Generator[TailProgress, None, None]:
+    def lines() -> Generator[TailProgress]:
         newest = deque[Message](maxlen=TAIL_RECORDS_MAX)
         read = 0
         unsent = 0

@@ -171,7 +171,7 @@ def replay_records(viewer: Viewing, request: ReplayRequest) -> StreamingResponse
     accepts = request.accepts(decoder)
     viewer.admin.topics.describe(request.target)
 
-    def lines() -> Generator[ReplayProgress, None, None]:
+    def lines() -> Generator[ReplayProgress]:
         stored = 0
         last_s = 0.0
         notes = list[str]()
