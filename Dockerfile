@@ -1,11 +1,12 @@
 # One quorumlog node. Its settings are environment variables, QUORUMLOG_<SETTING>; docker-compose.yml shows a cluster of three.
 # Without variables, it is a node for development with the console: see docs/guides/connect.md.
 # It also takes the place of Kafka's images, with their variables: see docs/features/kafka-image.md.
-# Where no image registry can be reached, BASE_IMAGE may be any Debian 12 image with pip and Python 3.11 or later.
-ARG BASE_IMAGE=python:3.13-slim-bookworm
+# Where no image registry can be reached, BASE_IMAGE may be any Debian 12 image with pip and Python 3.14.
+ARG BASE_IMAGE=python:3.14-slim-bookworm
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /src
+RUN python -c "import sys; sys.exit(None if sys.version_info[:2] == (3, 14) else 'BASE_IMAGE needs Python 3.14: ' + sys.version)"
 RUN apt-get update -qq -o Acquire::Languages=none \
     && apt-get install -qq --no-install-recommends binutils netcat-openbsd && rm -rf /var/lib/apt/lists /var/cache/apt \
     && useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin quorumlog \

@@ -31,12 +31,14 @@ find -L "${python%/*}" -maxdepth 1 -samefile "$python" -xtype l -exec cp -a --pa
 
 # The tools, and the shared libraries that they, Python or any module load.
 programs=$(type -P "${tools[@]}")
-libraries=$(find "$python" $programs "$root$stdlib" "$venv" \( -name '*.so' -o -path '/usr/*' \) -exec ldd {} + |
+modules=$(find "$root$stdlib" -name '*.so' -printf "$stdlib/%P\n") # the originals: they may find libraries by a relative path
+libraries=$(find "$python" $programs $modules "$venv" \( -name '*.so' -o -path '/usr/*' \) -exec ldd {} + |
   grep -oP '/\S+(?= \(0x)' | grep -v "^$venv/" | xargs realpath --no-symlinks | sort -u)
 cp --dereference --parents $programs $libraries "$root"
 ln -s usr/bin "$root/bin"
 
-for path in "${data[@]}"; do
+authorities=$("$python" -c "import ssl; print(ssl.get_default_verify_paths().openssl_cafile)")
+for path in "${data[@]}" "$authorities"; do
   [ ! -e "$path" ] || cp -a --parents "$path" "$root"
 done
 install -d -m 1777 "$root/tmp" "$root/var/tmp"

@@ -10,7 +10,7 @@ fail() {
   exit 1
 }
 
-VERSION=$(cat .python-version)
+VERSION=$(cat "$(dirname "$0")/../.python-version")
 
 is_supported() {
   "$1" -c 'import sys; sys.exit("%d.%d" % sys.version_info[:2] != sys.argv[1])' "$VERSION" 2>/dev/null

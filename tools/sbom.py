@@ -1,7 +1,6 @@
 """A software bill of materials in CycloneDX 1.6, from the installation report of pip (`pip install --report`)."""
 
 import re
-from importlib.metadata import distributions
 from typing import Any
 from urllib.parse import quote
 
@@ -38,13 +37,7 @@ def _component(package: Json, kind: str) -> Json:
 
 def _licences(metadata: Json) -> list[Json]:
     """The most exact of the three ways in which a package can name its licence."""
-    if expression := metadata.get("license_expression") or _installed_expression(metadata["name"], metadata["version"]):
+    if expression := metadata.get("license_expression"):
         return [{"expression": expression}]
     names = [one.rpartition(" :: ")[2] for one in metadata.get("classifier", []) if one.startswith("License ::")]
     return [{"license": {"name": name}} for name in names or metadata.get("license", "").strip().splitlines()[:1]]
-
-
-def _installed_expression(name: str, version: str) -> str | None:
-    """The pip of Python 3.11 leaves this field out of its report. `make` has installed the same versions here."""
-    installed = (one.metadata for one in distributions(name=name) if one.version == version)
-    return next((one["License-Expression"] for one in installed if "License-Expression" in one), None)

@@ -59,7 +59,14 @@ jobs:
           fetch-depth: 0 # the tests of upgrades build the released commits
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
       - uses: actions/setup-go@v6
         with:
           go-version-file: tests/foreign/franz_go/go.mod
@@ -104,7 +111,7 @@ jobs:
       fail-fast: false
       matrix:
         system: [macos-15, windows-2025]
-        python: ["3.11", "3.14"]
+        python: ["3.14"]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6

@@ -30,7 +30,7 @@ jobs:
           fetch-depth: 2 # the merge of the pull request, and the target branch, which is its first parent
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - run: pip install "$QUORUMLOG"
       - run: quorumlog schema check schemas --against HEAD^1 --output sarif > schemas.sarif
       - uses: github/codeql-action/upload-sarif@v4
@@ -46,7 +46,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - run: pip install "$QUORUMLOG"
       - run: quorumlog schema import schemas
         env:

@@ -10,7 +10,7 @@
     python -m tests.clients.kafka_peer           just start Apache Kafka (three nodes) and print its bootstrap servers;
                                                  `--nodes 1` for one, Ctrl-C ends it, `--set key=value` for server.properties
 
-Apache Kafka needs Java 17 and 44 MB of jars from Maven Central, downloaded once to ~/.cache/quorumlog-clients
+Apache Kafka needs Java 25 and 44 MB of jars from Maven Central, downloaded once to ~/.cache/quorumlog-clients
 ($QUORUMLOG_CLIENTS_CACHE names another place) and checked against java/jars.sha256. One of its tools by hand:
 
     java -cp "$(python -m tests.clients.cache classpath)" org.apache.kafka.tools.TopicCommand --bootstrap-server ...

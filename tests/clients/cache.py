@@ -13,10 +13,10 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import urllib.error
 import urllib.request
-import venv
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -26,7 +26,7 @@ JAVA = HERE / "java"  # *.java, and the jars.sha256 that pins their dependencies
 MAVEN_CENTRAL = "https://repo1.maven.org/maven2"
 DOWNLOAD_TIMEOUT_S = 60
 BUILD_TIMEOUT_S = 900  # Go's first build also compiles its standard library
-JAVA_VERSION_MIN = 17
+JAVA_VERSION_MIN = 25
 APT_HELPER = "/usr/lib/apt/apt-helper"
 DEBIAN_POOL = "http://deb.debian.org/debian/pool/main"
 
@@ -101,7 +101,7 @@ def java() -> str:
     """Return the path of the `java` executable. Raises LackingError if Java is missing or too old."""
     path = shutil.which("java")
     if path is None:
-        raise LackingError("there is no java (apt-get install default-jdk-headless)")
+        raise LackingError("there is no java (conda-forge has openjdk)")
     properties = subprocess.run(
         [path, "-XshowSettings:properties", "-version"], capture_output=True, text=True, check=False
     ).stderr
@@ -109,7 +109,7 @@ def java() -> str:
         (line.split("=")[1].strip() for line in properties.splitlines() if "java.specification.version =" in line), "?"
     )
     if not version.isdigit() or int(version) < JAVA_VERSION_MIN:
-        raise LackingError(f"{path} is Java {version}; needed is {JAVA_VERSION_MIN} (apt-get install default-jdk-headless)")
+        raise LackingError(f"{path} is Java {version}; needed is {JAVA_VERSION_MIN} (conda-forge has openjdk)")
     return path
 
 
@@ -117,7 +117,7 @@ def java_classes(source: Path = JAVA) -> Path:
     """Compile the Java sources in `source` unless they are cached, and return the class directory. Raises LackingError."""
     compiler = shutil.which("javac")
     if compiler is None:
-        raise LackingError("there is no javac (apt-get install default-jdk-headless)")
+        raise LackingError("there is no javac (conda-forge has openjdk)")
     files = sorted(source.glob("*.java"))
     pins = "".join(f"{name} {digest}\n" for name, digest in pinned_jars(source).items())
     directory = cache_directory() / f"classes-{_sha256(b''.join(file.read_bytes() for file in files) + pins.encode())[:16]}"
@@ -128,12 +128,20 @@ def java_classes(source: Path = JAVA) -> Path:
 
 
 def python(requirements: Path) -> str:
-    """Return the interpreter of a separate, cached virtual environment with these requirements. Raises LackingError."""
-    name = f"venv-{sys.version_info.major}.{sys.version_info.minor}-{_sha256(requirements.read_bytes())[:16]}"
-    directory = cache_directory() / name
+    """Return the interpreter of a separate, cached virtual environment with these requirements. Raises LackingError.
+
+    A `.python-version` beside them names an older Python, for an old client that has no wheel for ours.
+    """
+    version_file = requirements.with_name(".python-version")
+    version = version_file.read_text().strip() if version_file.exists() else sysconfig.get_python_version()
+    base = f"python{version}" if version_file.exists() else sys.executable
+    directory = cache_directory() / f"venv-{version}-{_sha256(requirements.read_bytes())[:16]}"
 
     def install(target: Path) -> list[str]:
-        venv.create(target, with_pip=True)
+        try:
+            subprocess.run([base, "-m", "venv", target], capture_output=True, timeout=BUILD_TIMEOUT_S, check=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            raise LackingError(f"{requirements} needs a working {base}: {error}") from error
         interpreter = str(target / "bin" / "python")
         return [interpreter, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)]
 
@@ -145,7 +153,7 @@ def python(requirements: Path) -> str:
 def node() -> str:
     path = shutil.which("node")
     if path is None:
-        raise LackingError("there is no node (apt-get install nodejs npm)")
+        raise LackingError("there is no node (conda-forge has nodejs)")
     return path
 
 
@@ -153,7 +161,7 @@ def node_modules() -> Path:
     """Install kafkajs from package-lock.json unless it is cached, and return the node_modules path. Raises LackingError."""
     npm = shutil.which("npm")
     if npm is None:
-        raise LackingError("there is no npm (apt-get install nodejs npm)")
+        raise LackingError("there is no npm (conda-forge has nodejs)")
     sources = [HERE / "kafkajs" / name for name in ("package.json", "package-lock.json")]
     directory = cache_directory() / f"npm-{_sha256(b''.join(source.read_bytes() for source in sources))[:16]}"
 

@@ -1,7 +1,7 @@
 """A script that installs the wheel into an empty environment, as a new user does, and runs a failover test.
 
 python -m tests.packaging.wheels                             with this interpreter
-python -m tests.packaging.wheels python3.12 python3.13       with each of these
+python -m tests.packaging.wheels PYTHON...                   with each of these
 
 pip uses neither its cache nor constraints.txt: a user gets the newest versions that pyproject.toml allows.
 """

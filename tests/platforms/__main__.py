@@ -17,7 +17,7 @@ from pathlib import Path
 from tests.docs.blocks import ROOT, blocks
 
 SYSTEMS = ("x86_64-manylinux_2_28", "aarch64-manylinux_2_28", "aarch64-apple-darwin", "x86_64-pc-windows-msvc")
-VERSIONS = ("3.11", "3.12", "3.13", "3.14")
+VERSIONS = ("3.14",)
 NEXT_VERSION = "3.15"
 TIMEOUT_S = 1200
 PYTEST = ("-m", "pytest", "-q", "-p", "no:cacheprovider", "test_readme.py", "test_trial.py")

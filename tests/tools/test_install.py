@@ -9,6 +9,7 @@ import pytest
 SCRIPT = Path(__file__).resolve().parents[2] / "tools" / "install.sh"
 INSTALLER = """#!/bin/sh
 [ "$1" = config ] && { echo "$PIP_SETTINGS"; exit; }
+[ "$1" = -c ] && exit "${WRONG_VERSION:-0}"
 name=$(basename "$0")
 case "$*" in *--force-reinstall*) echo "$name again" ;; *) echo "$name" ;; esac >> calls
 case "$FAILING" in *"$name"*) exit 1 ;; esac
@@ -57,3 +58,10 @@ def test_a_copied_environment_is_removed_instead_of_changing_the_original(instal
     (tmp_path / ".venv/bin/pip").write_text(f"{INSTALLER}# {(tmp_path / owner).resolve()}/.venv/bin/python\n")
     status, calls = install("a", PYTHON="false")  # which creates no new environment
     assert (status, "uv" in calls, (tmp_path / ".venv").exists()) == ((0, True, True) if is_kept else (1, False, False))
+
+
+def test_an_environment_of_another_python_is_removed(install, tmp_path):
+    (tmp_path / ".venv/.product").touch()
+    (tmp_path / ".venv/bin/pip").write_text(f"{INSTALLER}# {tmp_path.resolve()}/.venv/bin/python\n")
+    status, _ = install("a", PYTHON="false", WRONG_VERSION="1")
+    assert (status, (tmp_path / ".venv").exists()) == (1, False)

@@ -11,9 +11,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from tools.jobs.catalogue import ROOT
+
 PROGRAMS = Path("/var/tmp")  # not in a home directory: the user postgres must be able to read them
 INSTALL_TIMEOUT_S = 900
 STAND_IN_IMAGE = "quorumlog-base:bookworm"  # an engine's script builds it from Debian's packages, without an image registry
+PYTHON_IMAGE = "quorumlog-base:python"  # the same with the project's Python, which Debian lacks
+PYTHON_HOME = "/usr/local/python"
+PYTHON_DOCKERFILE = f"""
+FROM {STAND_IN_IMAGE}
+COPY python {PYTHON_HOME}
+RUN ln -sf /etc/ssl/certs/ca-certificates.crt {PYTHON_HOME}/ssl/cert.pem
+ENV PATH={PYTHON_HOME}/bin:$PATH
+"""
 Environment = dict[str, str]
 
 
@@ -64,6 +74,7 @@ class CondaForge:
     command: str
     package: str
     overrides: bool = False
+    other_commands: Sequence[str] = ()
 
     def provide(self, environment: Environment) -> None:
         if not self.overrides and _exists(self.command, environment):
@@ -73,7 +84,8 @@ class CondaForge:
             if not _exists("micromamba", environment):
                 raise Lacking(f"micromamba, which installs conda-forge's {self.package}")
             _run("micromamba", "create", "--quiet", "--yes", "--prefix", home, "--channel", "conda-forge", self.package)
-        _link(home, self.command, environment)
+        for command in (self.command, *self.other_commands):
+            _link(home, command, environment)
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,9 +148,22 @@ class ContainerEngine:
     def provide(self, environment: Environment) -> None:
         script = environment.get("QUORUMLOG_DOCKER_ENGINE")
         if script:  # also if an engine runs: the script adds only what is missing, such as the base image
-            environment.setdefault("BASE_IMAGE", STAND_IN_IMAGE)
-            _run("env", f"BASE_IMAGE={environment['BASE_IMAGE']}", script)
+            _run("env", f"BASE_IMAGE={STAND_IN_IMAGE}", script)
         _run("sh", "-c", "docker info >/dev/null")
+        if script and "BASE_IMAGE" not in environment:
+            environment["BASE_IMAGE"] = self._build_python_image()
+
+    def _build_python_image(self) -> str:
+        """Add conda-forge's build of the project's Python to the stand-in image, and return the name of the result."""
+        version = (ROOT / ".python-version").read_text().strip()
+        context = PROGRAMS / f"quorumlog-image-python-{version}"
+        if not (context / "Dockerfile").exists():
+            shutil.rmtree(context, ignore_errors=True)
+            places = ("--prefix", context / "python", "--relocate-prefix", PYTHON_HOME)
+            _run("micromamba", "create", "--quiet", "--yes", *places, "--channel", "conda-forge", f"python={version}", "pip")
+        (context / "Dockerfile").write_text(PYTHON_DOCKERFILE)
+        _run("docker", "build", "--quiet", "--network", "none", "--tag", f"{PYTHON_IMAGE}-{version}", context)
+        return f"{PYTHON_IMAGE}-{version}"
 
 
 class Kubernetes:
@@ -160,9 +185,9 @@ NEEDS: Mapping[str, Need] = {
     "docker": ContainerEngine(),
     "events": RealEvents(),
     "fake-gcs": GoModule("github.com/fsouza/fake-gcs-server", "v1.56.1"),
-    "go": CondaForge("go", "go"),
+    "go": CondaForge("go", "go=1.27"),
     "helm": CondaForge("helm", "kubernetes-helm"),
-    "java": Debian({"javac": "default-jdk-headless"}),
+    "java": CondaForge("javac", "openjdk=25", other_commands=("java", "keytool")),
     "kcat": Debian({"kcat": "kcat"}),
     "kubernetes": Kubernetes(),
     "mariadb": Debian({"mariadbd": "mariadb-server-core", "my_print_defaults": "mariadb-client-core"}),
@@ -170,17 +195,16 @@ NEEDS: Mapping[str, Need] = {
     "mongodb": CondaForge("mongod", "mongodb"),
     "mysql": CondaForge("mysqld", "mysql-server", overrides=True),
     "networks": Debian({"ip": "iproute2", "iptables": "iptables"}),
-    "node": Debian({"node": "nodejs", "npm": "npm"}),
+    "node": CondaForge("node", "nodejs=26", other_commands=("npm",)),
     "postgres": Debian({"/usr/lib/postgresql/*/bin/initdb": "postgresql"}),
     "postgres-18": CondaForge("initdb", "postgresql=18", overrides=True),
     "promtool": OutOfDebian("promtool", "prometheus"),
-    "python-3.14": CondaForge("python3.14", "python=3.14"),
+    "python-3.11": CondaForge("python3.11", "python=3.11", overrides=True),
     "redis": Debian({"redis-server": "redis-server"}),
     "schemathesis": PyPI("schemathesis", "4.32.5"),
     "seaweedfs": CondaForge("weed", "seaweedfs"),
     "shell": Debian({"curl": "curl", "jq": "jq"}),
     "uv": CondaForge("uv", "uv"),
-    "venv": Debian({"/usr/lib/python3*/ensurepip": "python3-venv"}),
     "wine": Debian({"wine": "wine", "/usr/lib/wine/wine64": "wine64", "ld": "binutils"}),
 }
 

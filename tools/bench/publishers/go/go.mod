@@ -1,6 +1,6 @@
 module natsload
 
-go 1.26.8
+go 1.27.0
 
 tool github.com/nats-io/nats-server/v2
 
