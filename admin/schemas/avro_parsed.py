@@ -2,6 +2,7 @@
 
 import io
 import json
+import math
 from collections.abc import Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
@@ -12,6 +13,7 @@ from quorumlog.registry.parsed import Effort, TooMuchWork
 UNITS_MAX = 60_000_000  # for the check of one value: about a minute
 EMPTY_ITEMS_MAX = 1_000_000
 AROUND = "quorumlog_payload"
+WITHOUT_BYTES = "quorumlog_without_bytes"  # marks a fixed type while fastavro parses it
 
 
 class _Reading(Effort):
@@ -29,13 +31,11 @@ class ParsedAvro:
     """
 
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
-        import fastavro
-
         self.names: dict[str, Any] = {}
         for used_text in used.values():
-            fastavro.parse_schema(json.loads(used_text), named_schemas=self.names)
+            _parse(json.loads(used_text), self.names)
         wrapper = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
-        self.schema: Any = fastavro.parse_schema(wrapper, named_schemas=self.names)
+        self.schema: Any = _parse(wrapper, self.names)
         self.is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
         self._checked = AvroSchema(text, used.items()) if _is_unbounded(self.names) else None
 
@@ -56,6 +56,44 @@ class ParsedAvro:
         except TooMuchWork:
             raise ValueError("it has too many parts") from None
         return data
+
+
+def _parse(schema: Any, names: dict[str, Any]) -> Any:
+    """Parse a schema with fastavro, also with two things that Avro allows and fastavro refuses. It changes both arguments.
+
+    These are a fixed type without bytes, and a decimal that is not valid, which counts as its underlying type.
+    """
+    import fastavro
+
+    for definition in _definitions_in(schema):
+        if definition.get("logicalType") == "decimal" and not _is_valid_decimal(definition):
+            del definition["logicalType"]
+        if definition.get("type") == "fixed" and definition.get("size") == 0:
+            definition.update({"size": 1, WITHOUT_BYTES: True})
+    parsed = fastavro.parse_schema(schema, named_schemas=names)
+    for definition in _definitions_in([parsed, *names.values()]):
+        if definition.pop(WITHOUT_BYTES, False):
+            definition["size"] = 0
+    return parsed
+
+
+def _definitions_in(schema: Any) -> Iterator[dict[str, Any]]:
+    """Yield each JSON object that defines a type or a field in a schema."""
+    if isinstance(schema, list):
+        for element in schema:
+            yield from _definitions_in(element)
+    elif isinstance(schema, dict):
+        yield schema
+        yield from _definitions_in([schema.get(part) for part in ("type", "fields", "items", "values")])
+
+
+def _is_valid_decimal(definition: Mapping[str, Any]) -> bool:
+    precision, scale, size = definition.get("precision"), definition.get("scale", 0), definition.get("size")
+    if type(precision) is not int or type(scale) is not int or precision < 1 or not 0 <= scale <= precision:
+        return False
+    if definition.get("type") == "fixed":
+        return isinstance(size, int) and precision <= math.log10(2) * (8 * size - 1)
+    return definition.get("type") == "bytes"
 
 
 def _is_unbounded(names: Mapping[str, Any]) -> bool:

@@ -72,7 +72,7 @@ class AvroFields:
             return PLAIN[schema] if schema in PLAIN else self._kind(self._parsed.names[schema], within)
         form = schema["type"]
         logical = schema.get("logicalType")
-        if _is_decimal(schema):
+        if logical == "decimal":
             return f"decimal({schema.get('scale', 0)})" if schema["precision"] <= DIGITS else "json"
         if form in ("record", "error"):
             if schema["name"] in within or len(within) >= DEPTH_MAX // 2 or not schema["fields"]:
@@ -87,11 +87,6 @@ class AvroFields:
         return LOGICAL.get((form, logical)) or self._kind(form, within)
 
 
-def _is_decimal(schema: dict[str, Any]) -> bool:
-    """Return whether the schema is a valid decimal. Avro ignores a logical type that is not valid."""
-    return schema.get("logicalType") == "decimal" and schema["type"] in ("bytes", "fixed") and bool(schema.get("precision"))
-
-
 def _keep_values(schema: Any) -> None:
     """Change a parsed schema so that fastavro rounds no decimal, rewrites no UUID or duration, and refuses no time."""
     if isinstance(schema, list):
@@ -100,9 +95,9 @@ def _keep_values(schema: Any) -> None:
         for element in schema:
             _keep_values(element)
     elif isinstance(schema, dict):
-        if _is_decimal(schema):
+        if schema.get("logicalType") == "decimal":
             schema["precision"] = UNROUNDED
-        elif schema.get("logicalType") in ("uuid", "duration", "decimal"):
+        elif schema.get("logicalType") in ("uuid", "duration"):
             del schema["logicalType"]
         elif schema.get("logicalType") in [name for _, name in LOGICAL]:
             schema["logicalType"] = f"quorumlog-{schema['logicalType']}"

@@ -186,9 +186,8 @@ def register(registry, subject, schema):
 
 @pytest.mark.usefixtures("messages")
 def test_a_schema_that_cannot_be_read_affects_only_its_own_records(registry):
-    odd = b"\0" + register(
-        registry, "odd-value", {"type": "bytes", "logicalType": "decimal", "precision": 1, "scale": 2}
-    ).to_bytes(4)
+    with_wrong_default = {"type": "record", "name": "R", "fields": [{"name": "raw", "type": "bytes", "default": 1}]}
+    odd = b"\0" + register(registry, "odd-value", with_wrong_default).to_bytes(4)
     decoder = LenientDecoder(lambda: registry)
     assert "is not decoded" in show(Message(topic="odd", value=odd + b"\2\1"), decoder).value.problem
     assert show(Message(topic="other", value=b"\0\0\0\0\1\4" + bytes(9)), decoder).value.text == "2"  # with padding

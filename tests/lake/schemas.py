@@ -17,9 +17,14 @@ def registered(scene, text, kind):
     return struct.pack(">bI", 0, found["id"])
 
 
-def avro(scene, fields, *records):
-    schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": one} for name, one in fields.items()]}
-    head, found = registered(scene, json.dumps(schema), "AVRO"), []
+def order_schema(fields):
+    return {"type": "record", "name": "Order", "fields": [{"name": name, "type": one} for name, one in fields.items()]}
+
+
+def avro(scene, fields, *records, written_as=None):
+    """Register a schema and encode records. `written_as` gives the encoder other types for some fields."""
+    head, found = registered(scene, json.dumps(order_schema(fields)), "AVRO"), []
+    schema = order_schema(fields | (written_as or {}))
     for record in records:
         fastavro.schemaless_writer(data := io.BytesIO(), schema, record)
         found.append(head + data.getvalue())

@@ -345,7 +345,7 @@ def test_a_kafka_connect_schema_determines_the_column_types(scene):
 
 def test_unusual_spellings_of_avro_types_are_accepted(parquet):
     fields = {"n": [{"type": "null"}, "long"], "raw": logical("bytes", "decimal")}
-    parquet.send(*avro(parquet, fields, {"n": 1, "raw": b"a"}))
+    parquet.send(*avro(parquet, fields, {"n": 1, "raw": b"a"}, written_as={"raw": "bytes"}))  # fastavro refuses this decimal
     parquet.capture()
     assert parquet.rows("n, raw") == [{"n": 1, "raw": b"a"}]
 
