@@ -94,6 +94,8 @@ class ApiKey(IntEnum):
     DESCRIBE_SHARE_GROUP_OFFSETS = 90
     ALTER_SHARE_GROUP_OFFSETS = 91
     DELETE_SHARE_GROUP_OFFSETS = 92
+    STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE = 93
+    UNREGISTER_CONTROLLER = 94
     PERFORM_ACTION = 17000
 
 
@@ -187,6 +189,8 @@ VERSIONS = {
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: range(2),
     ApiKey.ALTER_SHARE_GROUP_OFFSETS: range(1),
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: range(1),
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: range(1),
+    ApiKey.UNREGISTER_CONTROLLER: range(1),
     ApiKey.PERFORM_ACTION: range(1),
 }
 
@@ -338,3 +342,6 @@ class ErrorCode(IntEnum):
     streams_invalid_topology_epoch = 131, False
     streams_topology_fenced = 132, False
     share_session_limit_reached = 133, True
+    group_deletion_failed = 134, False
+    streams_topology_description_update_failed = 135, False
+    controller_id_not_registered = 136, False

@@ -296,7 +296,7 @@ class TxnOffsetCommit:
     group_id: str
     producer_id: int
     producer_epoch: int
-    generation_id: int
+    generation_id_or_member_epoch: int
     member_id: str
     group_instance_id: str | None
     topics: tuple[TxnOffsetCommitTopic, ...]
@@ -1258,6 +1258,59 @@ class DeleteShareGroupOffsets:
 @dataclass(frozen=True)
 class DeleteShareGroupOffsetsTopic:
     topic_name: str
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdate:
+    group_id: str
+    member_id: str
+    topology_epoch: int
+    topology_description: StreamsGroupTopologyDescriptionUpdateTopologyDescription
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescription:
+    subtopologies: tuple[StreamsGroupTopologyDescriptionUpdateTopologyDescriptionSubtopology, ...]
+    global_stores: tuple[StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStore, ...]
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescriptionSubtopology:
+    subtopology_id: str
+    nodes: tuple[StreamsGroupTopologyDescriptionUpdateTopologyDescriptionSubtopologyNode, ...]
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescriptionSubtopologyNode:
+    name: str
+    node_type: int
+    source_topics: tuple[str, ...]
+    sink_topic: str | None
+    stores: tuple[str, ...]
+    successors: tuple[str, ...]
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStore:
+    source: StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStoreSource
+    processor: StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStoreProcessor
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStoreSource:
+    name: str
+    node_type: int
+    source_topics: tuple[str, ...]
+    sink_topic: str | None
+    stores: tuple[str, ...]
+    successors: tuple[str, ...]
+
+@dataclass(frozen=True)
+class StreamsGroupTopologyDescriptionUpdateTopologyDescriptionGlobalStoreProcessor:
+    name: str
+    node_type: int
+    source_topics: tuple[str, ...]
+    sink_topic: str | None
+    stores: tuple[str, ...]
+    successors: tuple[str, ...]
+
+@dataclass(frozen=True)
+class UnregisterController:
+    controller_id: int
 
 @dataclass(frozen=True)
 class PerformAction:

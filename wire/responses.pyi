@@ -1270,6 +1270,7 @@ class StreamsGroupHeartbeat(TypedDict, total=False):
     topology_description_required: bool
     endpoint_information_epoch: int
     partitions_by_user_endpoint: Sequence[StreamsGroupHeartbeatPartitionsByUserEndpoint] | None
+    acceptable_recovery_lag_legacy: int
 
 class StreamsGroupHeartbeatStatu(TypedDict, total=False):
     status_code: int
@@ -1506,6 +1507,16 @@ class DeleteShareGroupOffsets(TypedDict, total=False):
 class DeleteShareGroupOffsetsResponse(TypedDict, total=False):
     topic_name: str
     topic_id: UUID
+    error_code: int
+    error_message: str | None
+
+class StreamsGroupTopologyDescriptionUpdate(TypedDict, total=False):
+    throttle_time_ms: int
+    error_code: int
+    error_message: str | None
+
+class UnregisterController(TypedDict, total=False):
+    throttle_time_ms: int
     error_code: int
     error_message: str | None
 

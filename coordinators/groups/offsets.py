@@ -231,14 +231,16 @@ class CommittedOffsets:
         group = self._context.groups.get(message.group_id)
         has_new_codes = request.version >= TXN_TOPIC_IDS_VERSION
         if group is None:
-            if message.generation_id < 0:
+            if message.generation_id_or_member_epoch < 0:
                 return ErrorCode.none
             return ErrorCode.group_id_not_found if has_new_codes else ErrorCode.illegal_generation
         try:
             group.check_transactional_commit(
-                member_id=message.member_id, instance_id=message.group_instance_id, generation=message.generation_id
+                member_id=message.member_id,
+                instance_id=message.group_instance_id,
+                generation=message.generation_id_or_member_epoch,
             )
-            self._check_tasks(group, request, message.generation_id)
+            self._check_tasks(group, request, message.generation_id_or_member_epoch)
         except ClusterError as error:
             if error.code is ErrorCode.stale_member_epoch and not has_new_codes:
                 return ErrorCode.illegal_generation

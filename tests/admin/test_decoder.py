@@ -186,8 +186,8 @@ def register(registry, subject, schema):
 
 @pytest.mark.usefixtures("messages")
 def test_a_schema_that_cannot_be_read_affects_only_its_own_records(registry):
-    with_wrong_default = {"type": "record", "name": "R", "fields": [{"name": "raw", "type": "bytes", "default": 1}]}
-    odd = b"\0" + register(registry, "odd-value", with_wrong_default).to_bytes(4)
+    only_for_java = {"type": "enum", "name": "Size", "symbols": ["klein", "groß"]}  # fastavro demands ASCII
+    odd = b"\0" + register(registry, "odd-value", only_for_java).to_bytes(4)
     decoder = LenientDecoder(lambda: registry)
     assert "is not decoded" in show(Message(topic="odd", value=odd + b"\2\1"), decoder).value.problem
     assert show(Message(topic="other", value=b"\0\0\0\0\1\4" + bytes(9)), decoder).value.text == "2"  # with padding

@@ -196,7 +196,7 @@ class GroupShardFuzzer:
         """Send a random TxnOffsetCommit request for one of two producers."""
         producer = self._pick(1, 2)
         of_producer = {"transactional_id": "t", "producer_id": producer, "producer_epoch": 0}
-        body = self._member_fields("generation_id", topics=self._offsets(), **of_producer)
+        body = self._member_fields("generation_id_or_member_epoch", topics=self._offsets(), **of_producer)
         writer = TransactionalWriter(producer, 0, None)
         self._ask(TXN_COMMIT, 3, body, lambda one, _: self.shard.commit_in_transaction(one, writer, self.wall_ms))
 

@@ -125,10 +125,14 @@ def test_pending_offsets_keep_a_group_from_expiring_and_are_deleted_with_it() ->
 def test_a_transactional_commit_is_validated_only_if_it_names_a_member() -> None:
     """TxnOffsetCommit may omit the member, as old producers do, but a given member id and generation must be current."""
     desk = TransactionalOffsetsHarness()
-    assert desk.commit_as(7, {"t": {0: 1}}, generation_id=3, member_id="m") == [("t", 0, "illegal_generation")]
+    assert desk.commit_as(7, {"t": {0: 1}}, generation_id_or_member_epoch=3, member_id="m") == [("t", 0, "illegal_generation")]
     assert desk.commit_as(7, {"t": {0: 1, 9: 1}}) == [("t", 0, "none"), ("t", 9, "unknown_topic_or_partition")]
     member_id = desk.join("t")
     assert desk.commit_as(7, {"t": {0: 2}}) == [("t", 0, "none")]
-    assert desk.commit_as(7, {"t": {0: 2}}, generation_id=1, member_id=member_id) == [("t", 0, "none")]
-    assert desk.commit_as(7, {"t": {0: 2}}, generation_id=0, member_id=member_id) == [("t", 0, "illegal_generation")]
-    assert desk.commit_as(7, {"t": {0: 2}}, generation_id=1, member_id="nobody") == [("t", 0, "unknown_member_id")]
+    assert desk.commit_as(7, {"t": {0: 2}}, generation_id_or_member_epoch=1, member_id=member_id) == [("t", 0, "none")]
+    assert desk.commit_as(7, {"t": {0: 2}}, generation_id_or_member_epoch=0, member_id=member_id) == [
+        ("t", 0, "illegal_generation")
+    ]
+    assert desk.commit_as(7, {"t": {0: 2}}, generation_id_or_member_epoch=1, member_id="nobody") == [
+        ("t", 0, "unknown_member_id")
+    ]

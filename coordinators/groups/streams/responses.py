@@ -29,7 +29,8 @@ def plain_response(request: GroupRequest[requests.StreamsGroupHeartbeat], epoch:
         "member_epoch": epoch,
         "heartbeat_interval_ms": config.group_streams_heartbeat_interval_ms,
         "task_offset_interval_ms": config.group_streams_task_offset_interval_ms if reports_offsets else 0,
-        "acceptable_recovery_lag": ACCEPTABLE_RECOVERY_LAG if reports_offsets else 0,
+        "acceptable_recovery_lag": ACCEPTABLE_RECOVERY_LAG,
+        "acceptable_recovery_lag_legacy": 0,  # of version 0, whose members report no offsets
         "status": [],
         "endpoint_information_epoch": 0,
         "partitions_by_user_endpoint": None,

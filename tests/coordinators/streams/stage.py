@@ -112,7 +112,7 @@ class StreamsGroupHarness:
                 request(ApiKey.OFFSET_COMMIT, 9, body | {"generation_id_or_member_epoch": epoch}), self.now, 0
             )
         else:
-            sent = request(ApiKey.TXN_OFFSET_COMMIT, transactional_version, body | {"generation_id": epoch})
+            sent = request(ApiKey.TXN_OFFSET_COMMIT, transactional_version, body | {"generation_id_or_member_epoch": epoch})
             result = self.shard.commit_in_transaction(sent, TransactionalWriter(1, 0, None), 0)
         return self.done(result)["topics"][0]["partitions"][0]["error_code"].name
 

@@ -241,8 +241,8 @@ REQUESTS: dict[int, Requests] = {
     ),
     25: ({**PRODUCER, "group_id": "g"}, {**ZOMBIE, "group_id": "g"}),
     28: (
-        {**PRODUCER, "group_id": "g", "generation_id": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
-        {**ZOMBIE, "group_id": "g", "generation_id": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
+        {**PRODUCER, "group_id": "g", "generation_id_or_member_epoch": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
+        {**ZOMBIE, "group_id": "g", "generation_id_or_member_epoch": -1, "topics": [{**TOPIC, "partitions": [COMMITTED]}]},
     ),
     65: ({"transactional_ids": ["x"]}, {"transactional_ids": ["nobody"]}),
     66: ({}, {"state_filters": ["Odd"]}),

@@ -212,7 +212,7 @@ class Transactor:
             topics.setdefault(topic, []).append(entry | {"committed_metadata": ""})
         body = self._identity() | {
             "group_id": group,
-            "generation_id": -1,
+            "generation_id_or_member_epoch": -1,
             "member_id": "",
             "group_instance_id": None,
             "topics": [{"name": topic, "partitions": partitions} for topic, partitions in topics.items()],
