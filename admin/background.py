@@ -11,7 +11,7 @@ RUNNING_MAX = 1_000
 
 
 def start_thread(work: Callable[[], None], name: str) -> bool:
-    """Start a daemon thread, and return False if that is impossible, as in an exit handler of Python 3.12."""
+    """Start a daemon thread, and return False if that is impossible, as when the interpreter shuts down."""
     try:
         threading.Thread(target=work, name=name, daemon=True).start()
     except RuntimeError:

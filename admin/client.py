@@ -60,119 +60,119 @@ class Admin:
         self.topics = Topics(self.transport)
 
     @cached_property
-    def configs(self) -> Configs:
+    def configs(self) -> "Configs":
         """The API for the settings of topics, brokers and groups."""
         from .configs import Configs
 
         return Configs(self.transport)
 
     @cached_property
-    def groups(self) -> Groups:
+    def groups(self) -> "Groups":
         """The API for groups of all types, and for the offsets of consumer groups."""
         from .groups import Groups
 
         return Groups(self.transport)
 
     @cached_property
-    def shares(self) -> Shares:
+    def shares(self) -> "Shares":
         """The API for the positions and deliveries of share groups."""
         from .shares import Shares
 
         return Shares(self.transport)
 
     @cached_property
-    def queues(self) -> Queues:
+    def queues(self) -> "Queues":
         """The API for job queues."""
         from .queues import Queues
 
         return Queues(self.transport, self.topics, self.configs)
 
     @cached_property
-    def acls(self) -> Acls:
+    def acls(self) -> "Acls":
         """The API for access control lists."""
         from .acls import Acls
 
         return Acls(self.transport)
 
     @cached_property
-    def quotas(self) -> Quotas:
+    def quotas(self) -> "Quotas":
         """The API for the quotas of users, clients and addresses."""
         from .quotas import Quotas
 
         return Quotas(self.transport)
 
     @cached_property
-    def tenants(self) -> Tenants:
+    def tenants(self) -> "Tenants":
         """The API for tenants: teams that share the cluster."""
         from .tenants import Tenants
 
         return Tenants(self.transport, self.topics, self.configs)
 
     @cached_property
-    def users(self) -> Users:
+    def users(self) -> "Users":
         """The API for users that log in with a password."""
         from .users import Users
 
         return Users(self.transport)
 
     @cached_property
-    def tokens(self) -> Tokens:
+    def tokens(self) -> "Tokens":
         """The API for delegation tokens."""
         from .tokens import Tokens
 
         return Tokens(self.transport)
 
     @cached_property
-    def moves(self) -> Moves:
+    def moves(self) -> "Moves":
         """The API for reassignments of partitions, their throttles, and elections of leaders."""
         from .moves import Moves
 
         return Moves(self.transport, self.topics, self.configs, self.logs)
 
     @cached_property
-    def logs(self) -> Logs:
+    def logs(self) -> "Logs":
         """The API for the logs on the disks, their compaction and their verification."""
         from .logs import Logs
 
         return Logs(self.transport, self.topics, self.configs)
 
     @cached_property
-    def delays(self) -> Delays:
+    def delays(self) -> "Delays":
         """The API for delayed records that are not due yet."""
         from .delays import Delays
 
         return Delays(self.transport, self.topics, self.configs)
 
     @cached_property
-    def transactions(self) -> Transactions:
+    def transactions(self) -> "Transactions":
         """The API for transactions and producers."""
         from .transactions import Transactions
 
         return Transactions(self.transport)
 
     @cached_property
-    def nodes(self) -> Nodes:
+    def nodes(self) -> "Nodes":
         """The API for listing, draining and decommissioning nodes."""
         from .nodes import Nodes
 
         return Nodes(self.transport, self.topics, self.configs)
 
     @cached_property
-    def quorum(self) -> Quorum:
+    def quorum(self) -> "Quorum":
         """The API for the voters of the metadata quorum."""
         from .quorum import Quorum
 
         return Quorum(self.transport)
 
     @cached_property
-    def features(self) -> Features:
+    def features(self) -> "Features":
         """The API for feature levels, which decide the formats that the nodes use among themselves."""
         from .features import Features
 
         return Features(self.transport)
 
     @cached_property
-    def balance(self) -> Balance:
+    def balance(self) -> "Balance":
         """The API for balancing replicas and leaders across the nodes."""
         from .balance import Balance
 

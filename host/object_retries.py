@@ -98,9 +98,7 @@ class RetryingObjects:
         async def next_page() -> Sequence[ObjectInfo]:
             nonlocal pages
             try:
-                return await anext(pages)
-            except StopAsyncIteration:  # with a tuple as its default, `anext` of Python 3.11 raises SystemError
-                return ()
+                return await anext(pages, ())
             except StoreUnavailable:
                 pages = self._store.list_pages(folder, after=after)
                 raise

@@ -25,7 +25,7 @@ class ReplicaRole(Enum):
     FOLLOWER = "follower"
 
 
-# For the path of each batch: in Python 3.11, reading a member from its enum takes longer than a call.
+# For the path of each batch: reading a member from its enum is slower than reading a global.
 LEADER = ReplicaRole.LEADER
 FOLLOWER = ReplicaRole.FOLLOWER
 

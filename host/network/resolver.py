@@ -50,7 +50,7 @@ class Lookup:
         self.done.set_running_or_notify_cancel()  # the timeout of one caller cannot cancel it now
         try:
             threading.Thread(target=self._query, name=f"resolve {name}", daemon=True).start()
-        except RuntimeError:  # Python 3.12 starts no thread for an exit handler
+        except RuntimeError:  # the interpreter shuts down, or the system has no more threads
             self._query()
 
     def patience_s(self) -> float | None:

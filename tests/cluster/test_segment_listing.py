@@ -21,7 +21,7 @@ def replica(tmp_path: Path) -> Path:
 
 
 def test_a_directory_is_deleted_before_it_is_listed(tmp_path: Path, replica: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`segment_files` tolerates a directory that is deleted during the listing, where Python 3.11's glob raises."""
+    """`segment_files` tolerates a directory that is deleted during the listing."""
     scandir = os.scandir
 
     def delete_and_list(path: Any) -> Any:
