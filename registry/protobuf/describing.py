@@ -6,7 +6,6 @@ Protobuf's library then refuses what is not valid, such as two fields with one n
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from google import protobuf
 from google.protobuf.descriptor_pb2 import (
     DescriptorProto,
     Edition,
@@ -44,7 +43,6 @@ OPTIONAL = FieldDescriptorProto.LABEL_OPTIONAL
 LABELS = {"required": FieldDescriptorProto.LABEL_REQUIRED, "repeated": FieldDescriptorProto.LABEL_REPEATED}
 VISIBILITIES = {"local": 1, "export": 2}  # protobuf 5 lacks their names
 OLD_LIBRARY = "the edition 2024 needs the package protobuf 6.32 or later, and an older one is installed"
-HAS_EDITIONS = not protobuf.__version__.startswith("4.")  # it accepts them, but ignores their features
 MESSAGE_SET = ProtoOption("message_set_wire_format", Word("true"))  # such a message allows higher numbers
 
 
@@ -54,8 +52,6 @@ def build_descriptor(file: ProtoFile, name: str, names: VisibleNames) -> tuple[F
         name=name, package=file.package or None, syntax=None if file.syntax == "proto2" else file.syntax
     )
     if file.syntax == "editions":
-        if not HAS_EDITIONS:
-            raise ProtobufError("editions need the package protobuf 5 or later, and an older one is installed")
         if not file.edition.isdecimal() or f"EDITION_{file.edition}" not in Edition.keys():  # noqa: SIM118 - no dictionary
             raise ProtobufError(f"the installed package protobuf does not know the edition {file.edition[:40]!r}")
         descriptor.edition = Edition.Value(f"EDITION_{file.edition}")

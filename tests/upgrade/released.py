@@ -1,7 +1,7 @@
 """Installs and runs released versions of quorumlog alongside the working tree.
 
 Each is built once from its commit, which needs a clone with the whole history, and kept in ~/.cache/quorumlog-releases
-(QUORUMLOG_RELEASES_CACHE). Its dependencies are those of the running environment.
+(QUORUMLOG_RELEASES_CACHE). Its Python and its dependencies are those of the running environment, unless it pins a dependency.
 """
 
 import os
@@ -9,6 +9,7 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import tomllib
 import venv
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -88,7 +89,7 @@ def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
 def _built(release: Release) -> Path:
     """Return the cache directory in which the release is installed, building it from its commit if needed."""
     cache = Path(os.environ.get("QUORUMLOG_RELEASES_CACHE") or "~/.cache/quorumlog-releases").expanduser()
-    target = cache / release.commit
+    target = cache / f"{release.commit}-{sys.implementation.cache_tag}"
     if target.exists():
         return target
     archive = subprocess.run(["git", "archive", release.commit], cwd=ROOT, capture_output=True, check=False, timeout=TIMEOUT_S)
@@ -99,8 +100,10 @@ def _built(release: Release) -> Path:
         source, installed = Path(directory, "source"), Path(directory, "installed")
         source.mkdir()
         subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True, timeout=TIMEOUT_S)
-        options = ["--quiet", "--no-deps", "--no-build-isolation", "--target", str(installed), str(source)]
-        subprocess.run([sys.executable, "-m", "pip", "install", *options], check=True, timeout=TIMEOUT_S)
+        dependencies = tomllib.loads((source / "pyproject.toml").read_text())["project"]["dependencies"]
+        pins = [dependency for dependency in dependencies if "==" in dependency.partition(";")[0]]
+        options = ["--quiet", "--no-deps", "--no-build-isolation", "--ignore-requires-python", "--target", str(installed)]
+        subprocess.run([sys.executable, "-m", "pip", "install", *options, source, *pins], check=True, timeout=TIMEOUT_S)
         try:
             installed.rename(target)
         except OSError:
