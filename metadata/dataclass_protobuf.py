@@ -125,8 +125,7 @@ def _field_form(name: str, hint: Any, descriptor: Descriptor) -> FieldForm:
     optional = get_origin(hint) in (Union, types.UnionType)
     if optional:
         hint = next(part for part in get_args(hint) if part is not types.NoneType)
-    is_repeated = descriptor.default_value == []  # protobuf 5 has no `is_repeated`, and 7 has no `label`
-    form = _repeated_form(get_args(hint)[0], descriptor) if is_repeated else _value_form(hint, descriptor)
+    form = _repeated_form(get_args(hint)[0], descriptor) if descriptor.is_repeated else _value_form(hint, descriptor)
     if descriptor.has_presence:
         return FieldForm(name, form, None if optional else REQUIRED)
     try:

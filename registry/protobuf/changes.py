@@ -6,7 +6,6 @@ with the same encoding. A field may enter a `oneof` only alone: of several that 
 
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescriptor, OneofDescriptor
 
@@ -78,12 +77,12 @@ class _Comparison:
         for number, field in old.items():
             if number in new:
                 yield from self._field(new[number], field, f"{place}/{number}")
-            elif _is_required(field):
+            elif field.is_required:
                 yield _different("REQUIRED_FIELD_REMOVED", f"{place}/{number}", f"{field.name} is missing")
             elif (oneof := _oneof(field)) is not None:
                 yield _different("ONEOF_FIELD_REMOVED", f"{place}/{oneof.name}/{number}", f"{field.name} is missing")
         for number, field in new.items():
-            if _is_required(field) and (number not in old or not (self._is_lenient or _is_required(old[number]))):
+            if field.is_required and (number not in old or not (self._is_lenient or old[number].is_required)):
                 yield _different("REQUIRED_FIELD_ADDED", f"{place}/{number}", f"{field.name} is required")
 
     def _field(self, reader: FieldDescriptor, writer: FieldDescriptor, place: str) -> Iterator[Incompatibility]:
@@ -94,7 +93,7 @@ class _Comparison:
             yield _different("FIELD_SCALAR_KIND_CHANGED" if is_scalar else "FIELD_KIND_CHANGED", place, f"{old} is now {new}")
         elif reader.message_type is not None and writer.message_type is not None:
             yield from self._type(reader.message_type, writer.message_type, place)
-        elif (reader.default_value == []) != (writer.default_value == []) and new in PACKED:
+        elif reader.is_repeated != writer.is_repeated and new in PACKED:
             yield _different("FIELD_NUMERIC_LABEL_CHANGED", place, "a number is now a list, or a list a number")
 
     def _type(self, reader: Descriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
@@ -143,11 +142,3 @@ def _name(message: Descriptor) -> str:
 def _different(kind: str, place: str, detail: str) -> Incompatibility:
     description = "The {reader} schema cannot read data of the {writer} schema at path '{place}': {detail}"
     return Incompatibility(kind, place, description, detail)
-
-
-def _is_required(field: Any) -> bool:
-    """Return whether a field is required, with any version of the library.
-
-    Protobuf 5 has no `is_required`, and 7 has no `label`. Likewise, only the default `[]` identifies a repeated field in both.
-    """
-    return bool(field.is_required if hasattr(field, "is_required") else field.label == field.LABEL_REQUIRED)

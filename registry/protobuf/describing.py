@@ -7,6 +7,8 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from google.protobuf.descriptor_pb2 import (
+    VISIBILITY_EXPORT,
+    VISIBILITY_LOCAL,
     DescriptorProto,
     Edition,
     EnumDescriptorProto,
@@ -41,7 +43,7 @@ SCALARS = {
 KINDS = {MESSAGE: FieldDescriptorProto.TYPE_MESSAGE, ENUM: FieldDescriptorProto.TYPE_ENUM}
 OPTIONAL = FieldDescriptorProto.LABEL_OPTIONAL
 LABELS = {"required": FieldDescriptorProto.LABEL_REQUIRED, "repeated": FieldDescriptorProto.LABEL_REPEATED}
-VISIBILITIES = {"local": 1, "export": 2}  # protobuf 5 lacks their names
+VISIBILITIES = {"local": VISIBILITY_LOCAL, "export": VISIBILITY_EXPORT}
 OLD_LIBRARY = "the edition 2024 needs the package protobuf 6.32 or later, and an older one is installed"
 MESSAGE_SET = ProtoOption("message_set_wire_format", Word("true"))  # such a message allows higher numbers
 

@@ -152,7 +152,7 @@ def test_a_schema_can_be_registered_and_read(quorumlog: Cluster, directory: Path
 def test_a_later_edition_of_protobuf_is_refused(quorumlog: Cluster, tmp_path: Path) -> None:
     """The error for an edition that the oldest protobuf lacks names the version that it needs."""
     (tmp_path / "new.proto").write_text('edition = "2024"; message Order { int32 id = 1; }')
-    with pytest.raises(AssertionError, match="needs the package protobuf 6.32"):
+    with pytest.raises(AssertionError, match=r"needs the package protobuf 6\.32"):
         run(f"schema register new new.proto --registry {quorumlog.schema_registry_url}", tmp_path, {})
 
 

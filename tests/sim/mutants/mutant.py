@@ -115,5 +115,12 @@ def compiled(function: FunctionType, source: str, name: str) -> CodeType:
         source = f"class {owner}:\n{indent(source, '    ')}"
     code = compile(source, f"<mutant {name}>", "exec", dont_inherit=True)
     for wanted in (*owners, function.__name__):
-        code = next(inner for inner in code.co_consts if isinstance(inner, CodeType) and inner.co_name == wanted)
+        inner_codes = _inner_codes(code)
+        if type_scope := inner_codes.get(f"<generic parameters of {wanted}>"):
+            inner_codes = _inner_codes(type_scope)
+        code = inner_codes[wanted]
     return code
+
+
+def _inner_codes(code: CodeType) -> dict[str, CodeType]:
+    return {inner.co_name: inner for inner in code.co_consts if isinstance(inner, CodeType)}

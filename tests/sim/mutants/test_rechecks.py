@@ -4,6 +4,7 @@ import pytest
 
 from tests.sim.mutants.cases import cases_of
 from tests.sim.mutants.judges import TESTS
+from tests.sim.mutants.mutant import function_at
 from tests.sim.mutants.recheck_tests import EXEMPT, RECHECK_TESTS
 from tests.sim.mutants.rechecks import all_rechecks, rechecks_in
 
@@ -34,3 +35,12 @@ def test_only_checks_after_an_await_are_removed(body, changed):
     for mutant, text in zip(mutants, changed, strict=True):
         assert text in mutant.edits[0].source
         assert cases_of(mutant) == [], "without a named test, it is reported as a survivor"
+
+
+def test_each_recheck_can_be_removed():
+    for mutant in all_rechecks():
+        [change] = mutant.edits
+        function = function_at(change.target)
+        original = function.__code__
+        with mutant.planted():
+            assert function.__code__ is not original, mutant.name
