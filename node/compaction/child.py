@@ -78,7 +78,7 @@ def main(root: str) -> None:
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # output of libraries must not get between the frames
 
-    with suppress(Closed, BrokenPipeError):
+    with suppress(Closed, BrokenPipeError), answers:  # the close fails too if the node is gone
         while True:
             head, _ = read_frame(sys.stdin.buffer)
             try:

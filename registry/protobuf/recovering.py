@@ -176,7 +176,7 @@ def _type(field: FieldDescriptorProto) -> str:
 
 
 def _visibility(part: Any) -> str:
-    return VISIBILITY_NAMES.get(getattr(part, "visibility", 0), "")
+    return VISIBILITY_NAMES.get(part.visibility, "")
 
 
 def _range(first: int, last: int, highest: int) -> tuple[int, int | str | None]:

@@ -3,6 +3,8 @@
 import asyncio
 import os
 import random
+import subprocess
+import sys
 from io import BytesIO
 from pathlib import Path
 
@@ -12,7 +14,7 @@ from quorumlog.host.disk import RealDisk
 from quorumlog.host.worker import ThreadWorker
 from quorumlog.node.compaction.cleaner import CleaningFailed
 from quorumlog.node.compaction.frames import Closed, done_of, job_head, job_of, read_frame, report, write_frame
-from quorumlog.node.compaction.process_cleaner import ProcessCleaner
+from quorumlog.node.compaction.process_cleaner import MODULE, ProcessCleaner
 from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog, CleaningJob, ProducerEnd, SourceSegment
 from quorumlog.partitions.log.scan import DamagedBatch
@@ -147,3 +149,15 @@ def test_jobs_and_results_round_trip_through_frames() -> None:
     assert job_of(read_frame(pipe)[0]) == job
     with pytest.raises(Closed):
         read_frame(pipe)
+
+
+def test_the_child_process_ends_silently_if_its_node_dies_during_a_job(tmp_path: Path) -> None:
+    host, partition = dirty_partition(tmp_path)
+    write_frame(job := BytesIO(), job_head(begin_pass(partition).job, 1e300))
+    read_end, write_end = os.pipe()
+    os.close(read_end)
+    with open(write_end, "wb") as answers:
+        command = [sys.executable, "-m", MODULE, tmp_path]
+        done = subprocess.run(command, input=job.getvalue(), stdout=answers, stderr=subprocess.PIPE, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, b"")
+    host.disk.close()  # type: ignore[attr-defined]
