@@ -42,6 +42,7 @@ class Spark:
     def __init__(self, directory):
         self._result, self._numbers = directory / "result", itertools.count()
         options = ["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
+        options += ["--sun-misc-unsafe-memory-access=allow"]  # Iceberg's Arrow needs the buffers that Netty has only with it
         options += [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in SPARK_OPENS]
         classes = os.pathsep.join([str(cache.java_classes(HERE)), cache.classpath(HERE)])
         with open(directory / "log", "wb") as log:
