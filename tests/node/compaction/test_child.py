@@ -160,4 +160,4 @@ def test_the_child_process_ends_silently_if_its_node_dies_during_a_job(tmp_path:
         command = [sys.executable, "-m", MODULE, tmp_path]
         done = subprocess.run(command, input=job.getvalue(), stdout=answers, stderr=subprocess.PIPE, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
-    host.disk.close()  # type: ignore[attr-defined]
+    host.disk.close()
