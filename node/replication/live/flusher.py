@@ -58,6 +58,7 @@ class Flusher:
         self._tasks = tasks
         self._clock = clock
         self._store_synced_at = clock.now()
+        self._has_unsynced_checkpoints = False
         self._checkpointed_at = float("-inf")
         self._without_checkpoint: dict[Partition, SyncedEnd] = {}
         self._dirty: dict[Partition, None] = {}  # the partitions that the next round syncs
@@ -116,7 +117,7 @@ class Flusher:
         self._wakeup.set()
 
     async def _run(self) -> None:
-        """Run a round whenever a sync or a checkpoint is due. Closing does not wait for the checkpoints."""
+        """Run a round whenever a sync or a checkpoint is due, and have the checkpoints synced. Closing does not wait for them."""
         try:
             while self._dirty or not self._is_closing:
                 if self._dirty or self._are_checkpoints_due():
@@ -124,8 +125,13 @@ class Flusher:
                 else:
                     if self._without_checkpoint:
                         self._wakeup.set_within(CHECKPOINT_INTERVAL_S)
+                    elif self._has_unsynced_checkpoints:
+                        self._wakeup.set_within(max(CHECKPOINT_INTERVAL_S, self._store_sync_due_in_s()))
                     self._wakeup.clear()
                     await self._wakeup.wait()
+                if self._has_unsynced_checkpoints and self._store_sync is None and self._store_sync_due_in_s() <= 0:
+                    self._has_unsynced_checkpoints = False
+                    self._store_sync = self._tasks.spawn(self._sync_store(), "sync the store")
         finally:
             self._task = None
 
@@ -133,6 +139,9 @@ class Flusher:
         if self._checkpoints_written is not None:
             return True
         return bool(self._without_checkpoint) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
+
+    def _store_sync_due_in_s(self) -> float:
+        return self._store_synced_at + STORE_SYNC_INTERVAL_S - self._clock.now()
 
     async def _round(self) -> None:
         """Sync all dirty partitions, write the checkpoints if they are due, and call the callbacks."""
@@ -175,11 +184,10 @@ class Flusher:
         if flushes:
             self._on_flushed(flushes)
         if checkpoints:
+            self._has_unsynced_checkpoints = True
             self._on_checkpoint(checkpoints)
         if checkpoints_written is not None:
             checkpoints_written.set()
-        if checkpoints and self._store_sync is None and self._clock.now() - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
-            self._store_sync = self._tasks.spawn(self._sync_store(), "sync the store")
 
     async def _sync_store(self) -> None:
         """Sync the key-value store. Otherwise a power failure loses the checkpoints, and recovery reads much more."""

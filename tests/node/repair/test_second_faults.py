@@ -12,6 +12,7 @@ import pytest
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.node.coordination.coordinator import partition_among
 from quorumlog.node.repair import range_server
+from quorumlog.node.replication.live.flusher import CHECKPOINT_INTERVAL_S, STORE_SYNC_INTERVAL_S
 from quorumlog.partitions.keys import Checkpoint, put_checkpoint
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.results import Batches, CacheMiss, Damage
@@ -151,6 +152,19 @@ def test_the_batches_after_an_unrepairable_torn_tail_are_set_aside():
         saved = b"".join(disk.read_file(path) for path in disk.files("stray") if path.endswith(".log"))
         assert [record.value for record in records_in(saved)] == VALUES[6:]
         assert cluster[2].node.diverged_logs.count() == 1
+
+    scenario(2)(script, [2])
+
+
+def test_the_last_checkpoint_of_an_idle_node_is_synced():
+    """If a power failure took it, damage of these batches would pass for a torn tail, and the later ones would be set aside."""
+
+    async def script(cluster):
+        for value in (b"first", b"second", b"third"):
+            await write(cluster, [value])
+            await asyncio.sleep(2 * CHECKPOINT_INTERVAL_S)
+        await asyncio.sleep(STORE_SYNC_INTERVAL_S)
+        assert cluster[2]._store.unsynced_count() == 0
 
     scenario(2)(script, [2])
 

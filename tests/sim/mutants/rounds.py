@@ -49,6 +49,15 @@ ROUNDS: tuple[Mutant, ...] = (
         judge="unit",
     ),
     Mutant(
+        name="leaves-the-last-checkpoints-unsynced",
+        breaks="A checkpoint is synced within about a second.",
+        needs="A node that becomes idle; for clients, also a power failure, and a batch that rots on all replicas.",
+        edits=(
+            edit("quorumlog.node.replication.live.flusher:Flusher._run", ("elif self._has_unsynced_checkpoints:", "elif False:")),
+        ),
+        judge="unit",
+    ),
+    Mutant(
         name="checks-sequences-with-old-producers",
         breaks="The producers catch up with the small batches before they are read.",
         needs="Several small batches of an idempotent producer.",

@@ -12,6 +12,9 @@ UNIT_TESTS = {
     "isolated-node-holds-a-batch": (
         "sim/test_broken_links.py::test_a_node_that_sends_its_clients_away_refuses_the_batches_of_those_that_return"
     ),
+    "leaves-the-last-checkpoints-unsynced": (
+        "node/repair/test_second_faults.py::test_the_last_checkpoint_of_an_idle_node_is_synced"
+    ),
     "releases-entries-before-their-checkpoints": (
         "node/replication/live/test_write_back.py::test_the_records_that_a_write_back_releases_have_a_durable_checkpoint"
     ),
