@@ -187,7 +187,9 @@ class ShareBook:
     def _check_holders(self, fate: DeliveryHistory, key: Key) -> None:
         lock_s = int(self._settings["share.record.lock.duration.ms"]) / 1000 * CLOCK_MARGIN
         for first, second in pairwise(sorted(fate.deliveries, key=lambda one: (one.count, one.received_at))):
-            is_undisturbed = not any(first.asked_at <= at <= second.received_at for at in self._changes[key])
+            # With equal counts, either may be the earlier delivery: a former leader's response can arrive after its successor's.
+            began_at = min(first.asked_at, second.asked_at) if first.count == second.count else first.asked_at
+            is_undisturbed = not any(began_at <= at <= second.received_at for at in self._changes[key])
             if second.count > self._limit or (first.count == second.count and (first.count < self._limit or is_undisturbed)):
                 raise Violation("deliveries-are-counted", f"{fate.name}: {first}, and {second}")
             if not is_undisturbed or first.session.open_at < second.received_at or self._may_be_expelled(first, second):
