@@ -77,6 +77,11 @@ class Allowance(Enum):
         "The same, if one disk has lost the batch, and no disk has an earlier one that this disk has lost with it.",
         "If the other disks are damaged at its first missing record, they also save and report their later records.",
     )
+    SAVED_BEHIND_TORN_TAIL = (
+        "The same, if no disk has an earlier batch, which a node had synced without the journal just before it crashed.",
+        "Damage of a batch from the last second before an outage of all nodes can look like an unfinished write. If no replica "
+        "has that batch, the partition continues without it, and the nodes save and report the later records.",
+    )
     TWO_OUTDATED_DISKS = (
         "A committed batch is only under stray/, reported or not, if two disks have lost that batch after it was synced.",
         "If two disks have lost the same committed records, the third may only keep them for a week, without a report.",

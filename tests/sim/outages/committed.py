@@ -30,6 +30,10 @@ class CommittedBatches:
     damaged: dict[int, set[bytes]] = field(default_factory=dict)  # those that the simulator has damaged on the disk of each node
     # What the disk of each node had at its crash. Until the next process opens the log, only its journal may have some of it.
     at_crash: dict[int, set[bytes]] = field(default_factory=dict)
+    destroyed: set[bytes] = field(default_factory=set)  # those whose last copy a fault has hit
+    committed_at: dict[bytes, float] = field(default_factory=dict)
+    journaled_to: dict[int, int] = field(default_factory=dict)  # the end of the last committed batch in the journal of each node
+    without_checkpoint: set[bytes] = field(default_factory=set)  # a node has crashed before it could record their sync
     _originals: dict[tuple[int, ...], bytes] = field(default_factory=dict)  # by what compaction keeps of a header
     _history: list[bytes] = field(default_factory=list)  # the log of the last leader that has committed
     _obsolete: set[bytes] = field(default_factory=set)  # in that or an earlier history
@@ -51,8 +55,22 @@ class CommittedBatches:
                 return True
         return False
 
-    def add(self, batch: bytes, header: BatchHeader) -> None:
+    def is_behind_torn_tail(self, batch: bytes) -> bool:
+        """Return whether an earlier batch is on no disk, and looks like an unfinished write to a node."""
+        gone = (self.without_checkpoint & self.destroyed) - self.kept
+        return any(self.headers[earlier].next_offset <= self.headers[batch].base_offset for earlier in gone)
+
+    def note_crash(self, node_id: int, *, checkpointed_until: float) -> None:
+        """Record the batches that are too new for the node's last checkpoint. A journal entry counts as a checkpoint."""
+        self.without_checkpoint.update(
+            batch
+            for batch, header in self.headers.items()
+            if self.committed_at[batch] > checkpointed_until and header.base_offset >= self.journaled_to.get(node_id, 0)
+        )
+
+    def add(self, batch: bytes, header: BatchHeader, now: float) -> None:
         self.headers[batch] = header
+        self.committed_at[batch] = now
         if self.is_compacted:
             self._originals[_identity(header)] = batch
             earlier = [other for other in self._history if self.headers[other].next_offset <= header.base_offset]

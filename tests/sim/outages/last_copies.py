@@ -6,12 +6,16 @@ from contextlib import contextmanager
 from quorumlog.wire.ids import TopicPartition
 from tests.sim.invariants.allowances import Allowance
 from tests.sim.invariants.copies import ObservedReplica
+from tests.sim.invariants.journals import is_journaled
 from tests.sim.invariants.model import ClusterModel
 from tests.sim.invariants.sight import ClusterChanges, Invariant
 from tests.sim.machine import Machine
 
 from .committed import CommittedBatches
 from .disks import LOGS, STRAY, batches_with_journaled, durable_bytes, durable_bytes_in_swap, present_bytes, segment_paths
+
+CHECKPOINT_WRITTEN_WITHIN_S = 0.2
+CHECKPOINT_SYNCED_WITHIN_S = 1.2
 
 
 class LastCopyStays(Invariant):
@@ -22,9 +26,12 @@ class LastCopyStays(Invariant):
 
     name = "last-copy-stays"
 
-    def __init__(self, model: ClusterModel, machines: Mapping[int, Machine], note: Callable[[str], None]) -> None:
+    def __init__(
+        self, model: ClusterModel, machines: Mapping[int, Machine], note: Callable[[str], None], now: Callable[[], float]
+    ) -> None:
         self._model = model
         self._note = note
+        self._now = now
         self.partitions: dict[TopicPartition, CommittedBatches] = {}
         self.reachable = dict(machines)
         self.forged: set[bytes] = set()  # batches with a valid CRC in whose offset or leader epoch the simulator has changed bits
@@ -56,11 +63,13 @@ class LastCopyStays(Invariant):
         for committed in self.partitions.values():
             self._check(committed, "a node")
 
-    def on_crash(self, node_id: int) -> None:
+    def on_crash(self, node_id: int, *, power: bool) -> None:
         """Record which committed batches are durable on a crashing node. Call this before crashing its disk."""
+        checkpointed_until = self._now() - (CHECKPOINT_SYNCED_WITHIN_S if power else CHECKPOINT_WRITTEN_WITHIN_S)
         for committed in self.partitions.values():
             if node_id in self.reachable:
                 committed.at_crash[node_id] = self._held_by(node_id, committed)
+                committed.note_crash(node_id, checkpointed_until=checkpointed_until)
 
     @contextmanager
     def harming(self, *, loses_writes: bool = False) -> Iterator[None]:
@@ -88,6 +97,7 @@ class LastCopyStays(Invariant):
             held = self._held(committed)
             for batch in committed.kept - held:
                 self._model.allowances.use(Allowance.NO_VALID_COPY, batch)
+                committed.destroyed.add(batch)
             committed.kept = held
 
     def in_logs(self, committed: CommittedBatches) -> set[bytes]:
@@ -118,7 +128,10 @@ class LastCopyStays(Invariant):
             for _, _, header, data in batches_with_journaled(disk, path) if path >= first_path else ():
                 is_new = start <= header.base_offset and header.next_offset <= end and committed.original_of(data) is None
                 if is_new and header.record_count and data not in self.forged:
-                    committed.add(data, header)
+                    committed.add(data, header, self._now())
+                    for node_id, machine in self.reachable.items():
+                        if is_journaled(machine.disk, committed.log_name, data):
+                            committed.journaled_to[node_id] = header.next_offset
                     if data in durable_bytes(disk, committed.log_name, LOGS):
                         committed.kept.add(data)
 

@@ -61,7 +61,7 @@ class OutageWorld(SimulatedCluster):
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
-        self.last_copies = LastCopyStays(self.watch.model, self.machines, self.note)
+        self.last_copies = LastCopyStays(self.watch.model, self.machines, self.note, lambda: self.loop.now)
         self.elections = BestLogLeads(self.watch.model)
         wait_s = plan.options.settings.get("replica_lag_time_max_ms", DEFAULT_WAIT_MS) / 1000
         self._latecomers = Latecomers(self.watch.model, lambda: self.loop.now, wait_s=wait_s)
@@ -104,7 +104,7 @@ class OutageWorld(SimulatedCluster):
 
     def on_killed(self, node_id: int, *, power: bool) -> None:
         super().on_killed(node_id, power=power)
-        self.last_copies.on_crash(node_id)
+        self.last_copies.on_crash(node_id, power=power)
 
     def raft_position(self, machine: Machine) -> tuple[int, int] | None:
         """Return the last term and log index that a voter was seen with; None for other nodes."""
@@ -235,6 +235,8 @@ class OutageWorld(SimulatedCluster):
                     set_aside[batch] = Allowance.SAVED_AFTER_OUTAGE
                 elif batch in reported and committed.is_behind_gap(batch):
                     set_aside[batch] = Allowance.SAVED_BEHIND_GAP
+                elif batch in reported and committed.is_behind_torn_tail(batch):
+                    set_aside[batch] = Allowance.SAVED_BEHIND_TORN_TAIL
                 elif len(committed.lost_by(batch)) > 1:
                     set_aside.setdefault(batch, Allowance.TWO_OUTDATED_DISKS)
         return set_aside
