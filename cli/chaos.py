@@ -172,7 +172,7 @@ def chaos(context: click.Context, /, **given: Any) -> None:
     try:
         target, servers = _find_target(context, options)
         with contextlib.closing(RemoteLoad(target.inside if target else ())) as load:
-            plan = _plan(options, target, _connect(load, servers, target, of_hosts=options.whole_hosts))
+            plan = _plan(options, target, _connect(load, servers, target, options))
             plan.require_safe()
             load.check(plan.load)
             if not _is_confirmed(plan, options):
@@ -235,24 +235,30 @@ def _find_target(context: click.Context, options: Options) -> tuple[Target | Non
     return target, servers if has_addresses or has_login else target.servers
 
 
-def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None, *, of_hosts: bool) -> Survey:
-    """Return the state of the cluster. The nodes of a target get some time, because they may still be starting."""
+def _connect(load: RemoteLoad, servers: Servers | None, target: Target | None, options: Options) -> Survey:
+    """Return the state of the cluster. The nodes of a target get some time, because they may still be starting or catching up."""
     for attempt in attempts(START_S, pause_s=1):
         failure = None
         try:
-            cluster = load.connect(servers, of_hosts=of_hosts)
-            is_starting = target and target.cluster_id == cluster.cluster_id and target.actions.keys() - cluster.addresses.keys()
-            if not is_starting:
+            cluster = load.connect(servers, of_hosts=options.whole_hosts)
+            if target is None or not _is_starting(target, cluster, with_faults=options.faults != []):
                 break
         except ChaosError as error:
             if target is None or load.is_lost:
                 raise
             failure = error
         if attempt == 1:
-            notify(f"waiting up to {START_S:g} s for the nodes: {failure or 'not all are in service'}")
+            notify(f"waiting up to {START_S:g} s for the nodes: {failure or 'not all are in service and in sync'}")
     if failure is not None:
         raise failure
     return cluster
+
+
+def _is_starting(target: Target, cluster: Survey, *, with_faults: bool) -> bool:
+    """Return whether the cluster is that of the target, and lacks one of its nodes, or cannot bear a fault yet."""
+    if target.cluster_id != cluster.cluster_id:
+        return False
+    return bool(target.actions.keys() - cluster.addresses.keys() or (with_faults and cluster.problems))
 
 
 def _plan(options: Options, target: Target | None, cluster: Survey) -> Plan:

@@ -7,6 +7,7 @@ from unittest.mock import MagicMock, Mock
 
 import msgspec
 import pytest
+from click.testing import CliRunner
 
 from quorumlog.chaos import run
 from quorumlog.chaos.errors import ChaosError
@@ -16,9 +17,10 @@ from quorumlog.chaos.outages import OutageLog
 from quorumlog.chaos.result import Injected
 from quorumlog.chaos.targets import helm
 from quorumlog.chaos.targets.commands import commands_target
+from quorumlog.cli.chaos import chaos
 from quorumlog.local.kubernetes.release import External, Release
 
-from .sample_plan import CLUSTER, PLAN
+from .sample_plan import CLUSTER, PLAN, TARGET
 
 
 @pytest.mark.parametrize(
@@ -74,6 +76,20 @@ def test_a_failure_of_the_probing_worker_is_not_taken_for_a_node_outage(probes, 
     assert Injected("stop", (1,), 0, 9).is_seen_in(outages) == is_seen
     assert any(outage.is_certain for outage in outages) == is_certain
     assert Injected("stop", (1,), 0, 9, stops_cluster=True).is_seen_in(outages)
+
+
+@pytest.mark.parametrize(("faults", "survey_count"), [("stop", 3), ("none", 2)])
+def test_faults_wait_until_a_node_that_has_just_started_is_in_sync(monkeypatch, faults, survey_count):
+    down = replace(CLUSTER, addresses={node: CLUSTER.addresses[node] for node in (2, 3)}, problems=["node 1 is down"])
+    behind = replace(CLUSTER, problems=["1 partition with a replica that is not in sync: orders-0"])
+    load = Mock(connect=Mock(side_effect=[down, behind, CLUSTER]))
+    sleeps = []
+    monkeypatch.setattr("quorumlog.host.waiting.time", Mock(monotonic=lambda: sum(sleeps), sleep=sleeps.append))
+    monkeypatch.setattr("quorumlog.cli.chaos.RemoteLoad", lambda inside: load)
+    monkeypatch.setattr("quorumlog.cli.chaos.local_target", lambda directory: replace(TARGET, cluster_id=CLUSTER.cluster_id))
+    result = CliRunner().invoke(chaos, ["--local", "cluster", "--faults", faults, "--dry-run"])
+    assert result.exit_code == 0, result.output
+    assert load.connect.call_count == survey_count
 
 
 def perform(monkeypatch, plan, recovered_at):
