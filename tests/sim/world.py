@@ -46,7 +46,7 @@ from tests.sim.invariants.allowances import Allowance
 from tests.sim.invariants.decisions import watched_decisions
 from tests.sim.invariants.delays import DelayWatch
 from tests.sim.invariants.schedules import DelayedOnce
-from tests.sim.invariants.shards import ShardWatch
+from tests.sim.invariants.shards import ShardWatch, note_loading_nodes
 from tests.sim.invariants.shares import ShareBook, check_share_groups
 from tests.sim.invariants.sight import ClusterObservation, Violation
 from tests.sim.invariants.snapshots import watched_snapshots
@@ -597,6 +597,8 @@ class SimulatedCluster:
                 self.tiers.look()
             if self.plan.groups is not None:
                 self._shards.look(sight)
+            if self._groups is not None:
+                note_loading_nodes(sight, self._groups.books)
             if self.plan.access is not None:
                 self._access_watch.look(sight)
             if self.plan.tenants is not None:

@@ -177,7 +177,7 @@ class ClassicMember(Member):
             self._has_to_join = True
             return
         self._check(answer, "Heartbeat")
-        self.book.on_ownership_confirmed(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
+        self.book.on_classic_heartbeat(self.name, node_id=answer.node_id, asked_at=answer.asked_at)
 
     def _forget_membership(self) -> None:
         self.member_id, self._generation, self._assigned_in, self._has_to_join = "", NO_GENERATION, NO_GENERATION, True

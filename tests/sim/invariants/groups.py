@@ -3,9 +3,10 @@
 A member owns a partition from its assignment until it reports the revocation. It cannot know when it was expelled. But a response
 that treats it as a member proves that it still owned its partitions when it sent the request. A response that needed no log
 record may come from a deposed coordinator, so it is compared only with responses of the same node. A commit response is compared
-with those of all nodes.
+with those of all nodes. A loading coordinator accepts every classic heartbeat, as Kafka does, so that response proves nothing.
 """
 
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
@@ -62,6 +63,7 @@ class GroupBook:
     told: dict[int, dict[str, frozenset[Key]]] = field(default_factory=dict)  # generation -> who was assigned what
     greatest: list[tuple[float, int, int]] = field(default_factory=list)  # when, node, generation or epoch: whenever it rose
     epochs: dict[str, int] = field(default_factory=dict)  # of each member (KIP-848)
+    loading_until: dict[int, float] = field(default_factory=dict)  # by node; infinite while it loads a shard
 
     # --- owning
 
@@ -81,6 +83,18 @@ class GroupBook:
             if tenure is not None and tenure.until(node_id) < asked_at:
                 tenure.shown[node_id] = asked_at
                 self._check_owners(key, tenure)
+
+    def on_classic_heartbeat(self, member: str, *, node_id: int, asked_at: float) -> None:
+        """Record an accepted Heartbeat request. It confirms the assignment unless the node was loading a shard meanwhile."""
+        if self.loading_until.get(node_id, -math.inf) < asked_at:
+            self.on_ownership_confirmed(member, node_id=node_id, asked_at=asked_at)
+
+    def note_loading(self, node_id: int, *, is_loading: bool, now: float) -> None:
+        """Record whether a node is loading a shard of the group coordinator."""
+        if is_loading:
+            self.loading_until[node_id] = math.inf
+        elif self.loading_until.get(node_id) == math.inf:
+            self.loading_until[node_id] = now
 
     def on_given_up(self, member: str, keys: Iterable[Key] | None = None) -> None:
         """Record that the member no longer owns the partitions `keys`, or any partition if `keys` is None."""

@@ -20,6 +20,7 @@ from quorumlog.node.coordination.shard_log import replay_batches
 from quorumlog.node.node import Node
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
+from .groups import GroupBook
 from .sight import ClusterObservation, Violation
 
 READ_BYTES = 1 << 20
@@ -61,6 +62,14 @@ class ShardWatch:
                     continue  # this check has hit an injected read error
                 count += 1
         return count
+
+
+def note_loading_nodes(sight: ClusterObservation, books: list[GroupBook]) -> None:
+    """Record in each book which of the nodes that have just run are loading a shard."""
+    for node_id in sight.moved:
+        is_loading = any(led.state is ShardState.LOADING for led in sight.nodes[node_id].services.groups.led_shards())
+        for book in books:
+            book.note_loading(node_id, is_loading=is_loading, now=sight.now)
 
 
 def served_by(node: Node) -> Iterator[LedGroups]:

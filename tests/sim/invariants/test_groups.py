@@ -24,6 +24,19 @@ def test_confirming_the_old_owner_after_a_reassignment_is_a_violation() -> None:
         book.on_ownership_confirmed("a", node_id=1, asked_at=2.5)
 
 
+def test_a_classic_heartbeat_proves_ownership_only_after_the_load() -> None:
+    book = GroupBook("g")
+    assign(book, "a", 1.0)
+    assign(book, "b", 2.0)
+    book.note_loading(1, is_loading=True, now=3.0)
+    book.on_classic_heartbeat("a", node_id=1, asked_at=3.1)
+    book.note_loading(1, is_loading=False, now=4.0)
+    book.on_classic_heartbeat("a", node_id=1, asked_at=3.9)
+    book.note_loading(1, is_loading=False, now=5.0)
+    with pytest.raises(Violation, match="one-owner-at-a-time"):
+        book.on_classic_heartbeat("a", node_id=1, asked_at=4.1)
+
+
 def test_the_partition_of_a_silent_member_may_be_reassigned() -> None:
     """A partition may get a new owner if no later response confirms the old one, which may have been expelled."""
     book = GroupBook("g")
