@@ -328,29 +328,29 @@ def plan_topic(
     observer: Observer,
 ) -> PlannedTopic:
     """Plan one topic, and start again if retention deletes records in either cluster during the comparison."""
+    if local_topic is None:
+        return PlannedTopic(topic.name, len(topic.partitions), offset_count(topic, watermarks), "create")
     for _ in range(REPEATS_MAX):
         try:
-            return _compare_topic(admin, source, topic, local_topic, watermarks, observer)
+            return _compare_topic(admin, source, topic, local_topic, observer)
         except Refused as error:
             if error.code is not ErrorCode.offset_out_of_range:
                 raise
-        watermarks = source.topics.watermarks(topic.places())
-    return _compare_topic(admin, source, topic, local_topic, watermarks, observer)
+    return _compare_topic(admin, source, topic, local_topic, observer)
 
 
-def _compare_topic(
-    admin: Admin,
-    source: Admin,
-    topic: Topic,
-    local_topic: Topic | None,
-    watermarks: Mapping[TopicPartition, Watermarks],
-    observer: Observer,
-) -> PlannedTopic:
-    """Decide whether a topic is created, continued or replaced here, and which local offsets would be lost."""
+def offset_count(topic: Topic, watermarks: Mapping[TopicPartition, Watermarks]) -> int:
+    """Return the number of offsets in all partitions of a topic."""
+    return sum(watermarks[partition].end - watermarks[partition].start for partition in topic.places())
+
+
+def _compare_topic(admin: Admin, source: Admin, topic: Topic, local_topic: Topic, observer: Observer) -> PlannedTopic:
+    """Decide whether a topic is continued or replaced here, and which local offsets would be lost."""
+    # The source is read last. The mirror of an interrupted command may be copying, and its newer records would seem diverged.
+    local_watermarks = admin.topics.watermarks(local_topic.places())
+    watermarks = source.topics.watermarks(topic.places())
     count = len(topic.partitions)
-    everything = sum(watermarks[partition].end - watermarks[partition].start for partition in topic.places())
-    if local_topic is None:
-        return PlannedTopic(topic.name, count, everything, "create")
+    everything = offset_count(topic, watermarks)
     tombstones_from_ms = _tombstones_from_ms(source, topic.name)
     takeover = last_takeover(admin, source, local_topic, topic)
     losses = []
@@ -358,7 +358,7 @@ def _compare_topic(
     copied = 0
     continues = len(local_topic.partitions) <= count
     with observer.progress(f"comparing {topic.name}", len(local_topic.partitions)) as advance:
-        for partition, here in sorted(admin.topics.watermarks(local_topic.places()).items()):
+        for partition, here in sorted(local_watermarks.items()):
             there = watermarks.get(partition, NOTHING)
             diverged = find_divergence(admin, source, partition, here, there)
             if takeover is not None and 0 <= takeover.end(partition.partition) < (here.end if diverged is None else diverged):

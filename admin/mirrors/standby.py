@@ -308,8 +308,7 @@ def _plan_topics(
         if planned.action == "continue" and (
             topic.name in mirrored or admin.configs.of_topic(topic.name)[REMOTE_ENABLE] == "true"
         ):
-            offsets = sum(watermarks[partition].end - watermarks[partition].start for partition in topic.places())
-            planned = replace(planned, action="replace", offsets=offsets, truncated_to=())
+            planned = replace(planned, action="replace", offsets=planning.offset_count(topic, watermarks), truncated_to=())
         planned_topics.append(planned)
     return planned_topics
 

@@ -7,9 +7,21 @@ import pytest
 from quorumlog.admin import TopicPartition
 from quorumlog.admin.mirrors import plan
 from quorumlog.admin.mirrors.ending import preview_failover
+from quorumlog.admin.observer import SILENT
 from quorumlog.partitions.mirroring import PartitionMirror
 from quorumlog.partitions.partition import Partition
-from tests.mirror.operating import TIMEOUT_S, create, data, in_transaction, producer_of, run, values, wait_for, write
+from tests.mirror.operating import (
+    TIMEOUT_S,
+    create,
+    data,
+    in_transaction,
+    on_virtual_time,
+    producer_of,
+    run,
+    values,
+    wait_for,
+    write,
+)
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
@@ -185,3 +197,14 @@ def test_a_failback_compares_again_if_retention_deletes_records_meanwhile(old, n
 
     with patch.object(plan, "find_divergence", find_divergence):
         assert "0 to 0 (deleted in the source)" in create(old, "back", new, "--topic", "orders", "--dry-run").output
+
+
+@on_virtual_time
+def test_a_copy_that_advances_during_a_preview_has_not_diverged(old, new):
+    create(new, "shop", old, "--topic", "orders")
+    topic = old.client.topics.describe("orders")
+    watermarks = plan.examine(old.client, [topic])
+    write(old, "orders", "d")
+    wait_for(new, "shop", high_watermark=4)
+    planned = plan.plan_topic(new.client, old.client, topic, new.client.topics.describe("orders"), watermarks, SILENT)
+    assert (planned.action, planned.losses) == ("continue", [])
