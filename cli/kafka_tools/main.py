@@ -22,7 +22,7 @@ MODULES = {  # each has a `SYNTAX`, and a function `run` that returns the exit s
     "kafka-consumer-groups": "groups",
     "kafka-topics": "topics",
 }
-KAFKA_VERSION = "4.3.1"  # of the tools whose output the fronts follow
+KAFKA_VERSION = "4.4.0"  # of the tools whose output the fronts follow
 NEW_OBJECTS_MAX = 100_000  # between two searches for cycles
 SIGNAL_STATUS = 128  # plus the number of the signal, as a shell reports it
 

@@ -11,7 +11,7 @@ from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message, Refused
 from tests.support.waiting import wait_until
 
-CONFIGS = "kafka.admin.ConfigCommand"
+CONFIGS = "ConfigCommand"
 TOKENS = "DelegationTokenCommand"
 PASSWORD = "the tool's secret"
 CREDENTIAL = f"SCRAM-SHA-512=[iterations=4096,password={PASSWORD}]"

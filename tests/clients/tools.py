@@ -37,8 +37,7 @@ class ToolRunner:
 
     def tool(self, name: str, *arguments: str, stdin: str = "", status: int | None = 0) -> str:
         """Run one of Kafka's tools, check its exit status, and return its output. A `status` of None allows any."""
-        full = name if name.startswith("kafka.") else TOOLS + name
-        return _run([*self.java, full, *arguments], stdin, status)
+        return _run([*self.java, TOOLS + name, *arguments], stdin, status)
 
     def ask(self, name: str, *arguments: str, stdin: str = "", status: int | None = 0, access: Access | None = None) -> str:
         """Run one of Kafka's tools against the cluster, and return its output. Pass `access` to run as another user."""
@@ -99,19 +98,17 @@ def topics(at: ToolRunner) -> None:
 def configs(at: ToolRunner) -> None:
     topic = at.topic("tool-configs")
     entity = ("--entity-type", "topics", "--entity-name", topic)
-    at.ask("kafka.admin.ConfigCommand", *entity, "--alter", "--add-config", "retention.ms=654321,cleanup.policy=compact")
-    described = at.ask("kafka.admin.ConfigCommand", *entity, "--describe")
+    at.ask("ConfigCommand", *entity, "--alter", "--add-config", "retention.ms=654321,cleanup.policy=compact")
+    described = at.ask("ConfigCommand", *entity, "--describe")
     assert_matches(described, r"retention\.ms=654321", r"cleanup\.policy=compact", r"DYNAMIC_TOPIC_CONFIG")
-    at.ask("kafka.admin.ConfigCommand", *entity, "--alter", "--delete-config", "retention.ms")
-    everything = at.ask("kafka.admin.ConfigCommand", *entity, "--describe", "--all")
+    at.ask("ConfigCommand", *entity, "--alter", "--delete-config", "retention.ms")
+    everything = at.ask("ConfigCommand", *entity, "--describe", "--all")
     assert_matches(everything, r"retention\.ms=604800000", r"DEFAULT_CONFIG")
     user = ("--entity-type", "users", "--entity-name", "tool", "--entity-type", "clients", "--entity-default")
-    at.ask("kafka.admin.ConfigCommand", *user, "--alter", "--add-config", "consumer_byte_rate=2048000")
-    assert_matches(at.ask("kafka.admin.ConfigCommand", *user, "--describe"), r"user-principal 'tool'.*consumer_byte_rate=2048000")
+    at.ask("ConfigCommand", *user, "--alter", "--add-config", "consumer_byte_rate=2048000")
+    assert_matches(at.ask("ConfigCommand", *user, "--describe"), r"user-principal 'tool'.*consumer_byte_rate=2048000")
     broker = ("--entity-type", "brokers", "--entity-name", "1")
-    assert_matches(
-        at.ask("kafka.admin.ConfigCommand", *broker, "--describe", "--all"), r"num\.partitions=2", r"STATIC_BROKER_CONFIG"
-    )
+    assert_matches(at.ask("ConfigCommand", *broker, "--describe", "--all"), r"num\.partitions=2", r"STATIC_BROKER_CONFIG")
 
 
 def console(at: ToolRunner) -> None:
@@ -188,7 +185,7 @@ def reassigned(at: ToolRunner) -> None:
         wait_until(lambda: "is completed" in command("--verify"), "the reassignment is completed", timeout_s=60)
     assert at.peer.admin.list_topics(topic, timeout=30).topics[topic].partitions[0].replicas == target
     # Without the name, the tool describes all topics, and fails if another scenario deletes one meanwhile.
-    settings = at.ask("kafka.admin.ConfigCommand", "--entity-type", "topics", "--entity-name", topic, "--describe")
+    settings = at.ask("ConfigCommand", "--entity-type", "topics", "--entity-name", topic, "--describe")
     assert_matches(settings, f"Dynamic configs for topic {topic}")
     assert "throttled.replicas=" not in settings.replace("throttled.replicas=,", "")
 

@@ -38,7 +38,7 @@ block_of_python() { python -c "${CONTEXT:-}"$'\n'"$1"$'\n'"${CHECK:-}"; }
 block_of_sql() { psql -h "$SOCKETS" -U postgres -v ON_ERROR_STOP=1 "${2:-shop}" <<< "$1"; }
 maria() { mariadb --no-defaults -S "$SOCKETS/socket" -u root <<< "$1"; }
 curl() { command curl --fail-with-body "$@"; }
-kafka-configs.sh() { $JAVA kafka.admin.ConfigCommand "$@"; }
+kafka-configs.sh() { $JAVA org.apache.kafka.tools.ConfigCommand "$@"; }
 kafka-client-metrics.sh() { $JAVA org.apache.kafka.tools.ClientMetricsCommand "$@"; }
 
 # --- what pages assume

@@ -7,7 +7,7 @@ SETTINGS = {"super.users": "User:ANONYMOUS", "transaction.state.log.num.partitio
 SHARES = {f"share.coordinator.state.topic.{name}": "1" for name in ("replication.factor", "min.isr", "num.partitions")}
 KAFKAS = {
     "2.8": lambda: OldKafka(SETTINGS | {"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer"}),
-    "4.3": lambda: KafkaCluster(
+    "4.4": lambda: KafkaCluster(
         1, SETTINGS | SHARES | {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
     ),
 }

@@ -1,4 +1,4 @@
-"""Tests of migrating records, ACLs, quotas and groups from Apache Kafka 2.8 and 4.3."""
+"""Tests of migrating records, ACLs, quotas and groups from Apache Kafka 2.8 and 4.4."""
 
 import pytest
 

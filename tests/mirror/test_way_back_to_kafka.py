@@ -1,4 +1,4 @@
-"""Tests that applications move from Apache Kafka 2.8 and 4.3 and back, with the commands of docs/features/migration.md."""
+"""Tests that applications move from Apache Kafka 2.8 and 4.4 and back, with the commands of docs/features/migration.md."""
 
 import os
 import signal

@@ -245,7 +245,7 @@ def test_the_health_checks_describe_a_cluster_that_loses_a_node(originals: Origi
         # Kafka's tool also lists the APIs that a broker lacks, and its client knows other versions.
         words = words_of("kafka-broker-api-versions @", cluster.bootstrap_servers)
         expected, actual = (
-            sorted(re.sub(r"\t.*UNSUPPORTED,?\n|usable: \d+", "", result.out).splitlines())
+            sorted(re.sub(r",\n\t.*UNSUPPORTED|usable: \d+", "", result.out).splitlines())
             for result in (originals.run(words), run_front(words))
         )
         assert actual == expected and sum("(id: " in line for line in actual) == 3

@@ -1,7 +1,9 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -13,6 +15,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.BlockingQueue;
@@ -55,14 +58,14 @@ import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
-import org.apache.kafka.common.utils.AppInfoParser;
 
 /** Kafka's own Java client, answering JSON lines (tests/clients/programs/__init__.py draws them). */
 public final class Client {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final long TIMEOUT_S = 60;
+    private static final String VERSION = version();
     // These classes also run with the jars of tests/clients/old. The JVM links a method only when it is called.
-    private static final boolean IS_OLD = AppInfoParser.getVersion().startsWith("2.");
+    private static final boolean IS_OLD = VERSION.startsWith("2.");
 
     private final Map<String, Object> where;
     private final Admin admin;
@@ -77,9 +80,19 @@ public final class Client {
         this.admin = Admin.create(settings(Map.of()));
     }
 
+    private static String version() {
+        try (var resource = Admin.class.getResourceAsStream("/kafka/kafka-version.properties")) {
+            Properties properties = new Properties();
+            properties.load(resource);
+            return properties.getProperty("version").trim();
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         Client client = new Client(arguments[0], JSON.readTree(arguments[1]));
-        say(Map.of("ready", AppInfoParser.getVersion()));
+        say(Map.of("ready", VERSION));
         ExecutorService pool = Executors.newCachedThreadPool();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = input.readLine(); line != null; line = input.readLine()) {

@@ -33,7 +33,7 @@ ACL = ("TOPIC", TOPIC, "LITERAL", "User:alice", "*", "READ", "ALLOW")
 ANY_RESOURCE = py.ResourcePatternFilter(py.ResourceType.ANY, None, py.ACLResourcePatternType.ANY)
 ANY_ACL = py.ACLFilter(None, None, py.ACLOperation.ANY, py.ACLPermissionType.ANY, ANY_RESOURCE)
 USER = rd.UserScramCredentialUpsertion("alice", rd.ScramCredentialInfo(rd.ScramMechanism.SCRAM_SHA_256, 4096), b"secret")
-QUOTAS = "kafka.admin.ConfigCommand --entity-type clients --entity-name shop"
+QUOTAS = "org.apache.kafka.tools.ConfigCommand --entity-type clients --entity-name shop"
 TOKENS = "org.apache.kafka.tools.DelegationTokenCommand"
 
 ROWS = [
