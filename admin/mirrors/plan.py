@@ -396,7 +396,8 @@ def replan_existing(admin: Admin, source: Admin, plan: MirrorPlan) -> list[Plann
     """Return the planned topics, with those that this cluster has compared again. What was to be replaced still is."""
     local_topics = admin.metadata(plan.existing).topics if plan.existing else {}
     source_topics = source.metadata(plan.existing).topics if plan.existing else {}
-    watermarks = source.topics.watermarks([partition for topic in source_topics.values() for partition in topic.places()])
+    missing = [topic for topic in source_topics.values() if topic.name not in local_topics]
+    watermarks = source.topics.watermarks([partition for topic in missing for partition in topic.places()])
     planned_topics = []
     for planned in plan.topics:
         if planned.action == "create":
