@@ -78,7 +78,7 @@ class Allowance(Enum):
         "If the other disks are damaged at its first missing record, they also save and report their later records.",
     )
     SAVED_BEHIND_TORN_TAIL = (
-        "The same, if no disk has an earlier batch, which a node had synced without the journal just before it crashed.",
+        "The same, if no disk has an earlier batch, which the next leader had synced without the journal just before its crash.",
         "Damage of a batch from the last second before an outage of all nodes can look like an unfinished write. If no replica "
         "has that batch, the partition continues without it, and the nodes save and report the later records.",
     )

@@ -63,7 +63,7 @@ class GroupBook:
     told: dict[int, dict[str, frozenset[Key]]] = field(default_factory=dict)  # generation -> who was assigned what
     greatest: list[tuple[float, int, int]] = field(default_factory=list)  # when, node, generation or epoch: whenever it rose
     epochs: dict[str, int] = field(default_factory=dict)  # of each member (KIP-848)
-    loading_until: dict[int, float] = field(default_factory=dict)  # by node; infinite while it loads a shard
+    loading_until: dict[int, float] = field(default_factory=dict)  # by node; infinite while it loads the group's shard
 
     # --- owning
 
@@ -85,12 +85,12 @@ class GroupBook:
                 self._check_owners(key, tenure)
 
     def on_classic_heartbeat(self, member: str, *, node_id: int, asked_at: float) -> None:
-        """Record an accepted Heartbeat request. It confirms the assignment unless the node was loading a shard meanwhile."""
+        """Record an accepted Heartbeat request. It confirms the assignment unless the node was loading the group meanwhile."""
         if self.loading_until.get(node_id, -math.inf) < asked_at:
             self.on_ownership_confirmed(member, node_id=node_id, asked_at=asked_at)
 
     def note_loading(self, node_id: int, *, is_loading: bool, now: float) -> None:
-        """Record whether a node is loading a shard of the group coordinator."""
+        """Record whether a node is loading the group's shard."""
         if is_loading:
             self.loading_until[node_id] = math.inf
         elif self.loading_until.get(node_id) == math.inf:

@@ -65,10 +65,12 @@ class ShardWatch:
 
 
 def note_loading_nodes(sight: ClusterObservation, books: list[GroupBook]) -> None:
-    """Record in each book which of the nodes that have just run are loading a shard."""
+    """Record in each book which of the nodes that have just run are loading the shard of its group."""
     for node_id in sight.moved:
-        is_loading = any(led.state is ShardState.LOADING for led in sight.nodes[node_id].services.groups.led_shards())
+        coordinator = sight.nodes[node_id].services.groups
+        loading = {led.partition.tp.partition for led in coordinator.led_shards() if led.state is ShardState.LOADING}
         for book in books:
+            is_loading = bool(loading) and coordinator.partition_of(book.name) in loading
             book.note_loading(node_id, is_loading=is_loading, now=sight.now)
 
 

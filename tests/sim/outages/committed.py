@@ -33,7 +33,8 @@ class CommittedBatches:
     destroyed: set[bytes] = field(default_factory=set)  # those whose last copy a fault has hit
     committed_at: dict[bytes, float] = field(default_factory=dict)
     journaled_to: dict[int, int] = field(default_factory=dict)  # the end of the last committed batch in the journal of each node
-    without_checkpoint: set[bytes] = field(default_factory=set)  # a node has crashed before it could record their sync
+    without_checkpoint: dict[int, set[bytes]] = field(default_factory=dict)  # too new for one when each node last crashed
+    taken_for_torn: set[bytes] = field(default_factory=set)  # destroyed ones for which an elected leader had no checkpoint
     _originals: dict[tuple[int, ...], bytes] = field(default_factory=dict)  # by what compaction keeps of a header
     _history: list[bytes] = field(default_factory=list)  # the log of the last leader that has committed
     _obsolete: set[bytes] = field(default_factory=set)  # in that or an earlier history
@@ -56,17 +57,20 @@ class CommittedBatches:
         return False
 
     def is_behind_torn_tail(self, batch: bytes) -> bool:
-        """Return whether an earlier batch is on no disk, and looks like an unfinished write to a node."""
-        gone = (self.without_checkpoint & self.destroyed) - self.kept
+        """Return whether an earlier batch is on no disk, and has looked like an unfinished write to a new leader."""
+        gone = self.taken_for_torn - self.kept
         return any(self.headers[earlier].next_offset <= self.headers[batch].base_offset for earlier in gone)
 
     def note_crash(self, node_id: int, *, checkpointed_until: float) -> None:
         """Record the batches that are too new for the node's last checkpoint. A journal entry counts as a checkpoint."""
-        self.without_checkpoint.update(
+        self.without_checkpoint[node_id] = {
             batch
             for batch, header in self.headers.items()
             if self.committed_at[batch] > checkpointed_until and header.base_offset >= self.journaled_to.get(node_id, 0)
-        )
+        } | (self.without_checkpoint.get(node_id, set()) & self.destroyed)  # a damaged log writes no checkpoint
+
+    def note_leader(self, node_id: int) -> None:
+        self.taken_for_torn |= self.without_checkpoint.pop(node_id, set()) & self.destroyed
 
     def add(self, batch: bytes, header: BatchHeader, now: float) -> None:
         self.headers[batch] = header

@@ -41,8 +41,10 @@ class LastCopyStays(Invariant):
     def look(self, news: ClusterChanges) -> None:
         for _, state in news.states:
             members = f"ISR {state.isr}, ELR {state.elr}"
-            name = f"{self._model.newest.topic_names.get(state.topic_id)}-{state.partition}"
-            self._note(f"{name}: leader {state.leader} in epoch {state.leader_epoch}, {members}")
+            tp = TopicPartition(self._model.newest.topic_names.get(state.topic_id), state.partition)
+            self._note(f"{tp}: leader {state.leader} in epoch {state.leader_epoch}, {members}")
+            if tp in self.partitions:
+                self.partitions[tp].note_leader(state.leader)
         for copy in news.copies:
             log, tp = copy.partition.log, copy.partition.tp
             if copy.before is not None and copy.before.truncations != copy.stand.truncations:
