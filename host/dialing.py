@@ -10,6 +10,7 @@ from typing import Protocol
 from .network.dial import dial
 from .network.race import SHARED_RESOLVER
 from .rpc.tls import as_file
+from .trust import client_context
 
 READ_BYTES = 1 << 20
 
@@ -77,9 +78,7 @@ class _TcpLine:
 
 @lru_cache(maxsize=16)
 def _context(tls: Tls) -> ssl.SSLContext:
-    """Build a client's TLS context. As in Java's clients, a trusted CA need not be a root, or have keyUsage."""
-    context = ssl.create_default_context(cadata=tls.ca.encode("ascii", "ignore").decode() or None)
-    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    context = client_context(ca_text=tls.ca.encode("ascii", "ignore").decode() or None)
     context.check_hostname = tls.verifies_host
     if tls.certificate:
         with as_file(tls.certificate.encode()) as certificate, as_file(tls.key.encode()) as key:

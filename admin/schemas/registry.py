@@ -77,12 +77,12 @@ class Registry:
         """
         import urllib.request  # most commands that have --registry do not use one, and it costs a tenth of their start
 
+        from quorumlog.host.trust import client_context
+
         self._endpoints = [_endpoint(url, login) for url in urls]
         self._token = token
-        handlers = [urllib.request.HTTPSHandler(context=context)] if context else []
-        self._opener = urllib.request.build_opener(
-            _redirects(), *handlers, *([urllib.request.ProxyHandler({})] if is_direct else [])
-        )
+        https = urllib.request.HTTPSHandler(context=context or client_context())
+        self._opener = urllib.request.build_opener(_redirects(), https, *([urllib.request.ProxyHandler({})] if is_direct else []))
 
     def __str__(self) -> str:
         return self._endpoints[0][0]

@@ -81,10 +81,12 @@ class TokenSource:
         import urllib.error
         import urllib.request  # most clients need no token, and it costs a tenth of the start of a command
 
+        from quorumlog.host.trust import client_context
+
         request = urllib.request.Request(self._url, urlencode(self._form).encode(), HEADERS)
         request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(self._credentials.encode()).decode()}")
         try:
-            response = urllib.request.urlopen(request, timeout=TIMEOUT_S)
+            response = urllib.request.urlopen(request, timeout=TIMEOUT_S, context=client_context())
         except urllib.error.HTTPError as refusal:
             response = refusal
         with response:

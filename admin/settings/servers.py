@@ -114,12 +114,10 @@ class Security:
 
     def tls_context(self) -> "ssl.SSLContext":
         """Build the client's TLS context. Raises OSError (also ssl.SSLError) for files that cannot be used."""
-        import ssl
+        from quorumlog.host.trust import client_context
 
         file, folder = (None, self.ca_file) if os.path.isdir(self.ca_file or "") else (self.ca_file, None)
-        context = ssl.create_default_context(cafile=file, capath=folder, cadata=self.ca_text or None)
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as in Java and librdkafka: a CA need not have keyUsage
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: the CA need not be a root
+        context = client_context(ca_file=file, ca_folder=folder, ca_text=self.ca_text or None)
         context.check_hostname = self.verifies_host
         if self.certificate_file:
             # A password of None would let OpenSSL request one from the terminal.

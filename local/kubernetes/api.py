@@ -3,13 +3,14 @@
 import base64
 import http.client
 import json
-import ssl
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
+
+from quorumlog.host.trust import client_context
 
 from .release import ChartError, Release
 
@@ -60,8 +61,7 @@ def send_to(address: str, method: str, path: str, body: object, token: str) -> t
     try:
         token = token or (ACCOUNT / "token").read_text("ascii")
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
-        context = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the CAs of older clusters have no key identifiers
+        context = client_context(ca_file=ACCOUNT / "ca.crt")
         with closing(http.client.HTTPSConnection(address, timeout=TIMEOUT_S, context=context)) as connection:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()

@@ -16,6 +16,7 @@ from joserfc.jwk import KeySet
 
 from quorumlog.host.ports import Worker
 from quorumlog.host.sleep import sleep
+from quorumlog.host.trust import client_context
 from quorumlog.security.sasl.oauthbearer import BearerExchange, public_keys
 from quorumlog.security.sasl.token_rules import TokenRules
 
@@ -82,7 +83,7 @@ def read_source(source: str) -> bytes:
     """Return the contents of a file or a URL. Blocks. Raises OSError, HTTPException or ValueError."""
     if "://" not in source:
         return Path(source).read_bytes()
-    opener = urllib.request.build_opener(_NoRedirect)
+    opener = urllib.request.build_opener(_NoRedirect, urllib.request.HTTPSHandler(context=client_context()))
     with opener.open(urllib.request.Request(source, headers=HEADERS), timeout=TIMEOUT_S) as response:
         document: bytes = response.read(DOCUMENT_BYTES_MAX + 1)
     if len(document) > DOCUMENT_BYTES_MAX:

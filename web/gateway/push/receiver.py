@@ -18,6 +18,8 @@ from urllib.parse import urlsplit
 
 import h11
 
+from quorumlog.host.trust import client_context
+
 from .allow import AllowList
 from .message import PushMessage
 
@@ -208,7 +210,7 @@ async def _is_reusable(line: HttpConnection) -> bool:
 
 @cache
 def _tls_context() -> ssl.SSLContext:
-    return ssl.create_default_context()
+    return client_context()
 
 
 def _reason(error: OSError) -> str:
