@@ -1,7 +1,7 @@
 """Compares the replicas of stopped nodes byte by byte, using the product's own log readers and changing no data.
 
 Replicas may differ in their segment boundaries, and in how much retention has deleted. Compacted ones are compared by the
-last value of each key, without the product's digests.
+last value of each key, without the product's digests. The newest batches of a killed node may be only in its journal.
 """
 
 import itertools
@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from quorumlog.host.disk import RealDisk
-from quorumlog.host.ports import Disk, KVStore
+from quorumlog.host.ports import KVStore
 from quorumlog.host.store import RocksStore
+from quorumlog.node.storage.journaled import ReadOnlyFiles
 from quorumlog.node.storage.opening import STORE_DIRECTORY
 from quorumlog.partitions.keys import Keys, read_checkpoint, read_compaction, read_log_start
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
@@ -40,12 +41,12 @@ class Batch:
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """A stopped node's replica of one partition: its checkpointed high watermark, and the location of its segments."""
+    """A stopped node's replica of one partition: its last known high watermark, and the location of its segments."""
 
     node_id: int
     high_watermark: int
-    disk: Disk
-    directory: str
+    files: ReadOnlyFiles
+    directory: Path
     is_compacted: bool = False  # compacted here, or on the leader that it was copied from
     log_start: int = 0
 
@@ -53,7 +54,7 @@ class Replica:
         """Yield every batch of the replica's log in order, checking each CRC. Raises DamagedBatch."""
         offset, leader_epoch = None, -1
         for base_offset in sorted(self.base_offsets()):
-            segment = Segment(self.disk, self.directory, base_offset, created_ms=0, has_gaps=self.is_compacted)
+            segment = Segment(self.files, str(self.directory), base_offset, created_ms=0, has_gaps=self.is_compacted)
             with closing(segment.file):
                 segment.size = segment.file.size()
                 if offset not in (None, base_offset) and not (self.is_compacted and offset < base_offset):
@@ -64,7 +65,7 @@ class Replica:
                     yield Batch(entry.header.base_offset, offset, segment.read(entry.position, entry.header.size))
 
     def base_offsets(self) -> list[int]:
-        names = (base_offset_of(name) for name in self.disk.list(self.directory))
+        names = (base_offset_of(path.name) for path in self.directory.iterdir())
         return [base_offset for base_offset in names if base_offset is not None]
 
 
@@ -99,17 +100,18 @@ def _partitions(data_dirs: Mapping[int, Path], stack: ExitStack) -> dict[Partiti
     for node_id, data_dir in sorted(data_dirs.items()):
         disk = stack.enter_context(closing(RealDisk(data_dir)))
         store = _copy_of_store(data_dir, stack)
+        files = ReadOnlyFiles()
         for directory in disk.list(LOGS_DIRECTORY):
             owner = parse_directory_name(directory)
             if owner is None:
                 continue
             keys = Keys(owner[1], owner[0].partition)
             checkpoint = read_checkpoint(store, keys)
-            is_compacted = read_compaction(store, keys).has_gaps
-            high_watermark = checkpoint.high_watermark if checkpoint else 0
-            replica = Replica(
-                node_id, high_watermark, disk, f"{LOGS_DIRECTORY}/{directory}", is_compacted, read_log_start(store, keys)
-            )
+            compaction = read_compaction(store, keys)
+            # After a kill, the checkpoint may be older than the last compaction, which has used only committed records.
+            high_watermark = max(checkpoint.high_watermark if checkpoint else 0, compaction.cleaned_to)
+            path = data_dir / LOGS_DIRECTORY / directory
+            replica = Replica(node_id, high_watermark, files, path, compaction.has_gaps, read_log_start(store, keys))
             replicas_by_partition[str(owner[0]), directory].append(replica)
     return replicas_by_partition
 

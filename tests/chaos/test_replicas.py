@@ -6,6 +6,7 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
+from confluent_kafka import Producer
 
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.files import LOCK_NAME
@@ -14,8 +15,10 @@ from quorumlog.host.store import RocksStore
 from quorumlog.partitions.keys import Checkpoint, CompactionRecord, Keys, put_checkpoint, put_compaction
 from quorumlog.partitions.log.directory import directory_name
 from quorumlog.partitions.log.segment import file_name
+from quorumlog.testing import LocalCluster
 from quorumlog.wire.ids import TopicPartition
 from tests.chaos.replicas import compare
+from tests.cluster.test_damage import data_dir
 from tests.partitions.compaction.stage import keyed
 from tests.partitions.stage import batch_of, changed
 
@@ -189,3 +192,24 @@ def test_compacted_replicas_are_compared_by_their_last_values(tmp_path: Path, ke
     put_replica(tmp_path / "1", {0: log}, high_watermark=4)
     put_replica(tmp_path / "2", {0: [log[offset] for offset in kept]}, high_watermark=4, has_gaps=True)
     assert len(compare({1: tmp_path / "1", 2: tmp_path / "2"})) == complaints
+
+
+@pytest.mark.process
+def test_the_batches_in_the_journal_of_a_killed_node_count(tmp_path: Path) -> None:
+    with LocalCluster(nodes=1, directory=tmp_path / "cluster", settings={"journal_bytes": 1 << 20}) as cluster:
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+        cluster.create_topic("orders")
+
+        def send() -> None:
+            producer.produce("orders", b"order", partition=0)
+            assert producer.flush(30) == 0
+
+        while not (data_dir(cluster, 1) / "journal").exists():
+            send()
+        for _ in range(5):
+            send()
+        cluster.kill(1)
+        killed = Path(shutil.copytree(data_dir(cluster, 1), tmp_path / "killed"))
+        cluster.start(1)
+        cluster.stop(1)
+        assert compare({1: data_dir(cluster, 1), 2: killed}, in_sync=True) == []
