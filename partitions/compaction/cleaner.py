@@ -202,6 +202,7 @@ class _Cleaning:
         """Yield each batch of a source segment with its header."""
         segment = Segment(self.files, self.job.directory, source.base_offset, created_ms=0, has_gaps=self.job.has_gaps)
         segment.size = source.size
+        segment.next_offset = source.next_offset
         try:
             yield from walk_whole(segment)
         finally:

@@ -106,7 +106,10 @@ def _is_valid_and_below(segment: Segment, position: int, offset: Offset) -> bool
 
 
 def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Check and yield the header and the bytes of every batch of a segment. Raises DamagedBatch."""
+    """Check and yield the header and the bytes of every batch of a closed segment. Raises DamagedBatch.
+
+    No later batch contradicts a corrupt offset in the last one, so that one must end at the segment's `next_offset`.
+    """
     chunk = b""
     chunk_position = 0
     position = 0
@@ -116,6 +119,10 @@ def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
         if position + HEADER_SIZE > chunk_position + len(chunk):
             chunk, chunk_position = read_bytes(segment, position, CHUNK_BYTES, offset), position
         header = _header(segment, chunk, position - chunk_position, position, offset, leader_epoch)
+        is_last = position + header.size == segment.size
+        if header.next_offset > segment.next_offset or (is_last and header.next_offset < segment.next_offset):
+            reason = f"the batch there ends at offset {header.next_offset}, and the segment at {segment.next_offset}"
+            raise DamagedBatch(segment, position, offset, reason)
         if position + header.size > chunk_position + len(chunk):
             chunk, chunk_position = (
                 read_bytes(segment, position, max(CHUNK_BYTES, header.size), offset),

@@ -394,6 +394,22 @@ def test_a_corrupt_batch_aborts_the_compaction_pass() -> None:
     assert host.segment_names() == names
 
 
+@pytest.mark.parametrize("wrong_offset", [18, 20, 1 << 40])
+def test_a_corrupt_offset_in_the_last_batch_of_a_segment_is_no_gap(wrong_offset: int) -> None:
+    host = Host(config=COMPACT)
+    partition = host.leader()
+    for _ in range(20):
+        put(partition, [(b"k", b"x")])
+    close_segment(partition, host)
+    assert compact(partition, host) is not None
+    segment, last = next(partition.log.walk_from(19))
+    put(partition, [(b"other", b"x")])
+    close_segment(partition, host)
+    host.disk.open_in_place(segment.path).write_at(last.position, wrong_offset.to_bytes(8))
+    assert compact(partition, host) is None
+    assert list(partition.status.failed_reads) == [segment.base_offset]
+
+
 def test_truncating_at_damage_after_a_gap_ends_the_log_before_the_gap() -> None:
     """A log that is truncated at damage just after a compaction gap ends at the last valid batch before the gap."""
     host = Host(config=COMPACT)
