@@ -20,6 +20,7 @@ from tests.sim.steps import COORDINATOR, HERE, STEPS
 
 FAULTS_BEGIN_S = 1.5  # the cluster has formed, the topics are there
 ROLES = ("leader", "controller", "any")
+SMALL_OFFSET_MS = 2_000  # of a wall clock that is not off by hours
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +58,12 @@ class Options:
     racks: tuple[str, ...] = ()  # per node; none where there is none
     hosts: tuple[str, ...] = ()  # the same
     steps_per_turn: int = 0  # after so many, a node defers the steps of requests; 0: never
+
+    @property
+    def small_clock_skew_s(self) -> float:
+        """The greatest difference between the wall clocks that are not off by hours."""
+        offsets_ms = [offset_ms for offset_ms in self.wall_offsets_ms if abs(offset_ms) <= SMALL_OFFSET_MS]
+        return (max(offsets_ms, default=0) - min(offsets_ms, default=0)) / 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +202,8 @@ def draw_options(rng: random.Random) -> Options:
         clock_rates=tuple(rng.choice((1.0, 1.0, rng.uniform(0.98, 1.02))) for _ in range(nodes)),
         clock_offsets_s=tuple(rng.uniform(0, 10_000) for _ in range(nodes)),
         wall_offsets_ms=tuple(
-            rng.choice((0, rng.randint(-2_000, 2_000), rng.randint(-86_400_000, 86_400_000))) for _ in range(nodes)
+            rng.choice((0, rng.randint(-SMALL_OFFSET_MS, SMALL_OFFSET_MS), rng.randint(-86_400_000, 86_400_000)))
+            for _ in range(nodes)
         ),
         settings=draw_settings(rng),
     )

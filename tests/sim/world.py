@@ -225,7 +225,8 @@ class SimulatedCluster:
         if self.plan.transactions is None:
             return None
         rng = random.Random(f"{self.plan.seed} transactions")
-        return TransactionWorkload(self.plan.transactions, self.wire, sorted(self.machines), rng, self._record, self.note)
+        nodes, clocks_apart_s = sorted(self.machines), self.plan.options.small_clock_skew_s
+        return TransactionWorkload(self.plan.transactions, self.wire, nodes, rng, self._record, self.note, clocks_apart_s)
 
     def _make_access(self) -> AccessWorkload | None:
         if self.plan.access is None:

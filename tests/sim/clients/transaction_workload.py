@@ -1,6 +1,6 @@
 """The simulator's transaction workload, which runs transactional producers and checks exactly-once processing.
 
-    transactions = TransactionWorkload(plan, wire, node_ids, rng, record, note)
+    transactions = TransactionWorkload(plan, wire, node_ids, rng, record, note, clocks_apart_s)
     await transactions.run()              during the faults
     await transactions.finish(timeout_s)  after all faults, and all writes to the topic `in`
 
@@ -61,6 +61,7 @@ class TransactionWorkload:
         rng: random.Random,
         record: Callable[[Operation], None],
         note: Callable[[str], None],
+        clocks_apart_s: float,
     ) -> None:
         self.plan = plan
         self._wire = wire
@@ -76,7 +77,7 @@ class TransactionWorkload:
         self._attempts = 0
         self._doing: dict[str, None] = {}
         self._places: dict[Transactor, dict[Key, int]] = {}  # that a mover's last transaction has committed
-        self._seats = TransactionalIdUsers()
+        self._seats = TransactionalIdUsers(clocks_apart_s)
         self._writers = [self._instance(writer) for writer in plan.writers]
         self._reader = self._client("looks at transactions")
 

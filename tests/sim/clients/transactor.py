@@ -27,7 +27,7 @@ WALL_START_MS = 1_700_000_000_000
 STORE_TIMEOUT_MS = 1_500
 IN_FLIGHT_MAX = 5  # what brokers remember of a producer
 APART_S = 0.002
-CLOCKS_APART_S = 2.0  # the wall clocks of two coordinators, where they do not differ by hours
+CLOCKS_APART_MIN_S = 2.0  # assumed for the wall clocks of two coordinators
 GOES_BACK_EVERY = 2  # aborts
 OVER_AFTER_S = 8.0  # a step that takes longer fails the transaction
 VERSIONS = {
@@ -55,10 +55,12 @@ class TransactionFailed(Exception):
 class TransactionalIdUsers:
     """A registry of the producer instances that have used each transactional id, for detecting unjustified fencing.
 
-    A producer may be fenced only if another instance has used its id, or if its transaction has timed out.
+    A producer may be fenced only if another instance has used its id, or if its transaction has timed out. A new coordinator
+    whose wall clock is `clocks_apart_s` ahead of the former one's shortens that timeout by as much.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, clocks_apart_s: float = 0.0) -> None:
+        self.clocks_apart_s = max(clocks_apart_s, CLOCKS_APART_MIN_S)
         self._askers: dict[str, dict[Transactor, None]] = {}
 
     def on_asked(self, writer: Transactor) -> None:
@@ -298,7 +300,7 @@ class Transactor:
 
     def _check_fenced(self, code: int, what: str) -> None:
         """Raise Violation if the producer was fenced without a rival instance, a late request or a possible timeout."""
-        may_be_timed_out = self.client.now() - self._begun_at > 0.9 * self._timeout_ms / 1000 - CLOCKS_APART_S
+        may_be_timed_out = self.client.now() - self._begun_at > 0.9 * self._timeout_ms / 1000 - self._seats.clocks_apart_s
         if code in FENCED and self._seats.is_alone(self) and not self._has_late_requests and not may_be_timed_out:
             raise Violation("client: transaction", f"{self.name}: {what} is answered with {ErrorCode(code).name} for no reason")
 
