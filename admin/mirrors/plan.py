@@ -219,7 +219,7 @@ def refuse_open_transactions(admin: Admin, topics: Sequence[str]) -> None:
     """
     partitions = [partition for topic in admin.metadata(topics).topics.values() for partition in topic.places()]
     if producers := admin.transactions.open_on(partitions):
-        message = "topics of this cluster have open transactions. Wait until they end, or see `quorumlog transactions --help`"
+        message = "topics of this cluster have open transactions. Stop their producers, or see `quorumlog transactions --help`"
         raise InvalidInput(message).with_details(
             [f"{producer.place}: producer {producer.producer_id}, from {producer.start_offset}" for producer in producers]
         )

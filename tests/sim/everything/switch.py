@@ -41,6 +41,7 @@ TOPICS = {
     TIMERS: (1, OWN_SETTINGS | {"quorumlog.delay.enable": "true"}),
 }
 ATTEMPTS_MAX = 8
+OPEN_TRANSACTIONS_MAX = 30  # further attempts: the producer of a rehearsal is in a transaction for half of the time
 NOTICED_WITHIN_S = 40.0  # a request on a cut link has to time out first
 
 
@@ -166,7 +167,9 @@ class SwitchWorld(EverythingWorld):
     async def _command(self, waits_max: int, command: Callable[..., object], *sites: Site) -> None:
         """Run a command, which is interrupted once in half of the cases, and repeat it as long as faults make it fail."""
         errors = []
-        for attempt in range(ATTEMPTS_MAX):
+        for attempt in range(ATTEMPTS_MAX + OPEN_TRANSACTIONS_MAX):
+            if sum("have open transactions" not in error for error in errors) == ATTEMPTS_MAX:
+                break
             with ExitStack() as opened:
                 admins = [opened.enter_context(site.new_admin()) for site in sites]
                 try:
