@@ -28,7 +28,7 @@ def watched_snapshots(world: SimulatedCluster) -> Iterator[None]:
         snapshot = decode_snapshot(data)
         key = snapshot.origin.topic_id, snapshot.origin.partition
         is_own = any(machine.node and machine.node.shard_snapshots is snapshots for machine in world.machines.values())
-        if is_own and key in model.ledgers and key not in model.given_up and world.has_one_history(key):
+        if is_own and key in model.ledgers and world.has_one_history(key):
             for problem in _problems(snapshot, model.ledgers[key]):
                 world.fail(Violation("snapshot-is-committed", f"the snapshot of {snapshot.origin} {problem}"))
         write(snapshots, path, data)

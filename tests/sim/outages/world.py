@@ -196,6 +196,8 @@ class OutageWorld(SimulatedCluster):
 
     def has_one_history(self, key: TopicIdPartition) -> bool:
         committed = self.last_copies.partitions.get(TopicPartition(self.watch.model.newest.topic_names[key[0]], key[1]))
+        if key in self.watch.model.given_up:  # the ledger cannot follow a log past such a range, even if that had no records
+            return False
         return committed is not None and not committed.harmed and key not in self.elections.unclean
 
     async def _pending_failure(self, consumer: Client) -> Exception | None:
