@@ -18,7 +18,6 @@ from quorumlog.partitions.log.segment import file_name
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.ids import TopicPartition
 from tests.chaos.replicas import compare
-from tests.cluster.test_damage import data_dir
 from tests.partitions.compaction.stage import keyed
 from tests.partitions.stage import batch_of, changed
 
@@ -199,17 +198,18 @@ def test_the_batches_in_the_journal_of_a_killed_node_count(tmp_path: Path) -> No
     with LocalCluster(nodes=1, directory=tmp_path / "cluster", settings={"journal_bytes": 1 << 20}) as cluster:
         producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
         cluster.create_topic("orders")
+        data_dir = cluster.nodes[0].data_dir
 
         def send() -> None:
             producer.produce("orders", b"order", partition=0)
             assert producer.flush(30) == 0
 
-        while not (data_dir(cluster, 1) / "journal").exists():
+        while not (data_dir / "journal").exists():
             send()
         for _ in range(5):
             send()
         cluster.kill(1)
-        killed = Path(shutil.copytree(data_dir(cluster, 1), tmp_path / "killed"))
+        killed = Path(shutil.copytree(data_dir, tmp_path / "killed"))
         cluster.start(1)
         cluster.stop(1)
-        assert compare({1: data_dir(cluster, 1), 2: killed}, in_sync=True) == []
+        assert compare({1: data_dir, 2: killed}, in_sync=True) == []
