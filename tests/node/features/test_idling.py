@@ -1,8 +1,6 @@
 """Tests that idle partitions with tiered storage or delayed records use no CPU, but still meet their deadlines."""
 
 import asyncio
-import cProfile
-from collections import Counter
 from unittest.mock import patch
 
 import pytest
@@ -13,6 +11,7 @@ from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes, skip
 from tests.node.features.delayed_records import DELAYS, later
 from tests.node.recovery.disaster import BUCKET
 from tests.partitions.delays.stage import record
+from tests.support.counted_calls import counting_calls
 
 TIERED = {"remote.storage.enable": "true"}
 
@@ -25,10 +24,9 @@ async def idle_calls(partitions, settings):
         for index in range(partitions):
             assert not await cluster[1].produce("acme.t", [later(), later(after_ms=600_000)], index)
         await asyncio.sleep(65)
-        with cProfile.Profile(subcalls=False, builtins=False) as profile:
+        with counting_calls() as calls:
             await asyncio.sleep(10)
-    # Python 3.14 ignores `builtins=False` here, and lists the built-in functions by name.
-    return Counter({entry.code: entry.callcount for entry in profile.getstats() if not isinstance(entry.code, str)})
+    return calls
 
 
 @pytest.mark.parametrize(

@@ -1,20 +1,20 @@
 """A simulated cluster with default settings that counts its messages, wake-ups and Python calls."""
 
 import asyncio
-import cProfile
 import gc
 import random
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
-from types import CodeType
 
 from tests.sim.clients.client import Client
 from tests.sim.clients.connection import CREATE_TOPICS
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.plan import Options, Plan
 from tests.sim.world import SimulatedCluster
+from tests.support.counted_calls import counting_calls
 
 TESTS = str(Path(__file__).parents[2])
 DEFAULTS = {"scrub_interval_s": 14 * 86_400}  # that other runs change
@@ -52,17 +52,12 @@ class CountingWorld(SimulatedCluster):
     async def count(self, seconds: float, *, calls: bool = False) -> Counts:
         """Let `seconds` pass, and return the counts of that period. With `calls`, also count Python calls, which is slow."""
         counts = self._counts = Counts()
-        profile = cProfile.Profile(subcalls=False, builtins=False)
-        if calls:
-            profile.enable()
-        try:
+        with counting_calls() if calls else nullcontext({}) as called:
             await asyncio.sleep(seconds)
-        finally:
-            profile.disable()
         self._counts = Counts()
-        for entry in profile.getstats():
-            if isinstance(code := entry.code, CodeType) and not code.co_filename.startswith(TESTS):
-                counts.calls[f"{Path(code.co_filename).name} {code.co_qualname}"] += entry.callcount
+        for code, call_count in called.items():
+            if not code.co_filename.startswith(TESTS):
+                counts.calls[f"{Path(code.co_filename).name} {code.co_qualname}"] += call_count
         gc.collect()  # the world has switched the collector off
         return counts
 
