@@ -115,10 +115,9 @@ def _synced_writes(disk: SimDisk, path: str) -> list[tuple[int, int, bytes]]:
     return entries.writes[path]
 
 
-def is_journaled(disk: SimDisk, log_name: str, batch: bytes) -> bool:
-    """Return whether the synced journal has this batch of a log."""
-    paths = [path for path in disk._files if path.startswith(f"logs/{log_name}/")]
-    return any(batch in written for path in paths for _, _, written in _synced_writes(disk, path))
+def is_journaled(disk: SimDisk, path: str, batch: bytes) -> bool:
+    """Return whether the synced journal has this batch of a segment."""
+    return any(batch in written for _, _, written in _synced_writes(disk, path))
 
 
 def journaled_size(disk: SimDisk, path: str) -> int:

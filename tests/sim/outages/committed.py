@@ -11,6 +11,7 @@ from quorumlog.wire.records.record import Record, iterate_records
 from tests.sim.invariants.copies import DECOMPRESSED_BYTES_MAX, describe_batch
 
 from .disks import valid_batches
+from .torn_tails import TornTails
 
 
 @dataclass(slots=True)
@@ -31,10 +32,7 @@ class CommittedBatches:
     # What the disk of each node had at its crash. Until the next process opens the log, only its journal may have some of it.
     at_crash: dict[int, set[bytes]] = field(default_factory=dict)
     destroyed: set[bytes] = field(default_factory=set)  # those whose last copy a fault has hit
-    committed_at: dict[bytes, float] = field(default_factory=dict)
-    journaled_to: dict[int, int] = field(default_factory=dict)  # the end of the last committed batch in the journal of each node
-    without_checkpoint: dict[int, set[bytes]] = field(default_factory=dict)  # too new for one when each node last crashed
-    taken_for_torn: set[bytes] = field(default_factory=set)  # destroyed ones for which an elected leader had no checkpoint
+    torn_tails: TornTails = field(default_factory=TornTails)
     _originals: dict[tuple[int, ...], bytes] = field(default_factory=dict)  # by what compaction keeps of a header
     _history: list[bytes] = field(default_factory=list)  # the log of the last leader that has committed
     _obsolete: set[bytes] = field(default_factory=set)  # in that or an earlier history
@@ -58,23 +56,11 @@ class CommittedBatches:
 
     def is_behind_torn_tail(self, batch: bytes) -> bool:
         """Return whether an earlier batch is on no disk, and has looked like an unfinished write to a new leader."""
-        gone = self.taken_for_torn - self.kept
+        gone = self.torn_tails.taken_for_torn - self.kept
         return any(self.headers[earlier].next_offset <= self.headers[batch].base_offset for earlier in gone)
 
-    def note_crash(self, node_id: int, *, checkpointed_until: float) -> None:
-        """Record the batches that are too new for the node's last checkpoint. A journal entry counts as a checkpoint."""
-        self.without_checkpoint[node_id] = {
-            batch
-            for batch, header in self.headers.items()
-            if self.committed_at[batch] > checkpointed_until and header.base_offset >= self.journaled_to.get(node_id, 0)
-        } | (self.without_checkpoint.get(node_id, set()) & self.destroyed)  # a damaged log writes no checkpoint
-
-    def note_leader(self, node_id: int) -> None:
-        self.taken_for_torn |= self.without_checkpoint.pop(node_id, set()) & self.destroyed
-
-    def add(self, batch: bytes, header: BatchHeader, now: float) -> None:
+    def add(self, batch: bytes, header: BatchHeader) -> None:
         self.headers[batch] = header
-        self.committed_at[batch] = now
         if self.is_compacted:
             self._originals[_identity(header)] = batch
             earlier = [other for other in self._history if self.headers[other].next_offset <= header.base_offset]

@@ -43,8 +43,8 @@ class LastCopyStays(Invariant):
             members = f"ISR {state.isr}, ELR {state.elr}"
             tp = TopicPartition(self._model.newest.topic_names.get(state.topic_id), state.partition)
             self._note(f"{tp}: leader {state.leader} in epoch {state.leader_epoch}, {members}")
-            if tp in self.partitions:
-                self.partitions[tp].note_leader(state.leader)
+            if committed := self.partitions.get(tp):
+                committed.torn_tails.note_leader(state.leader, committed.destroyed)
         for copy in news.copies:
             log, tp = copy.partition.log, copy.partition.tp
             if copy.before is not None and copy.before.truncations != copy.stand.truncations:
@@ -71,7 +71,7 @@ class LastCopyStays(Invariant):
         for committed in self.partitions.values():
             if node_id in self.reachable:
                 committed.at_crash[node_id] = self._held_by(node_id, committed)
-                committed.note_crash(node_id, checkpointed_until=checkpointed_until)
+                committed.torn_tails.note_crash(node_id, committed.destroyed, checkpointed_until=checkpointed_until)
 
     @contextmanager
     def harming(self, *, loses_writes: bool = False) -> Iterator[None]:
@@ -130,12 +130,18 @@ class LastCopyStays(Invariant):
             for _, _, header, data in batches_with_journaled(disk, path) if path >= first_path else ():
                 is_new = start <= header.base_offset and header.next_offset <= end and committed.original_of(data) is None
                 if is_new and header.record_count and data not in self.forged:
-                    committed.add(data, header, self._now())
-                    for node_id, machine in self.reachable.items():
-                        if is_journaled(machine.disk, committed.log_name, data):
-                            committed.journaled_to[node_id] = header.next_offset
+                    committed.add(data, header)
+                    committed.torn_tails.note_commit(data, header, self._now(), journaled_by=self._journaled_by(committed, data))
                     if data in durable_bytes(disk, committed.log_name, LOGS):
                         committed.kept.add(data)
+
+    def _journaled_by(self, committed: CommittedBatches, batch: bytes) -> list[int]:
+        """Return the nodes whose synced journals have the batch."""
+        return [
+            node_id
+            for node_id, machine in self.reachable.items()
+            if any(is_journaled(machine.disk, path, batch) for path in segment_paths(machine.disk, committed.log_name))
+        ]
 
     def _check(self, committed: CommittedBatches, culprit: str) -> None:
         held = self._held(committed)
