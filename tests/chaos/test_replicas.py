@@ -20,6 +20,7 @@ from quorumlog.wire.ids import TopicPartition
 from tests.chaos.replicas import compare
 from tests.partitions.compaction.stage import keyed
 from tests.partitions.stage import batch_of, changed
+from tests.support.waiting import wait_until
 
 TP = TopicPartition("orders", 0)
 TOPIC_ID = UUID(int=7)
@@ -204,8 +205,11 @@ def test_the_batches_in_the_journal_of_a_killed_node_count(tmp_path: Path) -> No
             producer.produce("orders", b"order", partition=0)
             assert producer.flush(30) == 0
 
-        while not (data_dir / "journal").exists():
+        def starts_journal() -> bool:
             send()
+            return (data_dir / "journal").exists()
+
+        wait_until(starts_journal, "the node has a journal", pause_s=0)
         for _ in range(5):
             send()
         cluster.kill(1)
