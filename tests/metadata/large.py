@@ -1,6 +1,5 @@
 """Builds clusters with many partitions, and counts the work of a controller in them."""
 
-import cProfile
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -12,6 +11,7 @@ from quorumlog.metadata.records import PartitionRecord, Record, ResourceKind, To
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.replicas.requests import ReportLoads, TopicLoads
 from quorumlog.metadata.requests import AlterConfigs, AlterIsr, ConfigChange, ConfigOperation, IsrProposal, ResourceChanges
+from tests.support.counted_calls import counting_all_calls
 
 from .given import image_of, state, uuid
 
@@ -43,9 +43,9 @@ def settled(image: Image, **config: Any) -> Controller:
 
 def counted[T](call: Callable[..., T], *arguments: Any) -> tuple[int, T]:
     """Return the number of functions that a call has run, built-in ones included, and its result."""
-    profile = cProfile.Profile(subcalls=False)
-    result = profile.runcall(call, *arguments)
-    return sum(entry.callcount for entry in profile.getstats()), result
+    with counting_all_calls() as calls:
+        result = call(*arguments)
+    return calls.total(), result
 
 
 def all_states(image: Image) -> list[PartitionState]:
