@@ -38,6 +38,17 @@ def test_the_page_shows_what_the_command_prints(run: Run) -> None:
     assert [line.rstrip() for line in printed.splitlines()] == shown.splitlines()
 
 
+def test_the_page_of_hosts_has_the_nodes_that_the_command_advises(run: Run) -> None:
+    page = (ROOT / "docs" / "operations" / "hosts.md").read_text(encoding="utf-8")
+    [words] = re.findall(r"^    quorumlog (capacity .*) --batch \w+$", page, re.MULTILINE)
+    shown = {batch: int(nodes) for batch, nodes in re.findall(r"^\| `(\d+KB)` \| \d+ \| (\d+)", page, re.MULTILINE)}
+    advised = {
+        batch: json.loads(run(*words.split(), "--batch", batch, "--output", "json").stdout)["nodes_per_machine"]
+        for batch in ("100KB", "10KB", "1KB")
+    }
+    assert shown == advised
+
+
 def test_the_estimate_matches_a_benchmark_that_it_was_not_fitted_to() -> None:
     """The CPU and memory estimates, derived from four producers, roughly match the separate benchmark with one producer."""
     data = Data.load(ROOT / DATA)
