@@ -1,5 +1,6 @@
 """Builds clusters with many partitions, and counts the work of a controller in them."""
 
+import sys
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -11,7 +12,6 @@ from quorumlog.metadata.records import PartitionRecord, Record, ResourceKind, To
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.replicas.requests import ReportLoads, TopicLoads
 from quorumlog.metadata.requests import AlterConfigs, AlterIsr, ConfigChange, ConfigOperation, IsrProposal, ResourceChanges
-from tests.support.counted_calls import counting_all_calls
 
 from .given import image_of, state, uuid
 
@@ -43,9 +43,13 @@ def settled(image: Image, **config: Any) -> Controller:
 
 def counted[T](call: Callable[..., T], *arguments: Any) -> tuple[int, T]:
     """Return the number of functions that a call has run, built-in ones included, and its result."""
-    with counting_all_calls() as calls:
+    events: list[str] = []
+    sys.setprofile(lambda _frame, event, _argument: events.append(event))  # cProfile would also count other threads
+    try:
         result = call(*arguments)
-    return calls.total(), result
+    finally:
+        sys.setprofile(None)
+    return events.count("call") + events.count("c_call"), result
 
 
 def all_states(image: Image) -> list[PartitionState]:

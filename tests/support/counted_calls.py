@@ -1,8 +1,8 @@
-"""Counts the calls of one thread. cProfile would also count others, such as the loop of the test kit's clusters."""
+"""Counts the Python calls of one thread. cProfile would also count others, such as the loop of the test kit's clusters."""
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from types import CodeType, FrameType
 
@@ -16,27 +16,8 @@ def counting_calls() -> Iterator[Counter[CodeType]]:
         if event == "call":
             calls[frame.f_code] += 1
 
-    with _profiling(note_call):
-        yield calls
-
-
-@contextmanager
-def counting_all_calls() -> Iterator[Counter[str]]:
-    """Count the calls of Python functions ("call") and of built-in ones ("c_call") in this thread, while the block runs."""
-    calls: Counter[str] = Counter()
-
-    def note_call(_frame: FrameType, event: str, _argument: object) -> None:
-        if event in ("call", "c_call"):
-            calls[event] += 1
-
-    with _profiling(note_call):
-        yield calls
-
-
-@contextmanager
-def _profiling(note_event: Callable[[FrameType, str, object], None]) -> Iterator[None]:
-    sys.setprofile(note_event)
+    sys.setprofile(note_call)
     try:
-        yield
+        yield calls
     finally:
         sys.setprofile(None)
