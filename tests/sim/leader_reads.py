@@ -158,12 +158,26 @@ class LeaderReads:
             if copy is None or not copy.is_leading or copy.stand.leader_epoch != state.leader_epoch:
                 await asyncio.sleep(LOOK_EVERY_S)
                 continue
-            end = _readable_end(copy, self._ends[key])
+            end = self._readable_end(key, copy)
             result = await read_from_leader(self._client, node_id, key[0], *self._place(key), end, reader_count=len(self._ends))
             if result is not None:
                 self._served[key].append(Served(node_id, *result))
                 return
             await asyncio.sleep(self._client.backoff_s())
+
+    def _readable_end(self, key: TopicIdPartition, leader: ObservedReplica) -> int:
+        """Return the offset up to which a leader must serve: the last stable offset, unless a lost marker keeps it behind a gap.
+
+        A consumer passes a gap with the next batch, which the transaction that is open again holds back.
+        """
+        end = self._ends[key]
+        is_held_back = leader.partition.last_stable_offset == end < leader.stand.high_watermark
+        if not is_held_back or not leader.is_keyed or self._world.has_one_history(key):
+            return end
+        gap_start = max((header.next_offset for header in leader.headers if header.next_offset <= end), default=end)
+        if gap_start < end:
+            self._model.allowances.use(Allowance.LOST_MARKER, key)
+        return gap_start
 
     def _stuck(self, key: TopicIdPartition, node_id: int) -> Violation:
         stable = {copy.node_id: copy.partition.last_stable_offset for copy in self._running(key)}
@@ -196,14 +210,3 @@ def _table(records: list[Record], *, without: set[bytes]) -> list[Record]:
     """Return the last record of each key that is not deleted, in the order of the log."""
     last = {record.key: record for record in records}
     return [record for record in records if last[record.key] is record and record.value is not None and record.key not in without]
-
-
-def _readable_end(leader: ObservedReplica, end: int) -> int:
-    """Return `end`, or the start of a gap before it if an open transaction begins at `end`.
-
-    A consumer passes a gap with the next batch, which that transaction holds back. Compaction leaves such a gap only if all
-    disks later lose the transaction's marker.
-    """
-    if leader.partition.last_stable_offset != end or end >= leader.stand.high_watermark:
-        return end
-    return max((header.next_offset for header in leader.headers if header.next_offset <= end), default=end)

@@ -90,6 +90,10 @@ class Allowance(Enum):
         "Replicas of a compacted topic serve different keys after an operator has given up records, if a node reports that.",
         "Replicas of a compacted topic may then have different older values, which the cluster reports.",
     )
+    LOST_MARKER = (
+        "A consumer stops in a compacted gap before an open transaction, if a fault has destroyed batches of that partition.",
+        "If they lose the marker of a transaction, it is open again on that partition",
+    )
     OUTDATED_LOG = (
         "A transactional producer is refused while a leader lacks committed records, after a fault of that partition's disks.",
         "the partition continues with the outdated log",
