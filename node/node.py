@@ -110,6 +110,7 @@ from .replication.retention import Retention
 from .replication.schedule import ChangedPartitions
 from .reports.comparisons import comparison_reporters
 from .reports.core import CoreReports, address_reporter, log_levels_reporter, variables_reporter
+from .reports.transactions import overdue_transactions_reporter
 from .tasks import Tasks, background_task
 
 if TYPE_CHECKING:
@@ -527,6 +528,7 @@ class Node:
             reporters=[
                 *core.reporters(),
                 *comparison_reporters(self.leading, self.replica_comparer),
+                overdue_transactions_reporter(self.leading, config.transaction_max_timeout_ms),
                 self.budgets.reporter(),
                 log_levels_reporter(self.log_levels),
                 address_reporter(self.addresses),

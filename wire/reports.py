@@ -337,6 +337,17 @@ class BrokenLinkReport:
         return f"node {self.source} cannot reach node {self.target} at {self.address}: {self.cause}"
 
 
+@dataclass(frozen=True, slots=True)
+class OverdueTransaction:
+    """An open transaction whose producer has not written to the partition for longer than the node's longest timeout."""
+
+    topic: str
+    partition: int
+    start_offset: int
+    idle_ms: int
+    timeout_max_ms: int
+
+
 STORE = ReportName[ObjectStoreReport]("quorumlog.remote.store")
 FACTS = ReportName[NodeReport]("quorumlog.node.facts")
 LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
@@ -347,6 +358,7 @@ PLACES = ReportName[dict[str, NodeLocation]]("quorumlog.node.places")  # by node
 CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the other nodes' clocks; absent unless they disagree
 # "led": the number of damaged partitions that the node leads; "diverged": of the logs with committed records under stray/
 DAMAGE = ReportName[dict[str, int]]("quorumlog.node.damage")
+OVERDUE_TRANSACTIONS = ReportName[list[OverdueTransaction]]("quorumlog.node.overdue.transactions")  # the most overdue ones
 DISK_ACTIVITY = ReportName[DiskActivityReport]("quorumlog.node.disk.activity")
 SET_ASIDE = ReportName[list[SetAside]]("quorumlog.node.set.aside")
 LOST_REPLICAS = ReportName[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic

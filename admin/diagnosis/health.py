@@ -26,6 +26,7 @@ from .budgets import exhausted_share_warnings
 from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
 from .leftovers import missing_voter_warnings, throttle_warnings
+from .log_faults import log_faults
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
 from .state import Condition, PartitionState, State, read_state
 
@@ -190,70 +191,6 @@ def _waiting_counts(admin: Admin, state: State, topic: Resource) -> list[reports
     return [typed(reports.Waiting, entry) for entries in by_node.values() for entry in entries or ()]
 
 
-def _damage(admin: Admin, state: State) -> list[str]:
-    """Return a message for each node that leads damaged partitions, has set committed records aside, or does not say.
-
-    The metadata shows neither: a damaged replica stays the leader if no other one is complete. Raises AdminError.
-    """
-    nodes = sorted(state.up)
-    by_node = admin.transport.try_each(
-        nodes, lambda node: admin.configs.state(Resource.broker(node), reports.DAMAGE.name, node=node, timeout_s=TIMEOUT_S)
-    )
-    messages = [f"node {node} does not say whether its logs are damaged" for node in nodes if node not in by_node]
-    for node, damage in sorted(by_node.items()):
-        if damage is None:  # Kafka has no such report
-            continue
-        if damage["led"]:
-            led = amount(damage["led"], "damaged partition")
-            messages.append(f"node {node} leads {led}, without a complete replica; its log has the names")
-        if diverged := damage.get("diverged"):
-            messages.append(
-                f"node {node} has committed records that their leader lacked, in {amount(diverged, 'log')} under stray/; "
-                "see `quorumlog stray list DATA_DIR` there, and delete them when they are salvaged"
-            )
-    return messages
-
-
-def _corrupt_records(admin: Admin, state: State) -> list[str]:
-    """Return a message for each replica that has records which it cannot read, and for each node that does not say.
-
-    A node reports only some of its replicas. Raises AdminError.
-    """
-    nodes = sorted(state.up)
-    by_node = admin.transport.try_each(
-        nodes,
-        lambda node: admin.configs.state(Resource.broker(node), reports.CORRUPT_RECORDS.name, node=node, timeout_s=TIMEOUT_S),
-    )
-    messages = [f"node {node} does not say whether it has corrupt records" for node in nodes if node not in by_node]
-    for _, entries in sorted(by_node.items()):
-        for records in (typed(reports.CorruptRecords, entry) for entry in entries or ()):  # Kafka has no such report
-            remedy = f"see `quorumlog partitions give-up {records.topic} --dry-run`"
-            progress = f"cannot be repaired: {records.problem}; {remedy}" if records.problem else "are being repaired"
-            messages.append(f"{records} on node {records.node} are corrupt, and {progress}")
-    return messages
-
-
-def _differences(admin: Admin, state: State) -> list[str]:
-    """Return a message for each partition whose replicas differ, and for each node that does not say.
-
-    A node reports only some of the partitions that it leads. Raises AdminError.
-    """
-    nodes = sorted(state.up)
-    by_node = admin.transport.try_each(
-        nodes, lambda node: admin.configs.state(Resource.broker(node), reports.COMPARISONS.name, node=node, timeout_s=TIMEOUT_S)
-    )
-    return [
-        *(f"node {node} does not say whether replicas differ" for node in nodes if node not in by_node),
-        *(
-            f"the replicas of {comparison.topic}-{comparison.partition} differ: {comparison.difference}; "
-            "see ReplicasDiffer in the runbook"
-            for _, entries in sorted(by_node.items())
-            for comparison in comparisons_in(entries)
-            if comparison.difference is not None
-        ),
-    ]
-
-
 def _overdue_comparisons(admin: Admin, nodes: Iterable[int]) -> list[str]:
     """Return a warning if the in-sync replicas of partitions were not compared in full, or in time."""
     overdue = sorted(
@@ -266,12 +203,8 @@ def _overdue_comparisons(admin: Admin, nodes: Iterable[int]) -> list[str]:
     return [f"{text}; {remedy}" for text in about_partitions(overdue, "with in-sync replicas whose comparison is overdue")]
 
 
-def _logs(admin: Admin, state: State) -> list[str]:
-    return [*_damage(admin, state), *_corrupt_records(admin, state), *_differences(admin, state)]
-
-
 # These checks find refused or lost records. If the user may not run one, a warning names its subject.
-CHECKS = {"the disks": _full_disks, "the tenants": _full_tenants, "the delayed records": _full_delays, "the logs": _logs}
+CHECKS = {"the disks": _full_disks, "the tenants": _full_tenants, "the delayed records": _full_delays, "the logs": log_faults}
 
 
 def _waiting_nodes(admin: Admin, state: State) -> list[str]:

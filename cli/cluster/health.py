@@ -27,8 +27,8 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
 
     A cluster is healthy if it has a quorum, all known nodes are up and reach each other, none is slow, and each partition has
     a leader and all its replicas in sync. With tiered storage, the object store must work. No partition of a mirror may have
-    stopped, and no former primary may have records that the new one lacks. No log may be damaged, and no records may be
-    refused for lack of space or at a limit.
+    stopped, and no former primary may have records that the new one lacks. No log may be damaged, no transaction may hang,
+    and no records may be refused for lack of space or at a limit.
     Partitions that move to other nodes, and the lag of mirrors, are shown; they do not make the cluster unhealthy.
 
     \b

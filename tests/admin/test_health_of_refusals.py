@@ -74,6 +74,7 @@ def test_a_node_that_does_not_describe_its_disk_is_unhealthy(cluster, admin):
         (reports.DAMAGE, "its logs are damaged"),
         (reports.CORRUPT_RECORDS, "it has corrupt records"),
         (reports.COMPARISONS, "replicas differ"),
+        (reports.OVERDUE_TRANSACTIONS, "transactions hang"),
     ],
 )
 def test_a_node_that_does_not_describe_its_logs_is_unhealthy(admin, monkeypatch, report, subject):

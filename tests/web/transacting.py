@@ -9,9 +9,9 @@ from quorumlog.admin.transactions import Transactions
 LARGE = 2**62 + 1
 
 
-def open_transaction(servers, name, topic, partitions=(0,), *, records=3):
+def open_transaction(servers, name, topic, partitions=(0,), *, records=3, settings=()):
     """Begin a transaction, write `records` records to each partition, and return its producer without committing."""
-    producer = Producer({"bootstrap.servers": servers, "transactional.id": name, "log_level": 0})
+    producer = Producer({"bootstrap.servers": servers, "transactional.id": name, "log_level": 0, **dict(settings)})
     producer.init_transactions(30)
     producer.list_topics(topic, 30)
     producer.begin_transaction()
