@@ -171,8 +171,9 @@ class LeaderReads:
         A consumer passes a gap with the next batch, which the transaction that is open again holds back.
         """
         end = self._ends[key]
-        is_held_back = leader.partition.last_stable_offset == end < leader.stand.high_watermark
-        if not is_held_back or not leader.is_keyed or self._world.has_one_history(key):
+        first_offsets = leader.partition.log.producers.transactions.first_offsets
+        producer_id = next((producer_id for producer_id, offset in first_offsets.items() if offset == end), None)
+        if producer_id is None or not leader.is_keyed or not self._world.may_have_lost_marker(key, producer_id, end):
             return end
         gap_start = max((header.next_offset for header in leader.headers if header.next_offset <= end), default=end)
         if gap_start < end:

@@ -345,6 +345,10 @@ class SimulatedCluster:
         """Return whether the partition must still have all records that it has ever committed."""
         return key not in self.watch.model.excused
 
+    def may_have_lost_marker(self, key: TopicIdPartition, producer_id: int, start_offset: int) -> bool:
+        """Return whether a fault may have destroyed the committed marker of a transaction that is open from `start_offset`."""
+        return not self.has_one_history(key)
+
     async def _finish_tiering(self, tiers: TierWatch) -> None:
         trusts_clocks = not self.struck["wall clock"]
         outvoted = outvoted_nodes({node_id: machine.clock.wall_ms() for node_id, machine in self.machines.items()})

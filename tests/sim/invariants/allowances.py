@@ -91,7 +91,7 @@ class Allowance(Enum):
         "Replicas of a compacted topic may then have different older values, which the cluster reports.",
     )
     LOST_MARKER = (
-        "A consumer stops in a compacted gap before an open transaction, if a fault has destroyed batches of that partition.",
+        "A consumer stops in a compacted gap before a transaction that is open again, because a fault has taken its marker.",
         "If they lose the marker of a transaction, it is open again on that partition",
     )
     OUTDATED_LOG = (

@@ -200,6 +200,13 @@ class OutageWorld(SimulatedCluster):
             return False
         return committed is not None and not committed.harmed and key not in self.elections.unclean
 
+    def may_have_lost_marker(self, key: TopicIdPartition, producer_id: int, start_offset: int) -> bool:
+        committed = self.last_copies.partitions[TopicPartition(self.watch.model.newest.topic_names[key[0]], key[1])]
+        return not self.has_one_history(key) and any(
+            header.is_control and header.producer_id == producer_id and header.base_offset > start_offset
+            for header in committed.headers.values()
+        )
+
     async def _pending_failure(self, consumer: Client) -> Exception | None:
         """Return an exception for an unserved batch or an unrecovered partition, or None if there is neither."""
         self.last_copies.finish()
