@@ -343,6 +343,7 @@ class OverdueTransaction:
 
     topic: str
     partition: int
+    producer_id: int
     start_offset: int
     idle_ms: int
     timeout_max_ms: int

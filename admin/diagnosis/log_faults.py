@@ -1,18 +1,23 @@
 """Finds the faults of logs that the metadata does not show: damage, replicas that differ, and transactions that do not end."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, partly
 from quorumlog.admin.json_values import typed
 from quorumlog.admin.logs import comparisons_in
 from quorumlog.admin.node_states import TIMEOUT_S
 from quorumlog.admin.transactions import MAX_TIMEOUT_MS, PATIENCE_MS
 from quorumlog.admin.wording import amount
 from quorumlog.wire import reports
+from quorumlog.wire.ids import TopicPartition
 
 from .state import State
+
+ONGOING = "Ongoing"  # Kafka's word for the state of a transaction that has not begun to end
 
 
 def log_faults(admin: Admin, state: State) -> list[str]:
@@ -20,22 +25,27 @@ def log_faults(admin: Admin, state: State) -> list[str]:
 
     A node reports only some of its partitions. Raises AdminError.
     """
-    nodes = sorted(state.up)
-    messages = []
-    for name, (subject, describe) in REPORTS.items():
-        by_node = _read_reports(admin, nodes, name)
-        messages += [f"node {node} does not say whether {subject}" for node in nodes if node not in by_node]
-        for node, report in sorted(by_node.items()):
-            if report is not None:  # Kafka has no such report
-                messages += describe(node, report)
-    return messages
+    faults = partial(_reported_faults, admin, sorted(state.up))
+    return [
+        *faults(reports.DAMAGE.name, "its logs are damaged", _damage),
+        *faults(reports.CORRUPT_RECORDS.name, "it has corrupt records", _corrupt_records),
+        *faults(reports.COMPARISONS.name, "replicas differ", _differences),
+        *faults(reports.OVERDUE_TRANSACTIONS.name, "transactions hang", partial(_overdue_transactions, admin, state)),
+    ]
 
 
-def _read_reports(admin: Admin, nodes: list[int], name: str) -> dict[int, Any]:
-    """Return the report `name` of each node that responds. Raises AdminError."""
-    return admin.transport.try_each(
+def _reported_faults(
+    admin: Admin, nodes: Sequence[int], name: str, subject: str, describe: Callable[[int, Any], Iterator[str]]
+) -> list[str]:
+    """Return what `describe` finds in each node's report `name`, and a message about `subject` for each node that is silent."""
+    by_node = admin.transport.try_each(
         nodes, lambda node: admin.configs.state(Resource.broker(node), name, node=node, timeout_s=TIMEOUT_S)
     )
+    messages = [f"node {node} does not say whether {subject}" for node in nodes if node not in by_node]
+    for node, report in sorted(by_node.items()):
+        if report is not None:  # Kafka has no such report
+            messages += describe(node, report)
+    return messages
 
 
 def _damage(node: int, report: Any) -> Iterator[str]:
@@ -71,14 +81,33 @@ def _differences(_node: int, report: Any) -> Iterator[str]:
             )
 
 
-def _overdue_transactions(_node: int, report: Any) -> Iterator[str]:
-    """Yield a message for each transaction that its coordinator should have ended long ago."""
-    for transaction in (typed(reports.OverdueTransaction, entry) for entry in report):
-        if transaction.idle_ms >= transaction.timeout_max_ms + PATIENCE_MS:
+def _overdue_transactions(admin: Admin, state: State, _node: int, report: Any) -> Iterator[str]:
+    """Yield a message for each transaction that its coordinator should have ended long ago.
+
+    One that its coordinator still counts as ongoing is no fault: after an outage, it gets its whole timeout again.
+    """
+    reported = (typed(reports.OverdueTransaction, entry) for entry in report)
+    overdue = [transaction for transaction in reported if transaction.idle_ms >= transaction.timeout_max_ms + PATIENCE_MS]
+    ongoing = _ongoing(admin, state, {transaction.producer_id for transaction in overdue})
+    for transaction in overdue:
+        partition = TopicPartition(transaction.topic, transaction.partition)
+        if partition not in ongoing.get(transaction.producer_id, ()):
             yield (
-                f"the transaction at offset {transaction.start_offset} of {transaction.topic}-{transaction.partition} has "
-                f"outlived its timeout, and read_committed consumers wait at it; see `{_finding_command(transaction)}`"
+                f"the transaction at offset {transaction.start_offset} of {partition} has outlived its timeout, "
+                f"and read_committed consumers wait at it; see `{_finding_command(transaction)}`"
             )
+
+
+def _ongoing(admin: Admin, state: State, producer_ids: set[int]) -> dict[int, Sequence[TopicPartition]]:
+    """Return the partitions of the ongoing transaction of each of these producers, as far as the coordinators say at once."""
+    if not producer_ids or any(node.state == "no answer" for node in state.summary.nodes):
+        return {}
+    try:
+        listed = admin.transactions.all([ONGOING], producer_ids)
+    except AdminError:
+        return {}
+    described, _ = partly(lambda: admin.transactions.describe_each(listing.transactional_id for listing in listed))
+    return {transaction.producer_id: transaction.partitions for transaction in described.values() if transaction.state == ONGOING}
 
 
 def _finding_command(transaction: reports.OverdueTransaction) -> str:
@@ -86,12 +115,3 @@ def _finding_command(transaction: reports.OverdueTransaction) -> str:
     command = f"quorumlog transactions find-hanging --topic {transaction.topic}:{transaction.partition}"
     is_default = transaction.timeout_max_ms == MAX_TIMEOUT_MS
     return command if is_default else f"{command} --max-timeout-ms {transaction.timeout_max_ms}"
-
-
-# By the name of a report: what a node that does not give it leaves open, and the function that describes its faults.
-REPORTS = {
-    reports.DAMAGE.name: ("its logs are damaged", _damage),
-    reports.CORRUPT_RECORDS.name: ("it has corrupt records", _corrupt_records),
-    reports.COMPARISONS.name: ("replicas differ", _differences),
-    reports.OVERDUE_TRANSACTIONS.name: ("transactions hang", _overdue_transactions),
-}

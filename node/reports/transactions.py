@@ -37,4 +37,4 @@ def _overdue_in(partition: Partition, wall_ms: int, timeout_max_ms: int) -> Iter
     for producer_id, start_offset in producers.transactions.first_offsets.items():
         producer = producers.get(producer_id)
         if producer is not None and (idle_ms := wall_ms - producer.last_seen_ms) > timeout_max_ms:
-            yield OverdueTransaction(*partition.tp, start_offset, idle_ms, timeout_max_ms)
+            yield OverdueTransaction(*partition.tp, producer_id, start_offset, idle_ms, timeout_max_ms)

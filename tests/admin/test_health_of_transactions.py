@@ -51,6 +51,10 @@ def losing_writes(cluster, topic):
     for segment, size in zip(segments(cluster, topic), sizes, strict=True):
         assert len(segment) > size
         del segment[size:]
+    start_all(cluster)
+
+
+def start_all(cluster):
     for node in cluster.nodes:
         cluster.start(node.node_id, wait=False)
     cluster.wait_ready()
@@ -112,6 +116,18 @@ def test_a_transaction_within_a_raised_maximum_timeout_is_healthy():
         cluster.advance(50 * MINUTE_S)
         assert check_health(admin).reasons == []
         assert admin.transactions.describe("billing").state == "Ongoing"
+
+
+@pytest.mark.slow
+def test_a_transaction_that_can_still_commit_after_a_long_outage_is_healthy(cluster, admin):
+    producer = open_transaction(cluster.bootstrap_servers, "billing", "orders", settings={"transaction.timeout.ms": 900_000})
+    for node in cluster.nodes:
+        cluster.stop(node.node_id)
+    cluster.advance(30 * MINUTE_S)
+    start_all(cluster)
+    wait_until(lambda: check_health(admin).healthy)
+    commit(producer, admin)
+    assert len(read(cluster, "orders")) == 3
 
 
 def test_a_standby_stays_healthy_with_the_open_transaction_of_a_source_that_is_down():
