@@ -22,6 +22,7 @@ from quorumlog.wire.wording import counted
 CAUSES_MAX = 3
 Kind = tuple[str, str]
 """The words before and after a number of partitions: ("leads", "more")."""
+UNCHANGED: Kind = ("leaves", "unchanged")
 
 CHANGES: dict[tuple[ReplicaRole, ReplicaRole], tuple[Kind, ...]] = {
     (ReplicaRole.OFFLINE, ReplicaRole.LEADER): (("leads", "more"),),
@@ -53,9 +54,9 @@ class LogSummary:
         return bool(self._details)
 
     def add(self, kinds: Sequence[Kind], detail: str, *args: Any) -> None:
-        """Count one partition under each of `kinds`, and keep its detailed log message."""
+        """Count one partition under each of `kinds`, or as unchanged if there are none, and keep its detailed log message."""
         self._details.append((detail, args))
-        self._counts.update(kinds)
+        self._counts.update(kinds or [UNCHANGED])
 
     def log(self, cause: str = "") -> None:
         """Log the change. A change of a single partition is logged with its details."""

@@ -93,6 +93,15 @@ def test_a_single_partition_is_logged_without_a_summary(lines: list[tuple[str, s
     assert lines == [("INFO", "events-3: leader: 100% sure")]
 
 
+def test_partitions_without_a_change_are_summarized(lines: list[tuple[str, str]]) -> None:
+    """A leader proposes its present ISRs to settle proposals that got no response, and the controller accepts them."""
+    summary = LogSummary(logger)
+    for number in range(2):
+        summary.add([], "%s: in sync are [1, 2]", TopicPartition("events", number))
+    summary.log()
+    assert [text for level, text in lines if level == "INFO"] == ["leaves 2 partitions unchanged"]
+
+
 def test_every_role_change_has_a_log_phrase() -> None:
     assert set(CHANGES) == {(old, new) for old in ReplicaRole for new in ReplicaRole}
 
