@@ -247,4 +247,6 @@ EXEMPT = {
     "StateRequests.read: leaders.get((reported.topic reported.partition)) == node_id": (
         "No recheck: it matches answers with a local dictionary."
     ),
+    "overdue_transactions_reporter: partition.mirror is None": "No recheck: it is the first look at each partition.",
+    "overdue_transactions_reporter: partition.role is ReplicaRole.LEADER": "No recheck: it is the first look at each partition.",
 }
