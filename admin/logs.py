@@ -6,6 +6,7 @@ A setting of the topic requests a compaction or a verification. It reaches every
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain, zip_longest
 from typing import Any
 from uuid import UUID
 
@@ -15,7 +16,7 @@ from quorumlog.wire.actions import FLUSH_TO_BUCKET
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.flushes import FLUSH, FlushState
-from quorumlog.wire.giving_up import give_up_offset
+from quorumlog.wire.giving_up import IN_DOUBT_WARNING, give_up_offset
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import (
     BUCKET_CHECKS,
@@ -228,21 +229,13 @@ class Logs:
     def give_up(self, ranges: Sequence[CorruptRecords], observer: Observer = SILENT, stalled_s: float = STALLED_S) -> None:
         """Replace these results of `corrupt_records` with empty batches, which consumers skip, and wait until that is done.
 
-        Each replica first searches for a copy once more. Afterwards the topics are verified in the background, because their
-        replicas may have kept different records. Raises Stalled if no range is finished for `stalled_s`.
+        The replicas of a partition take turns, and each first searches for a copy once more. Afterwards the topics are verified
+        in the background, because their replicas may have kept different records. Raises Stalled if no range is finished for
+        `stalled_s`.
         """
-        for records in ranges:
-            self._request_giving_up(records)
-        standstill = Standstill(stalled_s)
-        left = list(ranges)
-        with observer.progress("ranges", len(left)) as advance:
-            while left:
-                time.sleep(CHECK_S)
-                unfinished = [records for records in left if not self._is_given_up(records)]
-                advance(len(left) - len(unfinished))
-                left = unfinished
-                if standstill.is_over(len(left)):
-                    raise Stalled(f"node {left[0].node} has not given up {left[0]} within {stalled_s:g} s; see its log")
+        with observer.progress("ranges", len(ranges)) as advance:
+            for turn in _in_turns(ranges):
+                self._give_up_at_once(turn, advance, stalled_s)
         for topic in sorted({records.topic for records in ranges}):
             try:
                 self.verify(topic)
@@ -275,6 +268,22 @@ class Logs:
         self._configs.alter(Resource.topic(topic), {f"{work}.request": str(request)})
         return request
 
+    def _give_up_at_once(self, ranges: Sequence[CorruptRecords], advance: Callable[[int], None], stalled_s: float) -> None:
+        """Have these ranges given up, and wait for that. Raises Stalled if none is finished for `stalled_s`."""
+        for records in ranges:
+            # The replica may have copied a part of the range from one whose turn was earlier.
+            for remainder in self._remainders(records):
+                self._request_giving_up(remainder)
+        standstill = Standstill(stalled_s)
+        left = list(ranges)
+        while left:
+            time.sleep(CHECK_S)
+            unfinished = [records for records in left if not self._is_given_up(records)]
+            advance(len(left) - len(unfinished))
+            left = unfinished
+            if standstill.is_over(len(left)):
+                raise Stalled(f"node {left[0].node} has not given up {left[0]} within {stalled_s:g} s; see its log")
+
     def _request_giving_up(self, records: CorruptRecords) -> None:
         partition = TopicPartition(records.topic, records.partition)
         topics = with_fields([partition], lambda _: {"offset": give_up_offset(records.start_offset)})
@@ -288,13 +297,24 @@ class Logs:
 
     def _is_given_up(self, records: CorruptRecords) -> bool:
         """Return whether the node no longer reports the range. Raises AdminError if it reports that it cannot replace it."""
+        remainders = self._remainders(records)
+        if remainders and remainders[0].problem:
+            raise AdminError(f"node {records.node} cannot give up {records}: {remainders[0].problem}")
+        return not remainders and self._is_open(records)
+
+    def _is_open(self, records: CorruptRecords) -> bool:
+        """Return whether the replica is open, so that others can copy from it. A damaged one is opened again after a patch."""
+        entries = self._configs.state(Resource.topic(records.topic), VERIFICATIONS.name, node=records.node)
+        return any(typed(Verification, entry).partition == records.partition for entry in entries or ())
+
+    def _remainders(self, records: CorruptRecords) -> list[CorruptRecords]:
+        """Return the corrupt ranges that begin within this one, as its node reports them now."""
         entries = self._configs.state(Resource.topic(records.topic), CORRUPT_RECORDS.name, node=records.node)
-        for reported in (typed(CorruptRecords, entry) for entry in entries or ()):
-            if reported.partition == records.partition and records.start_offset <= reported.start_offset < records.end_offset:
-                if reported.problem:
-                    raise AdminError(f"node {records.node} cannot give up {records}: {reported.problem}")
-                return False
-        return True
+        return [
+            reported
+            for reported in (typed(CorruptRecords, entry) for entry in entries or ())
+            if reported.partition == records.partition and records.start_offset <= reported.start_offset < records.end_offset
+        ]
 
     def _states[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
         self, topic: str, report: ReportName[list[State]], kind: type[State]
@@ -403,3 +423,20 @@ def replica_states[State: (Compaction, Verification, BucketCheck, CorruptRecords
         nodes, lambda node: configs.state(Resource.topic(topic), report.name, node=node, timeout_s=timeout_s)
     )
     return [typed(kind, entry | {"node": node}) for node, entries in reports.items() for entry in entries or ()]
+
+
+def _in_turns(ranges: Iterable[CorruptRecords]) -> list[list[CorruptRecords]]:
+    """Split ranges into turns that have at most one replica of each partition. Those that know their transactions come first.
+
+    A replica decides from its own evidence which markers were lost. If the later ones copy what the first has written, all
+    agree on the outcomes.
+    """
+    replicas: dict[TopicPartition, dict[int, list[CorruptRecords]]] = {}
+    for records in ranges:
+        replicas.setdefault(TopicPartition(records.topic, records.partition), {}).setdefault(records.node, []).append(records)
+    orders = [sorted(by_node.values(), key=_has_transaction_in_doubt) for by_node in replicas.values()]
+    return [list(chain.from_iterable(turn)) for turn in zip_longest(*orders, fillvalue=())]
+
+
+def _has_transaction_in_doubt(ranges: Iterable[CorruptRecords]) -> bool:
+    return any(IN_DOUBT_WARNING in records.problem for records in ranges)

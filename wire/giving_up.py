@@ -8,6 +8,9 @@ It is also allowed for internal, protected and compacted topics: the records can
 
 from .ids import Offset
 
+# Ends the `problem` of a replica's corrupt records if it cannot tell how a transaction has ended. Clients look for these words.
+IN_DOUBT_WARNING = "so giving up may abort committed records outside the range"
+
 _BASE = -(1 << 63)
 _LIMIT = -(1 << 62)
 

@@ -17,6 +17,7 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.patches import Copy, missing_offsets, patch_giving_up, patch_of_copies
 from quorumlog.partitions.results import CorruptRange
 from quorumlog.wire.batches import NO_TIMESTAMP
+from quorumlog.wire.giving_up import IN_DOUBT_WARNING
 from quorumlog.wire.ids import Offset
 
 from ..replication.live.removed_files import restore_removed
@@ -144,10 +145,7 @@ class SegmentPatcher:
             problem = "; ".join(remarks) or "the partition has no other replica"
             if in_doubt := await self._transactions_in_doubt(surveyed, ranges):
                 others = f" and of {len(in_doubt) - 1} more" if len(in_doubt) > 1 else ""
-                problem += (
-                    f"; the outcome of the transaction from offset {in_doubt[0]}{others} is unknown, "
-                    "so giving up may abort committed records outside the range"
-                )
+                problem += f"; the outcome of the transaction from offset {in_doubt[0]}{others} is unknown, {IN_DOUBT_WARNING}"
             raise NotPatched(problem, may_pass=bool(silent_sources))
         return patches, lost
 
