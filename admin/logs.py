@@ -6,7 +6,6 @@ A setting of the topic requests a compaction or a verification. It reaches every
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import chain, zip_longest
 from typing import Any
 from uuid import UUID
 
@@ -16,7 +15,6 @@ from quorumlog.wire.actions import FLUSH_TO_BUCKET
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.flushes import FLUSH, FlushState
-from quorumlog.wire.giving_up import IN_DOUBT_WARNING, give_up_offset
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import (
     BUCKET_CHECKS,
@@ -36,8 +34,9 @@ from .actions import perform
 from .configs import Configs, Resource
 from .errors import AdminError, InvalidInput, Refused, Unsupported, checked, error_in
 from .flushing import Flushed, flush
+from .giving_up import GivingUp
 from .json_values import typed
-from .metadata import by_place, by_topic, with_fields
+from .metadata import by_place, by_topic
 from .observer import SILENT, Observer
 from .topics import Topics
 from .transport import Transport
@@ -60,11 +59,6 @@ COMPACTION, SCRUB = "quorumlog.compaction", "quorumlog.scrub"  # each has the se
 COMPACTION_S = 3600.0  # for one pass over one replica, whose progress is not visible
 CHECK_S = 0.3
 LEADER_CHECKS = 5  # while a partition changes its leader, no node reports its comparison
-GIVE_UP_REFUSALS = {
-    ErrorCode.policy_violation: "delayed records depend on them",
-    ErrorCode.corrupt_message: "the leader epochs around them fall, so they may be valid; run "
-    "`quorumlog log verify DATA_DIR/logs/*` there",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,12 +224,10 @@ class Logs:
         """Replace these results of `corrupt_records` with empty batches, which consumers skip, and wait until that is done.
 
         The replicas of a partition take turns, and each first searches for a copy once more. Afterwards the topics are verified
-        in the background, because their replicas may have kept different records. Raises Stalled if no range is finished for
-        `stalled_s`.
+        in the background, because their replicas may have kept different records. If a replica cannot give a range up, the others
+        still do, and its AdminError is raised: Stalled if it has finished no range for `stalled_s`.
         """
-        with observer.progress("ranges", len(ranges)) as advance:
-            for turn in _in_turns(ranges):
-                self._give_up_at_once(turn, advance, stalled_s)
+        GivingUp(self._transport, self._topics, self._configs, stalled_s).run(ranges, observer)
         for topic in sorted({records.topic for records in ranges}):
             try:
                 self.verify(topic)
@@ -267,54 +259,6 @@ class Logs:
         request = max(int(time.time() * 1000), last + 1)
         self._configs.alter(Resource.topic(topic), {f"{work}.request": str(request)})
         return request
-
-    def _give_up_at_once(self, ranges: Sequence[CorruptRecords], advance: Callable[[int], None], stalled_s: float) -> None:
-        """Have these ranges given up, and wait for that. Raises Stalled if none is finished for `stalled_s`."""
-        for records in ranges:
-            # The replica may have copied a part of the range from one whose turn was earlier.
-            for remainder in self._remainders(records):
-                self._request_giving_up(remainder)
-        standstill = Standstill(stalled_s)
-        left = list(ranges)
-        while left:
-            time.sleep(CHECK_S)
-            unfinished = [records for records in left if not self._is_given_up(records)]
-            advance(len(left) - len(unfinished))
-            left = unfinished
-            if standstill.is_over(len(left)):
-                raise Stalled(f"node {left[0].node} has not given up {left[0]} within {stalled_s:g} s; see its log")
-
-    def _request_giving_up(self, records: CorruptRecords) -> None:
-        partition = TopicPartition(records.topic, records.partition)
-        topics = with_fields([partition], lambda _: {"offset": give_up_offset(records.start_offset)})
-        response = self._transport.send(ApiKey.DELETE_RECORDS, {"topics": topics, "timeout_ms": 0}, node=records.node)
-        result = by_place(response.topics)[partition]
-        if reason := GIVE_UP_REFUSALS.get(result.error_code):
-            raise Refused(result.error_code, f"node {records.node} does not give up {records}: {reason}")
-        is_gone = result.error_code == ErrorCode.offset_out_of_range  # it may have copied the empty batches of another replica
-        if not is_gone and (error := error_in(result, str(partition))):
-            raise error
-
-    def _is_given_up(self, records: CorruptRecords) -> bool:
-        """Return whether the node no longer reports the range. Raises AdminError if it reports that it cannot replace it."""
-        remainders = self._remainders(records)
-        if remainders and remainders[0].problem:
-            raise AdminError(f"node {records.node} cannot give up {records}: {remainders[0].problem}")
-        return not remainders and self._is_open(records)
-
-    def _is_open(self, records: CorruptRecords) -> bool:
-        """Return whether the replica is open, so that others can copy from it. A damaged one is opened again after a patch."""
-        entries = self._configs.state(Resource.topic(records.topic), VERIFICATIONS.name, node=records.node)
-        return any(typed(Verification, entry).partition == records.partition for entry in entries or ())
-
-    def _remainders(self, records: CorruptRecords) -> list[CorruptRecords]:
-        """Return the corrupt ranges that begin within this one, as its node reports them now."""
-        entries = self._configs.state(Resource.topic(records.topic), CORRUPT_RECORDS.name, node=records.node)
-        return [
-            reported
-            for reported in (typed(CorruptRecords, entry) for entry in entries or ())
-            if reported.partition == records.partition and records.start_offset <= reported.start_offset < records.end_offset
-        ]
 
     def _states[State: (Compaction, Verification, BucketCheck, CorruptRecords, ReplicaComparison)](
         self, topic: str, report: ReportName[list[State]], kind: type[State]
@@ -423,20 +367,3 @@ def replica_states[State: (Compaction, Verification, BucketCheck, CorruptRecords
         nodes, lambda node: configs.state(Resource.topic(topic), report.name, node=node, timeout_s=timeout_s)
     )
     return [typed(kind, entry | {"node": node}) for node, entries in reports.items() for entry in entries or ()]
-
-
-def _in_turns(ranges: Iterable[CorruptRecords]) -> list[list[CorruptRecords]]:
-    """Split ranges into turns that have at most one replica of each partition. Those that know their transactions come first.
-
-    A replica decides from its own evidence which markers were lost. If the later ones copy what the first has written, all
-    agree on the outcomes.
-    """
-    replicas: dict[TopicPartition, dict[int, list[CorruptRecords]]] = {}
-    for records in ranges:
-        replicas.setdefault(TopicPartition(records.topic, records.partition), {}).setdefault(records.node, []).append(records)
-    orders = [sorted(by_node.values(), key=_has_transaction_in_doubt) for by_node in replicas.values()]
-    return [list(chain.from_iterable(turn)) for turn in zip_longest(*orders, fillvalue=())]
-
-
-def _has_transaction_in_doubt(ranges: Iterable[CorruptRecords]) -> bool:
-    return any(IN_DOUBT_WARNING in records.problem for records in ranges)

@@ -62,6 +62,7 @@ class Verification:
     damaged_segments: int
     is_irreplaceable: bool
     problem: str = ""
+    is_repairing: bool = False  # it looks for the extent of its damage, or for copies, and is not stalled
 
     @property
     def result(self) -> str:

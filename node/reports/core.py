@@ -124,6 +124,7 @@ class CoreReports:
                 damaged_segments=replica.scrubbing.damaged,
                 is_irreplaceable=bool(self._repairs.problem_of(replica)),
                 problem=self._repairs.problem_of(replica),
+                is_repairing=self._repairs.is_at_work(replica),
             )
             for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]

@@ -9,6 +9,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import Cluster
 from tests.mirror.operating import create, data, read, run, wait_for, write
+from tests.support.memory_disks import first_segment, start_all
 from tests.support.waiting import wait_until
 from tests.web.transacting import open_transaction
 
@@ -30,15 +31,7 @@ def admin(cluster):
 
 
 def segments(cluster, topic):
-    """Return the bytes of the segment of a topic's first partition, for each node."""
-    return [
-        content
-        for node in cluster.nodes
-        for directory, files in cluster._machine(node.node_id).medium.root["logs"].items()
-        if directory.startswith(f"{topic}-0-")
-        for name, content in files.items()
-        if name.endswith(".log")
-    ]
+    return [first_segment(cluster, node.node_id, topic) for node in cluster.nodes]
 
 
 @contextmanager
@@ -52,12 +45,6 @@ def losing_writes(cluster, topic):
         assert len(segment) > size
         del segment[size:]
     start_all(cluster)
-
-
-def start_all(cluster):
-    for node in cluster.nodes:
-        cluster.start(node.node_id, wait=False)
-    cluster.wait_ready()
 
 
 def commit(producer, admin):
