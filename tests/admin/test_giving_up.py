@@ -116,12 +116,12 @@ def test_a_replica_that_has_moved_away_is_not_awaited(cluster, admin):
 @pytest.mark.slow
 def test_all_markers_that_a_start_finds_lost_are_given_up_at_once(cluster, admin, monkeypatch):
     """A replica is opened again after each marker, and knows its other ranges only after a new survey of the segment."""
-    commit_transactions(cluster, [1, 2, 3], 8)
+    commit_transactions(cluster, [1, 2, 3], 12)
     for node in (1, 2, 3):
         cluster.kill(node)
-    zero_batches(cluster, [1, 2, 3], [3, 7, 11])
+    zero_batches(cluster, [1, 2, 3], [3, 7, 11, 15, 19])
     start_all(cluster, wait=False)
-    ranges = stalled_ranges(admin, 9)
+    ranges = stalled_ranges(admin, 15)
     survey = RangeRepairs._survey
 
     async def survey_large_segment(*arguments):
@@ -131,5 +131,5 @@ def test_all_markers_that_a_start_finds_lost_are_given_up_at_once(cluster, admin
     monkeypatch.setattr(RangeRepairs, "_survey", survey_large_segment)
     admin.logs.give_up(ranges, stalled_s=STALLED_S)
     for node in (1, 2, 3):
-        assert len(list(batches(bytes(first_segment(cluster, node, "orders"))))) == 16
+        assert len(list(batches(bytes(first_segment(cluster, node, "orders"))))) == 24
     assert len({bytes(first_segment(cluster, node, "orders")) for node in (1, 2, 3)}) == 1
