@@ -53,11 +53,11 @@ test-rest: $(INSTALLED) ## run the tests that need node processes, other program
 	$(BIN)/python -m pytest -m rest -n 3 $(BY_FILE) $(ARGS)
 
 test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
-	$(BIN)/python -m pytest -m "quick or rest or nightly" $(ARGS)
+	$(BIN)/python -m pytest -m "quick or rest or nightly or planted" $(ARGS)
 
 coverage: $(INSTALLED) ## measure the line coverage of `make test` and `make test-rest`
 	$(BIN)/coverage erase
-	$(BIN)/coverage run -m pytest -m "not nightly" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
+	$(BIN)/coverage run -m pytest -m "quick or rest" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
 	$(BIN)/coverage combine --quiet
 	$(BIN)/coverage report --skip-covered
 

@@ -2,7 +2,7 @@
 
     quick     `make test`         logic on virtual time, and real clients on a cluster in memory; only Python
     rest      `make test-rest`    marked `process`, `needs(...)` or `slow`
-    nightly   `make nightly`      marked `nightly`
+    nightly   `make nightly`      marked `nightly` or `planted`
 
 A test of Hypothesis is in both of the first two: `make test` draws fewer examples. A quick test that starts a node process or
 another program's server fails, so a missing mark cannot go unnoticed.
@@ -21,6 +21,7 @@ NEEDS_OF_FIXTURES = {"browser": "chromium", "mariadb": "mariadb", "postgres": "p
 # If a test has several of these marks, the first one is the reason why `make test` leaves it out.
 REASONS = {
     "nightly": "of the long jobs",
+    "planted": "with planted bugs",
     "needs": "that need other programs or root",
     "process": "on node processes",
     "slow": "slow ones",
@@ -72,7 +73,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         reasons[reason or ""] += 1
         if not reason:
             item.add_marker("quick")
-        if reason != "nightly" and (reason or is_hypothesis_test(item.obj)):
+        if reason not in ("nightly", "planted") and (reason or is_hypothesis_test(item.obj)):
             item.add_marker("rest")
     config.stash[LEFT_OUT] = dict(reasons)
     if hasattr(config, "workeroutput"):

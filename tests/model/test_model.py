@@ -41,6 +41,7 @@ def test_all_states_of_a_small_scope_are_correct(scope: Scope) -> None:
     assert result.violated is None, result.trace
 
 
+@pytest.mark.planted
 @pytest.mark.parametrize(("bug", "scope", "violated"), PLANTED)
 def test_a_planted_bug_is_found(bug: str, scope: str, violated: str) -> None:
     with find(bug).planted():
@@ -48,6 +49,7 @@ def test_a_planted_bug_is_found(bug: str, scope: str, violated: str) -> None:
     assert result.violated == violated, result.trace
 
 
+@pytest.mark.planted
 def test_the_manual_shows_the_shortest_trace_of_a_bug() -> None:
     with find("keeps-the-eligible").planted():
         result = check(SCOPES["two-failures"])

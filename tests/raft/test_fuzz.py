@@ -41,7 +41,7 @@ def test_nothing_is_lost_in_many_runs(seed: int) -> None:
 
 
 @pytest.mark.parametrize(("guard", "first_seed"), [("s2", 12), ("g4", 3), ("g5", 17), ("g6", 11)])
-@pytest.mark.slow
+@pytest.mark.planted
 def test_the_search_finds_a_missing_guard(guard: str, first_seed: int) -> None:
     """With one safety guard disabled, the fuzzer finds a violation within 60 seeds.
 
@@ -52,7 +52,7 @@ def test_the_search_finds_a_missing_guard(guard: str, first_seed: int) -> None:
             run_seed(seed, off=(guard,), duplicate=True, crash_points=True)
 
 
-@pytest.mark.slow
+@pytest.mark.planted
 def test_the_search_finds_a_replaced_disk_that_counts() -> None:
     """The fuzzer finds a violation if voters are identified by node id alone, without their storage id.
 
@@ -63,7 +63,7 @@ def test_the_search_finds_a_replaced_disk_that_counts() -> None:
             run_seed(seed, off=("a1",), replace_disks=True)
 
 
-@pytest.mark.slow
+@pytest.mark.planted
 def test_the_search_finds_two_changes_of_the_voters_at_once() -> None:
     """The fuzzer finds a violation if two voter changes run at once, because their majorities need not overlap."""
     with find("raft-changes-two-voters-at-once").planted(), pytest.raises(Violation):

@@ -138,6 +138,7 @@ def test_broken_invariants_are_refused(what: object) -> None:
         what(RaftJournal(empty_store()))  # type: ignore[operator]
 
 
+@pytest.mark.planted
 @refused
 def test_without_guard_s1_broken_invariants_are_accepted(what: object) -> None:
     """With guard S1 disabled, the journal accepts the changes that break Raft's invariants."""

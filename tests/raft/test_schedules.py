@@ -291,6 +291,7 @@ def test_a_schedule_is_harmless_with_all_guards(schedule: Schedule, guard: str) 
     assert schedule() == []
 
 
+@pytest.mark.planted
 @by_name
 def test_a_schedule_fails_without_its_guard(schedule: Schedule, guard: str) -> None:
     """With its guard disabled, each scripted Raft scenario causes a violation or raises Fatal."""
@@ -307,7 +308,7 @@ class RaisingMachine(ListMachine):
         raise ArithmeticError("a bug in the state machine")
 
 
-@pytest.mark.parametrize(("off", "error"), [((), Fatal), (("s8",), ArithmeticError)])
+@pytest.mark.parametrize(("off", "error"), [((), Fatal), pytest.param(("s8",), ArithmeticError, marks=pytest.mark.planted)])
 def test_a_state_machine_that_raises_stops_the_process(off: tuple[str, ...], error: type[BaseException]) -> None:
     """An exception from the state machine is Fatal, so that the entry is not retried for ever."""
     cluster = RaftCluster(1)

@@ -114,7 +114,12 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
 }
 
 
+def without(*guards: str) -> Mutant:
+    """Return the bug that removes the named Raft guards."""
+    edits = tuple(guard_edit for guard in guards for guard_edit in GUARDS[guard])
+    return Mutant(f"without-{'-'.join(guards)}", breaks="", needs="", edits=edits)
+
+
 def unguarded(*guards: str) -> AbstractContextManager[None]:
     """Return a context manager that disables the named Raft guards in this process."""
-    edits = tuple(guard_edit for guard in guards for guard_edit in GUARDS[guard])
-    return Mutant(f"without {guards}", breaks="", needs="", edits=edits, seeds=0).planted()
+    return without(*guards).planted()

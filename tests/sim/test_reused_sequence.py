@@ -5,6 +5,8 @@ Few random plans have this order of transactions, so this one has nothing else.
 
 import random
 
+import pytest
+
 from tests.sim.clients.transaction_plan import TransactionOp, TransactionsPlan, WriterPlan, draw_input
 from tests.sim.clients.transactor import GOES_BACK_EVERY
 from tests.sim.mutants import find
@@ -27,6 +29,7 @@ def test_reusing_a_sequence_after_an_abort_loses_no_record() -> None:
     assert run_plan(plan()).failure is None
 
 
+@pytest.mark.planted
 def test_the_loss_is_seen_if_the_leader_takes_the_batch_for_a_retry() -> None:
     with find("takes-a-reused-sequence-for-a-repeat").planted():
         failure = run_plan(plan()).failure

@@ -107,7 +107,7 @@ def test_a_seed_runs_the_same_way_twice(workload: str, seeds: str) -> None:
     assert failures(simulate("meta", "--workload", workload, "--seeds", seeds)) == []
 
 
-@pytest.mark.slow
+@pytest.mark.planted
 def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
     """Shrinking a run with a planted early-commit bug leaves a plan with no faults and a single send."""
     command = [sys.executable, "-m", "tests.sim", "shrink", "--seed", "0", "--plant", "commits-on-its-own-flush"]

@@ -95,6 +95,7 @@ def test_a_leader_without_a_committed_entry(monkeypatch: pytest.MonkeyPatch) -> 
     assert "without the committed entry" in expect_violation("committed-entries-stay", voters.shown.look)
 
 
+@pytest.mark.planted
 def test_losing_raft_state_in_a_power_cut_is_a_violation() -> None:
     """The invariants detect a voter that skips its fsync and loses its term, vote or entries in a power cut."""
 

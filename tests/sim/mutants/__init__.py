@@ -1,4 +1,4 @@
-"""Deliberately planted bugs that the simulator or a unit test must detect (`python -m tests.sim.mutants`)."""
+"""Deliberately planted bugs that the simulator, a fuzzer or the model check must find (`python -m tests.sim.mutants`)."""
 
 from .catalogue import CATALOGUE, find
 from .mutant import Moved, Mutant

@@ -1,8 +1,8 @@
-"""Plants each bug in turn and looks for a seed or a unit test that shows it.
+"""Plants each bug in turn and looks for a case that shows it.
 
-    python -m tests.sim.mutants [--names a,b | --rechecks] [--seeds N] [--output json] [--judge sim|trio|raft|unit] [--list]
+    python -m tests.sim.mutants [--names a,b] [--seeds N] [--output json] [--judge sim|trio|raft|model] [--list]
 
-Each bug gets its unit test, or its known seed and then as many seeds as the catalogue allows; with --seeds, all get as many.
+Each bug gets its plan or scope, or its known seed and then as many seeds as the catalogue or --seeds allows.
 Exits with 1 if a bug survives or a case fails without a bug, and with 2 if a bug cannot be planted.
 """
 
@@ -21,14 +21,12 @@ from . import CATALOGUE, Moved, Mutant, find
 from .cases import cases_of, remember
 from .hunt import Outcome, hunting
 from .judges import JUDGES
-from .recheck_tests import EXEMPT
-from .rechecks import all_rechecks
 
 
 def main() -> int:
     arguments = _parse_arguments()
     try:
-        mutants = [find(name) for name in arguments.names.split(",") if name] or _all_mutants(arguments)
+        mutants = [find(name) for name in arguments.names.split(",") if name] or list(CATALOGUE)
     except KeyError as error:
         print(error.args[0], file=sys.stderr)
         return 2
@@ -48,15 +46,9 @@ def main() -> int:
     return 1 if broken or any(outcome.case is None for outcome in outcomes) else 0
 
 
-def _all_mutants(arguments: argparse.Namespace) -> list[Mutant]:
-    rechecks = [mutant for mutant in all_rechecks() if mutant.name not in EXEMPT]
-    return rechecks if arguments.rechecks else [*CATALOGUE, *rechecks]
-
-
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.sim.mutants", description=__doc__.partition("\n")[0])
     parser.add_argument("--names", default="", help="mutants, separated by commas; all if none is named")
-    parser.add_argument("--rechecks", action="store_true", help="only remove the checks that follow an await")
     parser.add_argument("--seeds", type=int, help="how many seeds to try, from --first on, instead of each one's own number")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--judge", choices=sorted(JUDGES), help="who looks for all the bugs, instead of each one's own judge")
@@ -115,9 +107,9 @@ def _print_summary(outcomes: list[Outcome]) -> None:
 
 
 def _print_catalogue(mutants: list[Mutant]) -> None:
-    table = Table("mutant", "breaks", "needs", "judge", "within seeds", show_lines=True)
+    table = Table("mutant", "breaks", "needs", "judge", "within", show_lines=True)
     for mutant in mutants:
-        table.add_row(mutant.name, mutant.breaks, mutant.needs, mutant.judge, str(mutant.seeds or "-"))
+        table.add_row(mutant.name, mutant.breaks, mutant.needs, mutant.judge, mutant.case or f"{mutant.seeds} seeds")
     Console(markup=False).print(table)
 
 

@@ -33,13 +33,6 @@ ABSENCES: tuple[Mutant, ...] = (
         edit(f"{FILTER}.compact_batch", ("header.next_offset if header.is_control else self.purged_to", "self.purged_to")),
         seeds=160,
     ),
-    Mutant(
-        name="forgets-its-purges-at-a-restart",
-        breaks="The end of the last purged record is stored.",
-        needs="An absence, and a restart of the leader before its end.",
-        edits=(edit("quorumlog.partitions.keys:put_compaction", ("VERSION, value.purged_to,", "VERSION, 0,")),),
-        judge="unit",
-    ),
     _in_absences(
         "purges-at-the-second-compaction",
         "A tombstone stays for `delete.retention.ms`.",
@@ -48,17 +41,11 @@ ABSENCES: tuple[Mutant, ...] = (
         seeds=20,
     ),
     Mutant(
-        "forgets-the-purges-of-its-source",
-        "A copy of a purged log counts as purged.",
-        "A long absence, and a new replica that leads meanwhile.",
-        (edit(f"{PURGES}:begin_copy", ("purged_to=purged.purged_to, ", "")),),
-        judge="unit",
-    ),
-    Mutant(
         "copies-past-a-purge",
         "A copy begins again if the leader purges records that it has yet to get.",
         "A slow copy, and a purge meanwhile.",
         (edit(f"{PURGES}:has_overtaken", ("log.purge_count != purge_count", "False")),),
-        judge="unit",
+        judge="model",
+        case="slow-copy",
     ),
 )

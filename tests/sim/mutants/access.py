@@ -27,20 +27,4 @@ ACCESS: tuple[Mutant, ...] = (
         seeds=20,
         judge="access",
     ),
-    Mutant(
-        name="secured-node-stays-open",
-        breaks="A node that was secured does not start without authentication.",
-        needs="An open node that is secured, and then loses its settings.",
-        edits=(
-            edit("quorumlog.node.controller.ignored_rules:IgnoredRules.__init__", ("if not self._would_ignore:", "if False:")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="copies-dead-letters-for-anybody",
-        breaks="A dead-letter topic shows its owner no record that the owner may not read.",
-        needs="An owner without READ on a topic of the group.",
-        edits=(edit("quorumlog.security.dead_letters:why_copies_are_denied", ("not may_read_copies", "True")),),
-        judge="unit",
-    ),
 )

@@ -1,10 +1,11 @@
 """The catalogue of all planted bugs.
 
 Each is a plausible mistake that breaks one guarantee, and does not show in a short, healthy run. `needs` says what exposes it.
+A bug belongs here only if a harness discovers it by its own search. A situation that must be set up by hand gets a unit test.
 
 These safeguards have no mutant, because removing only one of them violates no invariant:
 - the epoch check in `Partition.on_diverging` and `apply_fetched`: a stream gets new handles in each epoch;
-- the epoch check in `ReplicaCore.on_acknowledged`: a new epoch resets its followers (`keeps-old-acknowledgments` removes that);
+- the epoch check in `ReplicaCore.on_acknowledged`: a new epoch resets its followers;
 - the epoch's start in `ReplicaCore._may_join`: a replica outside the ISR also lags until it catches up in this epoch;
 - the fsync after a truncation: epochs are compared again at the next start;
 - the broker epochs of a proposed ISR: they matter only after a disk is lost;
@@ -15,9 +16,6 @@ These safeguards have no mutant, because removing only one of them violates no i
 
 from .absences import ABSENCES
 from .access import ACCESS
-from .backups import BACKUPS
-from .chart import CHART
-from .clocks import CLOCKS
 from .compaction import COMPACTION
 from .controller import CONTROLLER
 from .dedup import DEDUP
@@ -32,12 +30,9 @@ from .mutant import Mutant
 from .outages import OUTAGES
 from .pairs import PAIRS
 from .raft import RAFT
-from .rebuilding import REBUILDING
-from .rechecks import all_rechecks
 from .refresh_hints import REFRESH_HINTS
 from .replication import REPLICATION
 from .requests import REQUESTS
-from .results import RESULTS
 from .rounds import ROUNDS
 from .schemas import SCHEMAS
 from .scrubbing import SCRUBBING
@@ -54,7 +49,6 @@ CATALOGUE: tuple[Mutant, ...] = (
     *ROUNDS,
     *STORAGE,
     *JOURNAL,
-    *REBUILDING,
     *REQUESTS,
     *REFRESH_HINTS,
     *CONTROLLER,
@@ -66,7 +60,6 @@ CATALOGUE: tuple[Mutant, ...] = (
     *TRANSACTIONS,
     *DEDUP,
     *DELAYS,
-    *CLOCKS,
     *OUTAGES,
     *ABSENCES,
     *ACCESS,
@@ -80,17 +73,12 @@ CATALOGUE: tuple[Mutant, ...] = (
     *MIRRORING,
     *DISASTER_RECOVERY,
     *PAIRS,
-    *BACKUPS,
-    *CHART,
-    *RESULTS,
 )
 
 
 def find(name: str) -> Mutant:
     """Return the mutant called `name`, or raise a KeyError that lists the valid names."""
     by_name = {mutant.name: mutant for mutant in CATALOGUE}
-    if ":" in name:  # only then, because the search for rechecks parses the node's code
-        by_name = {mutant.name: mutant for mutant in all_rechecks()}
     if name not in by_name:
         raise KeyError(f"there is no mutant {name!r}; there are {', '.join(by_name)}")
     return by_name[name]

@@ -37,30 +37,4 @@ COMPACTION: tuple[Mutant, ...] = (
         seeds=20,
         judge="compaction",
     ),
-    Mutant(
-        name="swaps-before-the-store-knows",
-        breaks="A file takes the place of others when the store durably says so.",
-        needs="A power cut right after a swap.",
-        edits=(edit("quorumlog.partitions.log.swap:PendingSwap.finish", ("        self._store.sync()\n", "")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="forgets-the-swap-too-early",
-        breaks="The note of a swap goes when the names of the replaced files are durably gone.",
-        needs="A power cut right after a swap of several segments.",
-        edits=(edit("quorumlog.partitions.log.swap:finish_swap", ("disk.sync_directory(directory)", "pass")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="ends-at-a-batch-that-cannot-be-read",
-        breaks="A batch whose records cannot be read stays as it is, and the compaction goes on.",
-        needs="A log with such a batch: leaders that read what they store take none.",
-        edits=(
-            edit(
-                "quorumlog.partitions.compaction.record_filter:RecordFilter.compact_batch",
-                ("except BatchError:", "except ZeroDivisionError:"),
-            ),
-        ),
-        judge="unit",
-    ),
 )

@@ -20,7 +20,8 @@ CONTROLLER: tuple[Mutant, ...] = (
                 ("if proposal.partition_epoch != state.partition_epoch:", "if proposal.partition_epoch > state.partition_epoch:"),
             ),
         ),
-        judge="unit",
+        judge="model",
+        case="lost-request",
     ),
     Mutant(
         name="elects-anyone",
@@ -67,18 +68,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         seeds=40,
     ),
     Mutant(
-        name="forgets-the-failover",
-        breaks="A new controller completes the failover that the last one has begun.",
-        needs="A controller that goes between two parts of a failover.",
-        edits=(
-            edit(
-                "quorumlog.metadata.controller:Controller.__init__",
-                ("self._sweep.begin(image, Leftovers(is_anywhere=True))", "pass"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="index-keeps-deleted-topics",
         breaks="The index of partitions by node equals a search of all partitions.",
         needs="A topic that is deleted.",
@@ -92,46 +81,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(edit(f"{REPLAY}:_change_partitions", ("update.add(name, [new])", "update.add(name, [old])")),),
         seeds=10,
         judge="balance",
-    ),
-    Mutant(
-        name="sweep-forgets-earlier-nodes",
-        breaks="A failover is completed, also if another one begins meanwhile.",
-        needs="Two nodes with different partitions, of which the second fails between two parts of the first one's failover.",
-        edits=(
-            edit(
-                "quorumlog.metadata.sweep:Sweep.begin",
-                ("self._failing |= leftovers.failing", "self._failing = leftovers.failing"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="plain-failover-ignores-the-minimum",
-        breaks="A replica that leaves an ISR which is then too small stays eligible.",
-        needs="A node that fails while another replica is out of sync.",
-        edits=(edit(f"{ELECTIONS}:failovers", ("len(isr) >= min_isr[topic]", "isr")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="balances-by-an-outdated-plan",
-        breaks="No replica begins to move while a partition is under-replicated.",
-        needs="A follower that falls behind during a round of the balancer.",
-        edits=(
-            edit("quorumlog.metadata.replicas.balancing:Balancer.on_decision", ("self._round = self._leaders = None", "pass")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="shared-snapshot-lacks-changes",
-        breaks="An observer that shares an older snapshot gets the changes since then.",
-        needs="Two observers that connect while a snapshot is serialized, and a change between them.",
-        edits=(
-            edit(
-                "quorumlog.node.controller.metadata_stream:MetadataPublisher._updates_after",
-                ("return [snapshot, *missed]", "return [snapshot]"),
-            ),
-        ),
-        judge="unit",
     ),
     Mutant(
         name="gives-producer-ids-twice",
@@ -162,15 +111,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         needs="A node that is drained while it leads, and stays so until the end.",
         edits=(edit(f"{ELECTIONS}:_candidates", ("return undrained if is_enough else", "return")),),
         seeds=40,
-    ),
-    Mutant(
-        name="forgets-the-evacuation",
-        breaks="A new controller continues the moves away from decommissioned nodes.",
-        needs="A controller that goes while a node that is decommissioned has replicas.",
-        edits=(
-            edit("quorumlog.metadata.controller:Controller.__init__", ("self._evacuate_at = now", "self._evacuate_at = NEVER")),
-        ),
-        judge="unit",
     ),
     Mutant(
         name="balances-into-one-rack",

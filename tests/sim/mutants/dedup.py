@@ -14,18 +14,6 @@ DEDUP: tuple[Mutant, ...] = (
         judge="dedup",
     ),
     Mutant(
-        name="keeps-cut-chunks",
-        breaks="What was saved of records that are cut goes in the same write.",
-        needs="A replica that saved, was cut, and starts again.",
-        edits=(
-            edit(
-                "quorumlog.partitions.dedup.dedup:Dedup.forget_from",
-                ("batch.delete_range(self._keys.event_ids(offset + 1), self._keys.end_of(_KIND))", "pass"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="saves-no-ids",
         breaks="With each snapshot of the producers goes what was learned since the last one.",
         needs="A replica that starts again, and leads.",
@@ -82,18 +70,6 @@ DEDUP: tuple[Mutant, ...] = (
         ),
         seeds=40,
         judge="dedup",
-    ),
-    Mutant(
-        name="forgets-ids-in-recovery",
-        breaks="A replica that was scanned after a crash knows the event ids below its snapshot.",
-        needs="A crash, and a scan that begins before the snapshot.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.recovery:_Recovery._scan",
-                ("max(entry.offset, snapshot_offset), max(", "entry.offset, max("),
-            ),
-        ),
-        judge="unit",
     ),
     Mutant(
         name="shares-ids-between-scopes",

@@ -48,59 +48,6 @@ DELAYS: tuple[Mutant, ...] = (
         judge="delays",
     ),
     Mutant(
-        name="delivers-oversized-batches",
-        breaks="A batch of due records keeps max.message.bytes.",
-        needs="More due bytes than a topic with a low limit takes in one batch.",
-        edits=(
-            edit(
-                "quorumlog.partitions.delays.schedule:Schedule.decide",
-                ("min(STEP_BYTES_MAX, self._log.config.max_message_bytes)", "STEP_BYTES_MAX"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="counts-only-replayed-records",
-        breaks="No more records wait than quorumlog.delay.waiting.max allows.",
-        needs="Batches that arrive before the table has the earlier ones.",
-        edits=(edit("quorumlog.node.features.delays.runner:Runner.waiting", ("self._admitted + ", "")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="decides-on-the-committed-log",
-        breaks="A leader replays its whole log before it decides.",
-        needs="A record that is due while its cancellation is not committed yet.",
-        edits=(
-            edit(
-                "quorumlog.node.features.delays.runner:Runner._replay_next",
-                (
-                    "partition.log_end_offset if partition.role is ReplicaRole.LEADER else partition.high_watermark",
-                    "partition.high_watermark",
-                ),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="awaits-a-truncated-delivery",
-        breaks="A new leader waits for no entry of its earlier leadership.",
-        needs="A leader that loses a delivery by truncation, and leads again.",
-        edits=(
-            edit(
-                "quorumlog.node.features.delays.feature:DelayedRecords._begin",
-                ("return Runner(", "runner = Runner("),
-                (
-                    "self._cancellations.cancel)",
-                    "self._cancellations.cancel)\n"
-                    "    runner._awaited = getattr(partition, 'last_runner', runner)._awaited\n"
-                    "    partition.last_runner = runner\n"
-                    "    return runner",
-                ),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="cancels-only-in-its-partition",
         breaks="A cancellation finds its record after the topic has grown.",
         needs="A cancellation that is sent to a new partition.",

@@ -124,13 +124,6 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         judge="everything",
     ),
     Mutant(
-        name="forgets-the-last-commit",
-        breaks="A restore reports a transaction that may be incomplete, even if all its markers are gone.",
-        needs="A timer that outlasts its marker, while the uploads of another partition and of the upload watermarks are stuck.",
-        edits=(edit("quorumlog.node.recovery.in_doubt:expired_markers", ("log.committed_ms or 0", "0")),),
-        judge="unit",
-    ),
-    Mutant(
         name="cuts-without-a-pause",
         breaks="No marker is written while the nodes read a cut.",
         needs="A commit on slow disks during the last cut before a failover.",

@@ -1,4 +1,4 @@
-"""Runs seeds or unit tests against a planted bug until one shows it, in many processes.
+"""Runs seeds or other cases against a planted bug until one shows it, in many processes.
 
 The reported case is the first in order that fails only with the bug, regardless of which process finishes first.
 """
@@ -21,7 +21,7 @@ HASH_SEED = "0"
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result of testing one mutant. `case` is the seed or test that detected it, or None if it survived."""
+    """The result of testing one mutant. `case` is the seed, plan or scope that detected it, or None if it survived."""
 
     name: str
     case: Case | None
@@ -31,7 +31,7 @@ class Outcome:
 
 
 class MutantSearch:
-    """Searches in a process pool for a seed or unit test that detects a mutant. Create it with `hunting`."""
+    """Searches in a process pool for a case that detects a mutant. Create it with `hunting`."""
 
     def __init__(self, pool: Executor, *, judge: str | None, workers: int, seconds_max: float) -> None:
         self._pool = pool

@@ -1,22 +1,18 @@
-"""The runners ("judges") that detect mutants. Each runs one seed or unit test, and returns the failure or None.
+"""The runners ("judges") that detect mutants. Each runs one case, and returns the failure or None.
 
-Most simulate a full cluster. `trio` and `raft` fuzz one component each. They cover states that a cluster reaches rarely, or never
-with real sizes: Raft entries split over several messages, or followers a thousand entries behind. Unit tests cover still rarer
-states. With `--judge`, the fuzzers show which bugs need a full cluster.
+Most simulate a full cluster. `trio`, `raft` and `raft-voters` fuzz one component each. They cover states that a cluster reaches
+rarely, or never with real sizes: Raft entries split over several messages, or followers a thousand entries behind. `model` visits
+all states of a small scope. With `--judge`, these show which bugs need a full cluster.
 """
 
 import gc
-import io
 import signal
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, redirect_stdout
+from contextlib import contextmanager, nullcontext
 from functools import partial
-from pathlib import Path
 from types import FrameType
 from typing import Any
-
-import pytest
 
 from tests.sim.kept import run_kept
 from tests.sim.plan import WIPE
@@ -24,9 +20,7 @@ from tests.sim.run import DRAWINGS, draw_plan, run_seed
 
 from .catalogue import find
 
-TESTS = Path(__file__).parents[2]
-
-Case = int | str  # a seed, or the name of a saved plan or of a unit test
+Case = int | str  # a seed, or the name of a saved plan or of a scope of the model check
 Judge = Callable[[Any], str | None]
 
 
@@ -110,16 +104,19 @@ def raft(seed: int) -> str | None:
     return _failure_of(lambda: fuzz.run_seed(seed, nodes=3 if seed % 3 else 5, duplicate=True, crash_points=True))
 
 
-def unit(test: str) -> str | None:
-    """Run one pytest test, and return the failure or None.
+def raft_voters(seed: int) -> str | None:
+    """Fuzz the Raft quorum while voters are added and removed, and return the failure or None."""
+    from tests.raft import fuzz
 
-    A missing test also fails without the bug, so it detects nothing.
-    """
-    # pytest-timeout is disabled, because it uses the same timer as our own time limit.
-    options = ["-q", "-p", "no:cacheprovider", "-p", "no:timeout", "--rootdir", str(TESTS.parent)]
-    with redirect_stdout(io.StringIO()):
-        verdict = pytest.main([*options, "-c", str(TESTS.parent / "pyproject.toml"), str(TESTS / test)])
-    return None if verdict is pytest.ExitCode.OK else f"pytest: {verdict.name}"
+    return _failure_of(lambda: fuzz.run_seed(seed, learners=2, duplicate=True, crash_points=True))
+
+
+def model(scope: str) -> str | None:
+    """Search a scope of the model check, and return the violated property or None."""
+    from tests.model.scopes import SCOPES
+    from tests.model.search import check
+
+    return check(SCOPES[scope]).violated
 
 
 JUDGES: dict[str, Judge] = {
@@ -135,7 +132,8 @@ JUDGES: dict[str, Judge] = {
     "broken-links": broken_links,
     "trio": trio,
     "raft": raft,
-    "unit": unit,
+    "raft-voters": raft_voters,
+    "model": model,
 }
 
 

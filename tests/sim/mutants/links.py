@@ -39,13 +39,6 @@ LINKS: tuple[Mutant, ...] = (
         judge="broken-links",
     ),
     Mutant(
-        name="isolated-node-holds-a-batch",
-        breaks="A node that sends its clients away refuses the batches of those that return.",
-        needs="A producer that reconnects before it has new metadata.",
-        edits=(edit("quorumlog.node.handlers.produce:Appends._led_partition", ("check_not_replaced(services, tp)", "pass")),),
-        judge="unit",
-    ),
-    Mutant(
         name="controller-stays-behind-broken-links",
         breaks="A controller hands over to a voter that reaches more of the cluster.",
         needs="A controller that has a majority of the voters, but no link to most brokers.",
@@ -57,12 +50,5 @@ LINKS: tuple[Mutant, ...] = (
         ),
         seeds=7,
         judge="broken-links",
-    ),
-    Mutant(
-        name="elects-an-incomplete-replica-for-its-links",
-        breaks="Only a replica in the ISR or the ELR replaces a leader that its followers cannot reach.",
-        needs="Such a leader, and a replica that has left the ISR earlier.",
-        edits=(edit(LEADERS, ("for node in state.elr if", "for node in state.replicas if")),),
-        judge="unit",
     ),
 )

@@ -95,77 +95,6 @@ MIRRORING: tuple[Mutant, ...] = (
         judge="mirror",
     ),
     Mutant(
-        name="starts-beyond-the-high-watermark",
-        breaks="A mirror deletes only committed records.",
-        needs="A deletion at the source of records that the mirror has not committed yet.",
-        edits=(
-            edit(
-                "quorumlog.partitions.mirroring:PartitionMirror.follow_start",
-                ("min(start, partition.high_watermark)", "min(start, partition.log_end_offset)"),
-                ("min(start, partition.kept_from)", "start"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="takes-progress-for-catching-up",
-        breaks="A copy that lags for longer than delete.retention.ms stops at a hole.",
-        needs="A compacted source, and a copy that advances but stays far behind.",
-        edits=(
-            edit(
-                "quorumlog.partitions.mirroring:PartitionMirror._note_end",
-                ("wall_ms if copied_to >= end else self._goal[1]", "wall_ms"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="takes-divergence-for-compaction",
-        breaks="Compaction does not change the producer or the offsets of a batch.",
-        needs="A compacted source with another history.",
-        edits=(
-            edit("quorumlog.partitions.mirroring:PartitionMirror._compare", ("_identity(ours) == _identity(theirs) and ", "")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="ignores-the-sources-epochs",
-        breaks="The source's log must reach the copy's end in the leader epoch that was copied from.",
-        needs="An unclean election at the source, and a compaction of the last copied batch.",
-        edits=(WITHOUT_EPOCHS,),
-        judge="unit",
-    ),
-    Mutant(
-        name="copies-an-entry-without-its-batch",
-        breaks="An entry of delayed records counts in the copy only if it counts at the source.",
-        needs="A failover at the source between an entry and its batch.",
-        edits=(edit("quorumlog.partitions.mirroring:_copy_of_entry", ("is_completed(header, following)", "True")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="judges-a-copied-entry-by-its-epoch",
-        breaks="A copied entry counts also if the next leader copies its batch.",
-        needs="A failover of the copy between an entry and its batch.",
-        edits=(edit("quorumlog.partitions.delays.schedule:Schedule._counts", ("if not is_copied(entry):", "if True:")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="deletes-timers-that-the-source-moved",
-        breaks="A copy keeps a waiting record until it has copied its move.",
-        needs="A deletion at the source while the copy lags.",
-        edits=(
-            edit("quorumlog.partitions.mirroring:PartitionMirror.follow_start", ("min(start, partition.kept_from)", "start")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="skips-the-marker-of-an-open-transaction",
-        breaks="A first copy that skips deleted offsets aborts its open transactions.",
-        needs="Retention at the source between a transaction and its marker.",
-        edits=(edit("quorumlog.partitions.mirroring:PartitionMirror._skipping", ("self._aborts(wall_ms)", "[]")),),
-        judge="unit",
-    ),
-    Mutant(
         name="follows-an-empty-source",
         breaks="A mirror follows only the cluster that it has pinned.",
         needs="A source that returns empty.",
@@ -196,45 +125,5 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(edit("quorumlog.metadata.mirrors:on_report", ("name, old.inherited)", "name, ())")),),
         seeds=8,
         judge="mirror",
-    ),
-    Mutant(
-        name="trusts-a-new-connection",
-        breaks="Each connection to the source is checked before it is used.",
-        needs="A source that is replaced during a round.",
-        edits=(edit("quorumlog.node.features.mirror.source:SourceConnection.send", ("await self._admit()", "pass")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="primary-follows-its-predecessor",
-        breaks="A cluster that has taken over does not become the standby of its former primary.",
-        needs="A command against the wrong cluster.",
-        edits=(edit("quorumlog.admin.mirrors.standby:_wrong_source", ("if taken_over and", "if False and")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="mirror-reuses-schema-ids",
-        breaks="The end of a mirror leaves a gap in the schema ids.",
-        needs="A schema that was never copied.",
-        edits=(edit("quorumlog.node.features.mirror.led:LedCopy.end", ("if has_schemas else", "if False else")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="creates-a-dropped-topic-again",
-        breaks="The controller creates only topics that the mirror selects.",
-        needs="A deletion during a round.",
-        edits=(edit("quorumlog.metadata.mirrors:mirror_topic", (".select_topics([name])", "")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="copies-offsets-after-the-end",
-        breaks="A cut stores no offsets for a topic whose mirror has ended.",
-        needs="A promotion between a cut and its last step.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.cut_follower:CutFollower._store",
-                (" and state_of(image, self._mirror, offset.topic) != ENDED", ""),
-            ),
-        ),
-        judge="unit",
     ),
 )

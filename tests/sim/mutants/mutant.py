@@ -35,7 +35,7 @@ class Edit:
             if source.count(old) != 1:
                 raise Moved(f"{name}: {self.target} holds {source.count(old)} times what is to be changed: {old!r}")
             source = source.replace(old, new)
-        return compiled(function, source, name)
+        return _compiled(function, source, name)
 
 
 def edit(target: str, *changes: tuple[str, str]) -> Edit:
@@ -44,9 +44,9 @@ def edit(target: str, *changes: tuple[str, str]) -> Edit:
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """A plausible bug that can be planted in the product code to check that the tests detect it.
+    """A plausible bug that can be planted in the product code to check that a harness detects it.
 
-    The runner named by `judge` must find it within the first `seeds` seeds. The runners `unit` and `plan` need no seeds.
+    The runner named by `judge` must find it within the first `seeds` seeds. The runners `plan` and `model` run `case` instead.
     """
 
     name: str
@@ -55,7 +55,7 @@ class Mutant:
     edits: tuple[Edit, ...]
     seeds: int = 0
     judge: str = "sim"  # the runner that must find it (judges.py); prefer one that simulates a cluster
-    plan: str = ""  # for the runner `plan`: the name of a file in tests/sim/plans
+    case: str = ""  # the name of a file in tests/sim/plans, or of a scope of the model check
 
     @contextmanager
     def planted(self) -> Iterator[None]:
@@ -108,7 +108,7 @@ def _without_prose(source: str) -> str:
     return "".join(f"{line}\n" for line in lines if line)
 
 
-def compiled(function: FunctionType, source: str, name: str) -> CodeType:
+def _compiled(function: FunctionType, source: str, name: str) -> CodeType:
     # Inside a class of the same name, so that private names and super() mean what they mean there.
     owners = function.__qualname__.split(".")[:-1]
     for owner in reversed(owners):

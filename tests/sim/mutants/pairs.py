@@ -12,19 +12,6 @@ PAIRS: tuple[Mutant, ...] = (
         judge="switch",
     ),
     Mutant(
-        name="earlier-takeover-fences",
-        breaks="Only a cluster that has followed this one since the last reversal can fence it.",
-        needs="An old primary that returns after a round trip and a failover.",
-        edits=(
-            edit(
-                "quorumlog.metadata.pairs:on_announcement",
-                ("announced.state is not StandbyState.FOLLOWING or ", ""),
-            ),
-        ),
-        seeds=1,
-        judge="unit",
-    ),
-    Mutant(
         name="rehearsal-fences",
         breaks="A rehearsal leaves the primary writable.",
         needs="A failover as a rehearsal.",

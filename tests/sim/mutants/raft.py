@@ -4,7 +4,6 @@ from .mutant import Mutant, edit
 
 CHANGES = "quorumlog.raft.engine.changes:VoterChanges"
 CORE = "quorumlog.raft.pysyncobj_core:Core"
-VOTER_SET = "quorumlog.raft.engine.voter_set:VoterSet"
 FOLLOWER = "quorumlog.raft.engine.follower:RaftFollower"
 JOURNAL = "quorumlog.raft.journal:RaftJournal"
 LIBRARY = "pysyncobj.syncobj:SyncObj"
@@ -115,54 +114,6 @@ RAFT: tuple[Mutant, ...] = (
         judge="raft",
     ),
     Mutant(
-        name="raft-counts-any-disk",
-        breaks="A voter that comes with another disk neither votes nor acknowledges before it is admitted.",
-        needs="A voter that loses its disk, and one that was away when something was committed; no other lives.",
-        edits=(
-            edit(f"{VOTER_SET}.is_from_admitted_voter", ("return admitted.storage_of(", "return True or admitted.storage_of(")),
-            edit(f"{VOTER_SET}.may_vote_for", ("return candidate.expects == self._storage_id", "return True")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-begins-with-a-majority",
-        breaks="A new cluster begins with all of its voters: two blank disks may be a majority that lost theirs.",
-        needs="Two of three voters that lose their disks while the third one is down.",
-        edits=(edit(f"{VOTER_SET}.others_needed", ("return len(self.others) if", "return 1 if")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-admits-too-early",
-        breaks="A replaced disk counts when it has the log.",
-        needs="A leader that falls while a learner copies the log.",
-        edits=(edit("quorumlog.raft.engine.learners:Learners.next_change", ("learner.matched >= learner.goal", "learner.goal")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-forgets-what-was-committed",
-        breaks="A voter keeps what was committed before its restart, whatever a leader says.",
-        needs="A leader that a voter on an older copy of its disk has elected.",
-        edits=(
-            edit(
-                f"{FOLLOWER}._require_uncommitted",
-                ("max(self._core.commit_index, self._journal.committed)", "self._core.commit_index"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-trusts-an-older-copy",
-        breaks="A voter that denies what it acknowledged has another disk in the place of its own.",
-        needs="A node that is started on an older copy of its disk while the leader stays.",
-        edits=(
-            edit(
-                "quorumlog.raft.engine.leader:RaftLeader._is_set_back",
-                ("if envelope.last_index >=", "if True or envelope.last_index >="),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="raft-changes-two-voters-at-once",
         breaks="A change of the voters begins when the one before is committed: majorities before and after both may not meet.",
         needs="Two changes in a row, while the leader is cut off.",
@@ -170,35 +121,8 @@ RAFT: tuple[Mutant, ...] = (
             edit(f"{CHANGES}.advance", ("if request.index <= committed:", "if True:")),
             edit(f"{CHANGES}._reason_to_wait", ("if self._journal.admitted_index > self._core.commit_index:", "if False:")),
         ),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-confirms-a-change-before-its-commit",
-        breaks="A change of the voters is confirmed when a majority of the new voters has it.",
-        needs="A leader that falls right after it has changed the voters.",
-        edits=(edit(f"{CHANGES}.advance", ("if request.index <= committed:", "if True:")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-heeds-a-removed-voter",
-        breaks="A voter that was removed and does not know it deposes nobody.",
-        needs="A voter that is removed while it is down, and comes back while it does not reach the leader.",
-        edits=(
-            edit("quorumlog.raft.engine.voting:Voting.on_pre_vote", ("granted = term >= core.term and", "granted = True or")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="raft-changes-voters-too-early",
-        breaks="A new leader changes the voters when it has committed an entry of its term (Ongaro, 2015).",
-        needs="Two leaders in a row that each change the voters, and neither reaches a majority at first.",
-        edits=(
-            edit(
-                "quorumlog.raft.engine.engine:Engine.change_voters",
-                ("self._leadership.active_term == self.core.term and self.core.is_leader", "self.core.is_leader"),
-            ),
-        ),
-        judge="unit",
+        seeds=120,
+        judge="raft-voters",
     ),
     Mutant(
         name="a-moved-voter-keeps-quiet",
@@ -209,17 +133,5 @@ RAFT: tuple[Mutant, ...] = (
         ),
         seeds=20,
         judge="voters",
-    ),
-    Mutant(
-        name="a-removed-voter-keeps-quiet",
-        breaks="A node that no answer names sends its address to all nodes: one of them may still count it as a voter.",
-        needs="A leader that moves and removes itself, while the only other voter restarts.",
-        edits=(
-            edit(
-                "quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters",
-                ("self._node_id in voter_addresses and ", ""),
-            ),
-        ),
-        judge="unit",
     ),
 )

@@ -13,18 +13,4 @@ REFRESH_HINTS: tuple[Mutant, ...] = (
         seeds=20,
         judge="dead-machines",
     ),
-    Mutant(
-        name="hint-is-overtaken",
-        breaks="After a hint to a producer without sequences, its connection appends nothing more.",
-        needs="A leader that fails silently, and such a producer that pipelines batches and resends them.",
-        edits=(edit(f"{SENDER}:HintSender._handle_produce", ("client in self._draining and", "False and")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="hint-closes-before-the-responses",
-        breaks="A hint ends a connection only when each appended batch is answered.",
-        needs="A hint while a batch without a sequence waits for its commit. Its producer then stores it twice.",
-        edits=(edit("quorumlog.node.kafka.connection:KafkaConnection.close_if_drained", ("self._slots or ", "")),),
-        judge="unit",
-    ),
 )

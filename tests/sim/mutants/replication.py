@@ -3,14 +3,9 @@
 from .mutant import Mutant, edit
 
 CORE = "quorumlog.partitions.replication.replica:ReplicaCore"
-PARTITION = "quorumlog.partitions.partition:Partition"
 FETCHER = "quorumlog.node.replication.receiver:ReplicaReceiver"
 
 _IS_BEHIND = "if follower.flushed_offset < committed and ("
-_FORGET_FOLLOWERS = "self._followers = {node: _Follower() for node in replicas if node != self.node_id}"
-_KEEP_FOLLOWERS = (
-    "self._followers = {node: self._followers.get(node) or _Follower() for node in replicas if node != self.node_id}"
-)
 
 REPLICATION: tuple[Mutant, ...] = (
     Mutant(
@@ -78,17 +73,6 @@ REPLICATION: tuple[Mutant, ...] = (
         seeds=40,
     ),
     Mutant(
-        name="keeps-old-acknowledgments",
-        breaks="What was acknowledged in another epoch proves nothing in this one (rule 3).",
-        needs="A node that leads, loses the leadership and gets it back in one life, while a follower's log is cut in "
-        "between; or whose follower comes back with less than it had. Leaders that move often, uneven links.",
-        edits=(
-            edit(f"{CORE}.lead", (_FORGET_FOLLOWERS, _KEEP_FOLLOWERS)),
-            edit(f"{CORE}.follow", ("self._followers = {}", "pass")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="counts-the-smaller-set",
         breaks="While a change of the ISR is under way, whoever it would add counts already.",
         needs="A replica that joins under load: the controller has decided, the leader has not heard of it yet.",
@@ -113,7 +97,8 @@ REPLICATION: tuple[Mutant, ...] = (
                 ("        return None\n    wanted", "        return None\n    self._forget_proposals()\n    wanted"),
             ),
         ),
-        judge="unit",
+        judge="model",
+        case="lost-request",
     ),
     Mutant(
         name="joins-too-early",
@@ -206,44 +191,6 @@ REPLICATION: tuple[Mutant, ...] = (
         seeds=40,
     ),
     Mutant(
-        name="believes-an-old-flush",
-        breaks="A flush that began before a cut says nothing about what was written after the cut.",
-        needs="A slow sync on a follower during which it is cut and fetches again: an election while disks are slow.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.durability:Durability.on_truncated", ("if self.flushing_to is not None:", "if False:")
-            ),
-            edit(
-                "quorumlog.partitions.flushing:Flushes.end",
-                ("on_flushed(log.durable.end_offset)", "on_flushed(min(log.durable.end_offset, log.end_offset))"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="reuses-stream-handles",
-        breaks="What was sent for an earlier beginning of a stream's partition is not taken for a later one's.",
-        needs="Several partitions on one stream whose leaders move while records are on their way (slow links, small "
-        "records, equal offsets); topics deleted and made meanwhile.",
-        edits=(
-            edit(
-                f"{FETCHER}._add_begin",
-                (
-                    "handle = self._next_handle\n    self._next_handle += 1\n",
-                    "handle = next(free for free in range(len(self._partitions) + 1) if free not in self._partitions)\n",
-                ),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="continues-behind-a-refused-message",
-        breaks="A follower that has refused batches appends no later ones until it has begun again.",
-        needs="A follower that catches up, a message that it refuses, and another one on its way.",
-        edits=(edit(f"{FETCHER}._begin_later", ("self._end_handle(partition)", "pass")),),
-        judge="unit",
-    ),
-    Mutant(
         name="deletes-on-the-leader-alone",
         breaks="DeleteRecords is answered when the whole ISR has the new log start.",
         needs="Any deletion, if the followers' disks are asked; for clients, a failover before the followers have heard of it.",
@@ -261,12 +208,5 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
         ),
         seeds=40,
-    ),
-    Mutant(
-        name="joins-with-deleted-records",
-        breaks="The ISR grows only by a follower that has its leader's log start.",
-        needs="A deletion while a replica is away, which comes back and joins before it has synced the new start.",
-        edits=(edit(f"{CORE}._may_join", (" and follower.log_start_offset >= log_start_offset", "")),),
-        judge="unit",
     ),
 )

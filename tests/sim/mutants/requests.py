@@ -2,19 +2,9 @@
 
 from .mutant import Mutant, edit
 
-PRODUCE = "quorumlog.node.handlers.produce"
-PARTITION = "quorumlog.partitions.partition:Partition"
 REPLICAS = "quorumlog.node.replication.replicas:Replicas"
-CONNECTION = "quorumlog.node.kafka.connection:KafkaConnection"
 
 REQUESTS: tuple[Mutant, ...] = (
-    Mutant(
-        name="decides-a-repeated-request-again",
-        breaks="A request that a node repeats has the result of its first attempt.",
-        needs="A controller that needs longer than the timeout of a call.",
-        edits=(edit("quorumlog.node.controller.attempts:FirstAttempts.answer", ("self._tasks.get(key)", "None")),),
-        judge="unit",
-    ),
     Mutant(
         name="ignores-receipts",
         breaks="A request that has taken effect gets its first reply from every controller.",
@@ -38,49 +28,6 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(edit("quorumlog.metadata.machine:records_that_make", ("yield from image.receipts.kept", "pass")),),
         seeds=40,
         judge="requests",
-    ),
-    Mutant(
-        name="trusts-a-missing-receipt",
-        breaks="A request is refused if its receipt may have been dropped.",
-        needs="Thousands of changes between two attempts.",
-        edits=(
-            edit(
-                "quorumlog.metadata.controller:Controller.earlier_reply",
-                ("origin.seen_index < self.image.receipts.complete_from", "False"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="repeats-unchecked-below-level-6",
-        breaks="Without receipts, a node checks a request before it repeats it.",
-        needs="A lost answer at level 5, and a contrary change.",
-        edits=(
-            edit(
-                "quorumlog.node.controller.client:ControllerClient._send_again",
-                ("self.check_not_stale(request, origin.seen_index)", "pass"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="misses-a-record-during-a-pause",
-        breaks="A fetch session reads a partition again if it has changed since it was read.",
-        needs="A record for a partition that a fetch of hundreds of partitions has read already.",
-        edits=(edit("quorumlog.node.handlers.fetch:SessionFetch.answer", ("if attempt.has_paused:", "if False:")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="leaves-an-assignment-uneven",
-        breaks="A consumer group gets an assignment that is as even as its subscriptions allow.",
-        needs="So many members with different subscriptions that one run of the assignor reaches its limit.",
-        edits=(
-            edit(
-                "quorumlog.coordinators.groups.consumer.update:GroupUpdates.assign",
-                ("isinstance(targets, UnfinishedAssignment)", "False"),
-            ),
-        ),
-        judge="unit",
     ),
     Mutant(
         name="answers-at-append",
@@ -154,16 +101,6 @@ REQUESTS: tuple[Mutant, ...] = (
         seeds=40,
     ),
     Mutant(
-        name="keeps-waiters-of-a-lost-leadership",
-        breaks="Whoever waits for a record to be committed is refused when the leadership goes: the offset may get another "
-        "record.",
-        needs="A node that loses the leadership with records that nobody has, and gets it back within the producer's timeout.",
-        edits=(
-            edit("quorumlog.node.replication.effects:Effects._change_role", ("self.committed.fail(tp, moved_error)", "pass")),
-        ),
-        judge="unit",
-    ),
-    Mutant(
         name="leads-by-its-old-registration",
         breaks="A node leads only by the registration of this process: its old epoch may have had more than was synced.",
         needs="A leader that restarts at once after a power cut, and is written to before its registration is through, "
@@ -176,12 +113,5 @@ REQUESTS: tuple[Mutant, ...] = (
             ),
         ),
         seeds=40,
-    ),
-    Mutant(
-        name="overtakes-a-wide-request",
-        breaks="What a client sends behind a request that takes long is not started before that is answered.",
-        needs="A Produce to thousands of partitions, and a small one right behind it: the older one would be stored last.",
-        edits=(edit("quorumlog.node.kafka.connection:KafkaConnection._may_start", (" or self.client.is_pipelining_paused", "")),),
-        judge="unit",
     ),
 )

@@ -15,7 +15,6 @@ from tests.sim.mutants import cases, find, judges
 from tests.sim.mutants import hunt as hunt_module
 from tests.sim.mutants.hunt import MutantSearch, Outcome
 from tests.sim.mutants.judges import JUDGES, run_planted
-from tests.sim.mutants.unit_tests import UNIT_TESTS
 
 MUTANT = find("skips-the-fsync")
 
@@ -116,8 +115,8 @@ def test_the_cache_of_seeds_may_be_missing_or_torn(tmp_path: Path, monkeypatch: 
     assert cases.cases_of(MUTANT)[0] == 0
 
 
-def test_a_mutant_with_a_unit_test_runs_only_that_test() -> None:
-    assert cases.cases_of(find("takes-late-writes")) == [UNIT_TESTS["takes-late-writes"]]
+def test_a_mutant_with_a_scope_runs_only_that_scope() -> None:
+    assert cases.cases_of(find("copies-past-a-purge")) == ["slow-copy"]
 
 
 def test_an_endless_case_is_reported_as_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -134,10 +133,10 @@ def test_an_endless_case_is_reported_as_stuck(monkeypatch: pytest.MonkeyPatch) -
         return None
 
     monkeypatch.setitem(JUDGES, "fake", judge)
-    assert run_planted("fake", MUTANT.name, 0, 0.02) == "stuck: no end within 0 s of real time"
+    assert run_planted("fake", None, 0, 0.02) == "stuck: no end within 0 s of real time"
 
 
-@pytest.mark.slow
+@pytest.mark.planted
 def test_the_command_reports_detected_and_surviving_mutants() -> None:
     """The command counts the detected mutants, names the surviving one, and exits with status 1.
 

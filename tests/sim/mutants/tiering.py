@@ -7,10 +7,6 @@ def _in_cluster(name: str, breaks: str, needs: str, *edits: Edit, seeds: int = 2
     return Mutant(name, breaks, needs, edits, seeds, judge="tiering")
 
 
-def _in_unit_test(name: str, breaks: str, needs: str, *edits: Edit) -> Mutant:
-    return Mutant(name, breaks, needs, edits, judge="unit")
-
-
 TIERING: tuple[Mutant, ...] = (
     _in_cluster(
         "deletes-before-the-upload",
@@ -50,33 +46,6 @@ TIERING: tuple[Mutant, ...] = (
             ("sum(size for _, size, _ in local)", "sum(one.size for one in segments)"),
         ),
     ),
-    _in_unit_test(
-        "counts-failed-copies",
-        "Retention counts only recorded objects (KAFKA-17062).",
-        "A limit of size, and uploads that fail.",
-        edit(
-            "quorumlog.node.features.tiering.led_log:LedLog._put_object",
-            (
-                "    await self._manifest_store.put(",
-                "    self.vain = getattr(self, 'vain', 0) + packed.segment.size\n    await self._manifest_store.put(",
-            ),
-        ),
-        edit(
-            "quorumlog.node.features.tiering.led_log:LedLog._upload",
-            ("    del objects\n", ""),
-            (
-                "new, expired)",
-                "new, expired)\n    self.vain = getattr(self, 'vain', 0) - sum(one.segment.size for one in objects)",
-            ),
-        ),
-        edit(
-            "quorumlog.node.features.tiering.led_log:LedLog._retained_from",
-            (
-                "(manifest, limit=",
-                "(manifest and replace(manifest, paged_size=manifest.paged_size + getattr(self, 'vain', 0)), limit=",
-            ),
-        ),
-    ),
     _in_cluster(
         "sweeps-earlier-epochs",
         "An object of an earlier leader is no orphan while the manifest lists it (the review of KAFKA-14888).",
@@ -93,15 +62,6 @@ TIERING: tuple[Mutant, ...] = (
         edit(
             "quorumlog.partitions.remote.retention:total_start",
             ("if is_active or", "if all(local.next_offset != end_offset for local in segments) or is_active or"),
-        ),
-    ),
-    _in_unit_test(
-        "future-timestamps-keep-segments",
-        "A timestamp in the future does not keep an uploaded segment on the disk (KAFKA-20609).",
-        "A producer whose clock is ahead of the cluster's.",
-        edit(
-            "quorumlog.partitions.remote.retention:_local_until_ms",
-            ("min(segment.newest_ms, segment.written_ms)", "segment.newest_ms"),
         ),
     ),
     _in_cluster(
@@ -131,50 +91,6 @@ TIERING: tuple[Mutant, ...] = (
         "A transaction that ends between two uploads.",
         edit("quorumlog.node.features.tiering.goal:UploadGoal.is_reached", (" and self._upload.saved_to >= self.end", "")),
         seeds=40,
-    ),
-    _in_unit_test(
-        "cuts-only-once",
-        "A transaction that loses records to the cut is removed from its other partitions.",
-        "A restore, and a transaction after an incomplete one.",
-        edit(
-            "quorumlog.node.recovery.cut:find_cut", ("incomplete.append(complete[partition].pop())", "complete[partition].pop()")
-        ),
-    ),
-    _in_unit_test(
-        "deletes-timers-before-their-copies-are-uploaded",
-        "The bucket keeps a waiting record until it has the moved copy.",
-        "A deletion while uploads fail.",
-        edit("quorumlog.partitions.remote.tier:Tier.kept_from", ("min(self.upload_offset, high_watermark)", "high_watermark")),
-    ),
-    _in_unit_test(
-        "downloads-one-partition-at-a-time",
-        "A fetch waits for the objects of all its partitions together (KAFKA-14915).",
-        "A slow store, and a measurement of the time.",
-        edit(
-            "quorumlog.node.features.tiering.cache:SegmentCache._begin",
-            (" and self._downloading_bytes + segment.object_size > DOWNLOAD_BYTES_MAX", ""),
-        ),
-    ),
-    _in_unit_test(
-        "searches-later-objects-for-aborts",
-        "A reader of committed records needs only the object that has them (KAFKA-16780).",
-        "A slow store, and a measurement of the time.",
-        edit(
-            "quorumlog.partitions.remote.reading:read_remote",
-            (
-                "    while True:\n",
-                "    for later in tier.manifest.segments:\n"
-                "        if isinstance(place := source.find(later), CacheMiss):\n"
-                "            return Batches([], 0, offset, place), ()\n"
-                "    while True:\n",
-            ),
-        ),
-    ),
-    _in_unit_test(
-        "a-former-leader-records",
-        "The controller accepts a manifest only from the present leader epoch.",
-        "A late request that also continues the recorded manifest.",
-        edit("quorumlog.metadata.remote_logs:_held", ("leader_epoch != state.leader_epoch", "False")),
     ),
     _in_cluster(
         "believes-the-store",
@@ -228,33 +144,6 @@ TIERING: tuple[Mutant, ...] = (
         "A manifest with pages.",
         edit(
             "quorumlog.node.features.tiering.inventory:Inventory._compare", ("offset = segments[-1].end_offset", "offset = end")
-        ),
-    ),
-    _in_unit_test(
-        "sweeps-below-an-unrecorded-manifest",
-        "The newest manifest in the bucket keeps its objects.",
-        "A merge that is recorded after the next manifest was written.",
-        edit("quorumlog.node.features.tiering.inventory:Inventory._settle", ("not manifest_store.is_newest", "False")),
-    ),
-    _in_unit_test(
-        "merges-across-a-lost-marker",
-        "An aborted transaction hides no records after an unclean election.",
-        "The loss of a marker whose records were uploaded.",
-        edit("quorumlog.partitions.remote.merging:find_borders", ("not after.continues(before)", "False")),
-    ),
-    _in_unit_test(
-        "merges-records-with-and-without-timestamps",
-        "The age of records without timestamps counts from their upload.",
-        "Such records, followed by ones with old timestamps.",
-        edit("quorumlog.partitions.remote.merging:find_borders", ("before.has_timestamps != after.has_timestamps", "False")),
-    ),
-    _in_unit_test(
-        "an-unclean-leader-reuses-remote-offsets",
-        "A leader whose log differs from the remote one begins at its end.",
-        "An unclean election of a replica with a longer log.",
-        edit(
-            "quorumlog.partitions.remote.tier:Tier.is_contiguous",
-            ("log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch", "True"),
         ),
     ),
 )

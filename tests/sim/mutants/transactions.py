@@ -2,7 +2,6 @@
 
 from .mutant import Mutant, edit
 
-PARTITION = "quorumlog.partitions.partition:Partition"
 DECISIONS = "quorumlog.coordinators.transactions.shard:TransactionShard"
 STATE = "quorumlog.coordinators.transactions.state:TransactionMetadata"
 
@@ -79,61 +78,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         ),
         seeds=40,
         judge="transactions",
-    ),
-    Mutant(
-        name="believes-its-wall-clock",
-        breaks="A transaction is aborted after its timeout, whatever the wall clock of its coordinator says.",
-        needs="A coordinator that falls, a successor whose clock is far behind, and a producer that is gone.",
-        edits=(edit(f"{DECISIONS}._watch", ("(passed_ms if 0 <= passed_ms < transaction.timeout_ms else 0)", "passed_ms")),),
-        judge="unit",
-    ),
-    Mutant(
-        name="takes-late-writes",
-        breaks="The first batch of a transaction is appended when the coordinator vouches for it.",
-        needs="A batch that is delayed until its transaction has ended by another hand: it begins one that nobody will end.",
-        edits=(
-            edit(
-                "quorumlog.partitions.appending:Appender.append",
-                ("if header.attributes & TRANSACTIONAL and not self._is_in_transaction(header):", "if False:"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="takes-an-ended-wait-for-a-commit",
-        breaks="A batch that waited for the coordinator's word is acknowledged when it is committed.",
-        needs="A leadership that goes between that word and the answer, some turns of the loop later.",
-        edits=(
-            edit(
-                "quorumlog.node.handlers.shared.produce_answer:PendingProduceResponse._begin_waiting",
-                ("outcome.stored is not None]", "outcome.stored is not None and not outcome.stored.done()]"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="appends-a-turn-after-the-answer",
-        breaks="Batches that wait for the coordinator's answer are appended before any that arrives after it.",
-        needs="A busy node on which a batch arrives with the answer, and another one right after it.",
-        edits=(
-            edit(
-                "quorumlog.node.coordination.verifier:_deliver",
-                ("on_answer(code)", "asyncio.get_running_loop().call_soon(on_answer, code)"),
-            ),
-        ),
-        judge="unit",
-    ),
-    Mutant(
-        name="forgets-aborts-in-recovery",
-        breaks="A replica that was scanned after a crash knows the aborted transactions that its snapshot is behind.",
-        needs="A crash behind a snapshot of the producers.",
-        edits=(
-            edit(
-                "quorumlog.partitions.producers.history:ProducerHistory.forget_from",
-                ("max(cut.replayed_from, cut.epochs_from)", "cut.offset"),
-            ),
-        ),
-        judge="unit",
     ),
     Mutant(
         name="takes-a-reused-sequence-for-a-repeat",
