@@ -57,12 +57,20 @@ class Acls:
             raise Unsupported(f"the cluster has an ACL of an unknown kind: {error}") from error
 
     def create(self, acls: Iterable[Acl]) -> None:
-        """Create these ACLs. An ACL that exists already is left as it is. Raises PartialFailure."""
-        self._change(acls, ApiKey.CREATE_ACLS, ("creations", "results"), CREATION)
+        """Create these ACLs. An ACL that exists already is left as it is.
+
+        Raises PartialFailure. Denials are created first. If one of them fails, no ACL that allows something is created.
+        """
+        for stage in _stages(acls, first=Permission.DENY):
+            self._change(stage, ApiKey.CREATE_ACLS, ("creations", "results"), CREATION)
 
     def delete(self, acls: Iterable[Acl]) -> None:
-        """Delete the ACLs that equal these exactly. Raises PartialFailure."""
-        self._change(acls, ApiKey.DELETE_ACLS, ("filters", "filter_results"), FILTER)
+        """Delete the ACLs that equal these exactly.
+
+        Raises PartialFailure. Denials are deleted last, and only if the ACLs that allow something are gone.
+        """
+        for stage in _stages(acls, first=Permission.ALLOW):
+            self._change(stage, ApiKey.DELETE_ACLS, ("filters", "filter_results"), FILTER)
 
     def _change(self, acls: Iterable[Acl], api: ApiKey, lists: tuple[str, str], names: tuple[str, ...]) -> None:
         """Create or delete ACLs, in requests of at most AT_ONCE_MAX.
@@ -79,6 +87,22 @@ class Acls:
             return outcomes
 
         self._transport.scatter(acls, send)
+
+
+def _stages(acls: Iterable[Acl], *, first: Permission) -> list[list[Acl]]:
+    """Divide ACLs into lists that are changed one after the other, beginning with those that have the permission `first`.
+
+    The ACLs of the cluster resource come last and together, because each can take the permission for further requests.
+    """
+    ordered = sorted(acls, key=lambda acl: acl.permission is not first)
+    of_cluster = [acl for acl in ordered if acl.resource_type is ResourceType.CLUSTER]
+    others = [acl for acl in ordered if acl.resource_type is not ResourceType.CLUSTER]
+    stages = (
+        [acl for acl in others if acl.permission is first],
+        [acl for acl in others if acl.permission is not first],
+        of_cluster,
+    )
+    return [stage for stage in stages if stage]
 
 
 def _error(result: Struct) -> Refused | None:

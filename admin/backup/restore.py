@@ -31,6 +31,7 @@ from .event_ids import IDS_MAX, WINDOW, unique_end
 from .history import Generation, History
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
+from .rules import plan_acls
 from .schema_ids import SCHEMAS
 from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
@@ -236,6 +237,8 @@ class Restoration:
             acls = counted(len(self.backup.acls), "ACL")
             quotas = counted(len(self.backup.quotas), "quota")
             self.notes.append(f"not restored without --rules: {acls}, {quotas}")
+        if self._choice.rules:
+            self.notes += plan_acls(self.backup, self._admin, names).sentences()
         self.left_out[CLUSTER] = [*(Omission("note", note) for note in self.notes), *self._lacking()]
         self.notes = [omission.message for omissions in self.left_out.values() for omission in omissions]
         return planned

@@ -1,11 +1,15 @@
 """Backup and restore of ACLs, quotas and users, as far as Kafka's protocol returns them."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.admin.client import Admin
+from quorumlog.admin.diagnosis.access import read_policy
 from quorumlog.admin.errors import AdminError
+from quorumlog.security.acl_copies import AclCopy, denials_first, placeholder, plan_copy
+from quorumlog.security.authorizer import AclIndex
 from quorumlog.wire.codes import ErrorCode
 
 from .catalogue import Backup
@@ -53,9 +57,33 @@ def _quotas(admin: Admin) -> list[dict[str, Any]]:
 REQUESTS: dict[str, Callable[[Admin], Any]] = {"acls": _acls, "quotas": _quotas, "users": lambda admin: admin.users.all()}
 
 
-def restore_acls(backup: Backup, admin: Admin) -> None:
-    """Create the ACLs of a backup in the cluster. Equal ACLs that exist already are kept. Raises AdminError."""
-    admin.acls.create(_acl(fields) for fields in backup.acls)
+def plan_acls(backup: Backup, admin: Admin, new_names: Mapping[str, str]) -> AclCopy:
+    """Return the ACLs that a restore creates, and those that it leaves out. Raises AdminError.
+
+    `new_names` maps the topics of the backup to their names after the restore. A renamed topic keeps its denials.
+    """
+    acls = {_acl(fields) for fields in backup.acls}
+    policy = read_policy(admin) if acls else None
+    is_open = policy is None or policy.allow_without_acl
+    index = AclIndex(acls)
+    for old, new in new_names.items():
+        before = set(index.for_resource(ResourceType.TOPIC, old))
+        after = set(index.for_resource(ResourceType.TOPIC, new))
+        denials = [acl for acl in before - after if acl.permission is Permission.DENY]
+        acls.update(replace(denial, pattern_type=PatternType.LITERAL, resource_name=new) for denial in denials)
+        if is_open and before and not after and not denials:
+            acls.add(placeholder((ResourceType.TOPIC, PatternType.LITERAL, new)))
+    return plan_copy(acls, is_open=is_open)
+
+
+def restore_acls(backup: Backup, admin: Admin, new_names: Mapping[str, str] | None = None) -> list[str]:
+    """Create the ACLs of `plan_acls` in the cluster, and return a sentence for each one that is left out.
+
+    Equal ACLs that exist already are kept. Raises AdminError.
+    """
+    copy = plan_acls(backup, admin, new_names or {})
+    admin.acls.create(denials_first(copy.acls))
+    return copy.sentences()
 
 
 def restore_quotas(backup: Backup, admin: Admin) -> None:

@@ -105,6 +105,12 @@ def _offsets(job: Job, *, of_shares: bool) -> None:
             job.save()
 
 
+def _acls(job: Job) -> None:
+    """Restore the ACLs, and add those that cannot be restored safely to `job.problems`."""
+    new_names = {target.source.name: target.topic.name for target in job.targets}
+    job.problems.extend(restore_acls(job.backup, job.admin, new_names))
+
+
 STEPS: Mapping[StateKind, Callable[[Job], None]] = {
     TOPICS: _topics,
     TENANT_STATE: lambda job: job.exceeded_limits.extend(restore_tenants(job.admin, job.settings.tenants)),
@@ -115,5 +121,5 @@ STEPS: Mapping[StateKind, Callable[[Job], None]] = {
     GROWTHS: _growths,
     SUBSCRIPTION_STATE: lambda job: restore_subscriptions(job.admin, job.subscriptions),
     QUOTAS: lambda job: restore_quotas(job.backup, job.admin),
-    ACLS: lambda job: restore_acls(job.backup, job.admin),
+    ACLS: _acls,
 }

@@ -15,6 +15,7 @@ from quorumlog.admin.quotas import BYTE_RATES, as_node_knows, misspelling
 from quorumlog.admin.schemas.choice import NotNamed
 from quorumlog.admin.schemas.registry import each
 from quorumlog.admin.schemas.subjects import schema_text
+from quorumlog.security.acl_copies import with_their_denials
 from quorumlog.wire.codes import ErrorCode
 
 from .model import Claims, Manifest, QuotaEntity
@@ -54,7 +55,7 @@ def export_manifest(target: Target, claims: Claims) -> Export:
     omissions = [f"topic {name}: {UNCERTAIN}" for name in sorted(state.uncertain)]
     omissions += hidden_topics(target.admin, claims)
     readers: dict[str, Callable[[], object]] = {
-        "acls": lambda: _acls(filter(selected.has_acl, target.admin.acls.describe())),
+        "acls": lambda: _acls(_selected_acls(target, selected)),
         "quotas": partial(_quotas, target, selected),
         "schemas": partial(_schemas, target, selected),
     }
@@ -91,6 +92,12 @@ def _queue(name: str, state: ClusterState) -> Entry:
         options = replace(options, retention_ms=None)
     stated = {key: _plain(value) if isinstance(value, str) else value for key, value in stated_options(options).items()}
     return {"partitions": len(topic.metadata.partitions), **stated}
+
+
+def _selected_acls(target: Target, selected: Claims) -> set[Acl]:
+    """Return the claimed ACLs, and the denials outside the claims without which they would allow more in another cluster."""
+    acls = target.admin.acls.describe()
+    return with_their_denials(list(filter(selected.has_acl, acls)), acls)
 
 
 def _acls(acls: Iterable[Acl]) -> list[Entry]:

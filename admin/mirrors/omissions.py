@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Resource
+from quorumlog.admin.diagnosis.access import read_policy
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted, partly
 from quorumlog.admin.subscriptions.stored import read_secrets, read_subscriptions
 from quorumlog.admin.wording import counted, join_limited
@@ -12,12 +13,14 @@ from quorumlog.metadata.configs.mirror import HIDDEN_GROUPS, RULES_TYPES, copied
 from quorumlog.metadata.mirror_omissions import (
     ACLS_UNREADABLE,
     ANY_TOPIC,
+    NAMED_MAX,
     ONLY_GRANTED,
     TENANTS_UNREADABLE,
     hidden_topics,
     topic_probes,
     unselected_groups,
 )
+from quorumlog.security.acl_copies import plan_copy, with_their_denials
 from quorumlog.wire.acls import EVERYBODY, Operation, PatternType, Permission, is_unauthorized
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.regex import compiled
@@ -86,10 +89,13 @@ def omitted_rules(
 ) -> Iterator[str]:
     """Yield sentences about the tenants, quotas and ACLs that are not copied, as far as the source shows them.
 
-    Raises AdminError, also if copied ACLs would expose a tenant.
+    Raises AdminError, also if the copy would expose a tenant, or resources without ACLs.
     """
     acls = if_offered(source.acls.describe) or []  # the nodes report it if the source does not return them
+    if copies_acls or copies_rules:
+        _refuse_open_destination(admin, source)
     if copies_rules:
+        yield from _unsafe_acls([acl for acl in acls if acl.resource_type in RULES_TYPES])
         if cluster_resources := sorted({_resource(acl) for acl in acls if acl.resource_type not in RULES_TYPES}):
             yield f"the ACLs of {join_limited(cluster_resources)}, because they decide who operates a cluster"
         return
@@ -98,11 +104,33 @@ def omitted_rules(
     if acls and not copies_acls:
         yield f"{counted(len(acls), 'ACL')}; --rules and --acls copy ACLs"
         acls = []
-    if left := set(acls) - copied_acls(acls, topics, groups_pattern):
+    wanted = with_their_denials(copied_acls(acls, topics, groups_pattern), acls)
+    yield from _unsafe_acls(wanted)
+    if left := set(acls) - wanted:
         resources = join_limited(sorted({_resource(acl) for acl in left}))
         yield f"{counted(len(left), 'ACL')} of other resources than the mirrored topics and groups: {resources}"
     if source.features.is_quorumlog():
         yield from _omitted_tenants(admin, source, topics, acls)
+
+
+def _unsafe_acls(wanted: Collection[Acl]) -> list[str]:
+    """Describe the first ACLs that this cluster cannot enforce, or that would allow more here than at the source."""
+    sentences = plan_copy(wanted, is_open=False).sentences()
+    excess = len(sentences) - NAMED_MAX
+    return sentences if excess <= 0 else [*sentences[:NAMED_MAX], f"{counted(excess, 'further ACL')}, for such reasons"]
+
+
+def _refuse_open_destination(admin: Admin, source: Admin) -> None:
+    """Raise InvalidInput if this cluster opens resources without ACLs to everybody, and the source is known to close them."""
+    here = read_policy(admin)
+    if here is None or not (here.is_enforced and here.allow_without_acl):
+        return
+    there = read_policy(source)
+    if there is not None and there.is_enforced and not there.allow_without_acl:
+        raise InvalidInput(
+            "the source denies access to a resource without ACLs, but this cluster allows it to everybody, so the copy would "
+            "allow more than the source. Turn off allow_everyone_if_no_acl_found on the nodes of this cluster"
+        )
 
 
 def _omitted_tenants(admin: Admin, source: Admin, topics: Collection[str], acls: Sequence[Acl]) -> Iterator[str]:
