@@ -1,12 +1,14 @@
 """Tests that a transaction which does not end makes the cluster unhealthy, and that the guide's steps end it."""
 
 from contextlib import contextmanager
+from unittest.mock import patch
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.health import check_health
+from quorumlog.partitions.flushing import SyncedEnd
 from quorumlog.testing import Cluster
 from tests.mirror.operating import create, data, read, run, wait_for, write
 from tests.support.memory_disks import first_segment, start_all
@@ -36,11 +38,15 @@ def segments(cluster, topic):
 
 @contextmanager
 def losing_writes(cluster, topic):
-    """Kill all nodes after the block, and start them without what the block has appended to the topic."""
+    """Kill all nodes after the block, and start them without what the block has appended to the topic.
+
+    The nodes store no checkpoint during the block. With one, they would notice the loss, and report damage.
+    """
     sizes = [len(segment) for segment in segments(cluster, topic)]
-    yield
-    for node in cluster.nodes:
-        cluster.kill(node.node_id)
+    with patch.object(SyncedEnd, "checkpoint"):
+        yield
+        for node in cluster.nodes:
+            cluster.kill(node.node_id)
     for segment, size in zip(segments(cluster, topic), sizes, strict=True):
         assert len(segment) > size
         del segment[size:]
