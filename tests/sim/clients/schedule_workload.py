@@ -140,9 +140,9 @@ class ScheduleWorkload:
 
     def _acknowledged(self, delayed: list[Delayed], cancelled: list[Delayed]) -> None:
         for record in delayed:
-            record.fate = ExpectedDelivery.ONCE
+            self._judge.expect(record, ExpectedDelivery.ONCE)
         for record in cancelled:
-            record.fate = ExpectedDelivery.NEVER if record.is_early(self._now()) else ExpectedDelivery.UNKNOWN
+            self._judge.expect(record, ExpectedDelivery.NEVER if record.is_early(self._now()) else ExpectedDelivery.UNKNOWN)
 
     async def _send(self, op: ScheduleOp) -> None:
         """Produce an operation's batch, retrying until it is acknowledged unless the producer is not idempotent."""
@@ -162,7 +162,7 @@ class ScheduleWorkload:
             if code == ErrorCode.none:
                 self._acknowledged(delayed, cancelled)
                 return
-            if not is_retriable(code) and not self._judge.is_excused(op.topic, op.partition):
+            if not is_retriable(code) and not self._judge.may_lack_batches(op.topic, op.partition):
                 raise Violation("client: delayed", f"{op}: {answer}")
             client.refresh()
             if op.client == PLAIN or not is_retriable(code):
@@ -199,9 +199,9 @@ class ScheduleWorkload:
             self._acknowledged(delayed, cancelled)
         elif outcome is Outcome.FAIL:
             for tracked in delayed:
-                tracked.fate = ExpectedDelivery.NEVER
+                self._judge.expect(tracked, ExpectedDelivery.NEVER)
             for tracked in cancelled:
-                tracked.fate = ExpectedDelivery.ONCE
+                self._judge.expect(tracked, ExpectedDelivery.ONCE)
 
     # --- consuming
 

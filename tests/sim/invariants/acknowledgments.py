@@ -22,7 +22,9 @@ class AcknowledgedIsCommitted(Invariant):
             if any(topic_id not in self._model.newest.topic_names for topic_id in ids):
                 continue
             ledgers = [self._model.ledgers.get((topic_id, partition)) for topic_id in ids]
-            if any(ledger is not None and (ledger.excuse is not None or ledger.end > offset) for ledger in ledgers):
+            if any(
+                ledger.excuse is not None or ledger.end > offset or ledger.has_lost(offset) for ledger in filter(None, ledgers)
+            ):
                 continue
             held = [copy for topic_id in ids for copy in self._model.copies.get((topic_id, partition), {}).values()]
             if any(self._model.is_doubtful(copy) for copy in held):

@@ -45,14 +45,16 @@ class Allowance(Enum):
         "A reversal removes the records that the new primary lacks, after it has set them aside.",
     )
 
+    # This exempts single batches. All others of the partition are still checked.
+    NO_VALID_COPY = (
+        "A committed batch is lost, if injected damage has hit every copy of that batch.",
+        "The same batch is damaged on all replicas | Its records are lost, and no others",
+    )
+
     # These excuse one partition from the checks of committed records, until all its replicas are complete again.
     LOST_DISKS = (
         "All members of the ISR and the ELR have lost their disks.",
         "A committed record is lost if all replicas that have it lose their disks.",
-    )
-    NO_VALID_COPY = (
-        "Injected damage has hit a committed batch that no other replica has.",
-        "It also survives lost and damaged disks, as long as one valid copy remains.",
     )
     UNCLEAN_ELECTION = (
         "The topic or an operator has allowed the election of a replica outside the ISR and the ELR.",

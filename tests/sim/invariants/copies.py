@@ -161,6 +161,17 @@ class ObservedReplica:
         fresh.reread()
         return fresh.fault is None
 
+    def damaged_batches(self, path: str) -> set[int]:
+        """Return the base offsets of the batches in this file whose bytes have changed since they were read."""
+        file = self._disk._files.get(path)
+        damaged = set()
+        for header, (place, end) in zip(self.headers, self._places, strict=True):
+            if place == path and file is not None and end <= len(file.live):
+                data = bytes(file.live[end - header.size : end])
+                if HEADER.unpack_from(data) != header or crc32c(data[CRC_START:]) != header.crc:
+                    damaged.add(header.base_offset)
+        return damaged
+
     def _read(self) -> None:
         log = self._log
         if self.is_cut or (self.headers and log.end_offset < self.headers[-1].next_offset):

@@ -40,9 +40,9 @@ class EventsOnce(Invariant):
             for topic_id in self._model.ids_of_topic.get(topic, []):
                 ledger = self._model.ledgers[topic_id, partition]
                 committed_offset = ledger.events.get(event)
-                if ledger.excuse is None and (
-                    committed_offset is None or committed_offset != (committed_offset if offset is None else offset)
-                ):
+                if ledger.excuse is not None or event in ledger.lost_events:
+                    continue
+                if committed_offset is None or committed_offset != (committed_offset if offset is None else offset):
                     raise self.broken(
                         f"{topic}-{partition}: {event!r} was acknowledged at offset {offset}, and is at {committed_offset}"
                     )

@@ -99,7 +99,7 @@ class SequencesAreContiguous(Invariant):
 
     They begin at 0 in each producer epoch, and the epoch never decreases. An unknown producer may begin later if it gave up all
     earlier batches. It may begin anywhere, as it always may in Kafka, in a compacted or recreated topic, and after an unclean
-    election, which may have lost its earlier batches. A transactional one may reuse a sequence after it has expired.
+    election or damage, which may have taken its earlier batches. A transactional one may reuse a sequence after it has expired.
     """
 
     name = "sequences-go-on"
@@ -107,6 +107,7 @@ class SequencesAreContiguous(Invariant):
     def __init__(self, model: ClusterModel) -> None:
         self._model = model
         self._read: dict[TopicIdPartition, int] = {}  # how many batches were looked at
+        self._losses_seen: dict[TopicIdPartition, int] = {}
         self._last: dict[tuple[TopicIdPartition, int], tuple[int, int]] = {}  # (producer epoch, last sequence)
         self._seen_ms: dict[tuple[TopicIdPartition, int], int] = {}  # the timestamp of the producer's last batch or marker
         self._given_up: dict[tuple[str, int, int], set[int]] = {}  # (topic, partition, producer id) -> sequences
@@ -117,6 +118,8 @@ class SequencesAreContiguous(Invariant):
     def look(self, news: ClusterChanges) -> None:
         for key in news.keys:
             ledger = self._model.ledgers[key]
+            if self._losses_seen.get(key, 0) < len(ledger.lost_ranges):
+                self._begin_again(ledger)
             start = self._read.get(key, 0)
             if start < len(ledger.headers):
                 self._read[key] = len(ledger.headers)
@@ -124,6 +127,12 @@ class SequencesAreContiguous(Invariant):
                     if header.producer_id != NO_PRODUCER and header.base_sequence != NO_SEQUENCE:
                         self._check(ledger, header)
                     self._seen_ms[key, header.producer_id] = max(header.base_timestamp, header.max_timestamp)
+
+    def _begin_again(self, ledger: Ledger) -> None:
+        """Forget the producers of a partition that has lost its last batches, so that the remaining ones are read again."""
+        self._losses_seen[ledger.key] = len(ledger.lost_ranges)
+        self._read[ledger.key] = 0
+        self._last = {producer: last for producer, last in self._last.items() if producer[0] != ledger.key}
 
     def _check(self, ledger: Ledger, header: BatchHeader) -> None:
         producer = (ledger.key, header.producer_id)
@@ -143,10 +152,8 @@ class SequencesAreContiguous(Invariant):
         """Return the sequence number to assume before a producer's first committed batch in the partition."""
         topic_id, partition = ledger.key
         given_up = self._given_up.get((self._model.newest.topic_names[topic_id], partition, header.producer_id), set())
-        was_unclean = self._model.allowances.was_used(Allowance.UNCLEAN_ELECTION, ledger.key)
-        may_begin = (
-            ledger.written or was_unclean or self._is_recreated(topic_id) or given_up.issuperset(range(header.base_sequence))
-        )
+        has_lost = ledger.lost_ranges or self._model.allowances.was_used(Allowance.UNCLEAN_ELECTION, ledger.key)
+        may_begin = ledger.written or has_lost or self._is_recreated(topic_id) or given_up.issuperset(range(header.base_sequence))
         return header.base_sequence - 1 if may_begin else NO_SEQUENCE
 
     def _is_recreated(self, topic_id: UUID) -> bool:

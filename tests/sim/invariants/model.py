@@ -53,6 +53,8 @@ class ClusterModel:
         self.moved = 0  # replicas that have left a node
         self._tracks: dict[int, NodeTrack] = {}
         self._rotten: dict[tuple[int, TopicIdPartition | None], list[str]] = {}  # the files, until the replica is repaired
+        self._just_rotten: list[tuple[int, TopicIdPartition, str]] = []  # files that were not read since their fault
+        self._damaged: dict[tuple[int, TopicIdPartition], set[int]] = {}  # the base offsets of the batches that faults have hit
         self._unclean_topics: dict[str, None] = {}
         self._lost_power: set[int] = set()
         self._unsynced: set[tuple[int, TopicIdPartition]] = set()  # replicas that may have lost unsynced commits
@@ -62,6 +64,8 @@ class ClusterModel:
 
     def look(self, sight: ClusterObservation) -> ClusterChanges | None:
         """Update the model from the nodes that have run, and return the changes, or None if there are none."""
+        if self._just_rotten:
+            self._find_damaged_batches()
         for node_id in sight.moved:
             node = sight.nodes.get(node_id)
             if node is None:
@@ -136,7 +140,7 @@ class ClusterModel:
             voter.follow()
         for copy in news.copies:
             copy.follow()
-            self._excuse_last(copy)
+            self._forget_lost_batches(copy, news)
         # What belongs to a deleted topic proves nothing any more.
         news.copies = [copy for copy in news.copies if copy.key in self.states]
         for copy in news.copies:
@@ -203,6 +207,7 @@ class ClusterModel:
 
     def on_crash(self, node_id: int, *, power: bool) -> ClusterChanges | None:
         """Record the crash of a node, and return the changes up to it, because its last messages may still arrive."""
+        self._find_damaged_batches()
         if power:
             self._lost_power.add(node_id)
         dying = self._tracks.get(node_id)
@@ -246,6 +251,7 @@ class ClusterModel:
         self.allowances.use(Allowance.REPLACED_DISK, (node_id, self.wiped[node_id]))
         for rotten in [rotten for rotten in self._rotten if rotten[0] == node_id]:
             del self._rotten[rotten]
+            self._damaged.pop(rotten, None)
         self._excuse_lost()
 
     def on_rot(self, node_id: int, path: str | None) -> None:
@@ -256,7 +262,15 @@ class ClusterModel:
             if owner is None:
                 return  # no partition's file
             key = (owner[1], owner[0].partition)
+            self._just_rotten.append((node_id, key, path))
         self._rotten.setdefault((node_id, key), []).append(path or "")
+
+    def _find_damaged_batches(self) -> None:
+        """Record which batches the latest faults have hit, before a node can change their files."""
+        for node_id, key, path in self._just_rotten:
+            if (copy := self.copies.get(key, {}).get(node_id)) is not None:
+                self._damaged.setdefault((node_id, key), set()).update(copy.damaged_batches(path))
+        self._just_rotten.clear()
 
     def on_unclean_election(self, topic: str) -> None:
         self._unclean_topics[topic] = None
@@ -286,7 +300,7 @@ class ClusterModel:
         return False
 
     def was_excused(self, topic: str, partition: int) -> bool:
-        """Return whether the partition was permitted to lose committed records at some time of the run."""
+        """Return whether the partition was permitted to lose any committed record at some time of the run."""
         return any((topic_id, partition) in self.excused for topic_id in self.ids_of_topic.get(topic, ()))
 
     def _excuse_lost(self) -> None:
@@ -299,14 +313,24 @@ class ClusterModel:
             if holders and holders <= self.wiped.keys():
                 self._excuse(key, Allowance.LOST_DISKS, f"all complete replicas, {sorted(holders)}, lost a disk")
 
-    def _excuse_last(self, copy: ObservedReplica) -> None:
-        """Permit data loss in a partition if injected corruption has hit a committed batch that no other replica has."""
-        state, damage = self.states.get(copy.key), copy.stand.damage
-        if damage is None or state is None or {*state.isr, *state.elr} != {copy.node_id} or damage.offset >= copy.ledger.end:
+    def _forget_lost_batches(self, copy: ObservedReplica, news: ClusterChanges) -> None:
+        """Remove the last batches from the ledger, if a fault has hit their only copy and the replica continues without them.
+
+        If it also lacks a batch that no fault has hit, the ledger stays, and the invariants report the loss.
+        """
+        damaged, state = self._damaged.get((copy.node_id, copy.key)), self.states.get(copy.key)
+        if not damaged or state is None or copy.stand.damage is not None or copy.fault is not None:
             return
+        start = copy.matched_end()
+        missing = {base for base in copy.ledger.bases if base >= start}
         others = [other for other in self.copies[copy.key].values() if other is not copy]
-        if self.is_rotten(copy.node_id, copy.key) and all(other.matched_end() <= damage.offset for other in others):
-            self._excuse(copy.key, Allowance.NO_VALID_COPY, f"only node {copy.node_id} has offset {damage.offset}, damaged")
+        is_last = {*state.isr, *state.elr} == {copy.node_id} and all(other.matched_end() <= start for other in others)
+        if is_last and missing and missing <= damaged:
+            for base in missing:
+                self.allowances.use(Allowance.NO_VALID_COPY, (copy.key, base))
+            damaged -= missing
+            copy.ledger.lose(start)
+            news.keys[copy.key] = None
 
     def _excuse(self, key: TopicIdPartition, allowance: Allowance, reason: str) -> None:
         self.allowances.use(allowance, key)
@@ -337,6 +361,7 @@ class ClusterModel:
         disk = self._tracks[copy.node_id].disk
         if all(disk.is_settled(path) for path in paths) and copy.is_sound_on_disk():
             del self._rotten[copy.node_id, copy.key]
+            self._damaged.pop((copy.node_id, copy.key), None)
 
     # --- the end
 

@@ -8,6 +8,7 @@ from quorumlog.partitions.delays.table import WaitingTable
 from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.records.record import Record
 
+from .ledger import Ledger
 from .model import ClusterModel
 from .sight import Violation
 
@@ -33,6 +34,8 @@ class Delayed:
     is_far: bool  # it is not due in this run
     fate: ExpectedDelivery = ExpectedDelivery.UNKNOWN
     offset: int | None = None  # at which it is committed
+    decided_below: int = 0  # the end of the committed log when its producer last learned its fate
+    is_lost: bool = False  # damage has taken a batch that parks, cancels or delivers it
 
     def is_early(self, now: float) -> bool:
         return now < self.due_at - TOLERANCE_S
@@ -49,12 +52,25 @@ class DelayedOnce:
         self._model, self._now = model, now
         self.records: dict[bytes, Delayed] = {}
         self._read: dict[TopicIdPartition, int] = {}
+        self._losses_seen: dict[TopicIdPartition, int] = {}
 
     def on_sent(self, one: Delayed) -> None:
         self.records[one.name] = one
 
-    def is_excused(self, topic: str, partition: int) -> bool:
-        return self._model.was_excused(topic, partition)
+    def expect(self, delayed: Delayed, fate: ExpectedDelivery) -> None:
+        """Record the outcome that a response to the record's producer has promised."""
+        delayed.fate = fate
+        delayed.decided_below = self._ledger_of(delayed.topic, delayed.partition).end
+
+    def may_lack_batches(self, topic: str, partition: int) -> bool:
+        """Return whether the partition may have lost batches, after which it refuses the next sequence of their producer."""
+        return self._model.was_excused(topic, partition) or bool(self._ledger_of(topic, partition).lost_ranges)
+
+    def _is_exempt(self, delayed: Delayed) -> bool:
+        return delayed.is_lost or self._model.was_excused(delayed.topic, delayed.partition)
+
+    def _ledger_of(self, topic: str, partition: int) -> Ledger:
+        return self._model.ledgers[self._model.ids_of_topic[topic][0], partition]
 
     def on_read(self, records: list[Record]) -> None:
         """Check that the records that a consumer has read are not early and have no scheduling headers."""
@@ -63,12 +79,23 @@ class DelayedOnce:
 
     def look(self) -> None:
         for key, ledger in self._model.ledgers.items():
+            for lost in ledger.lost_ranges[self._losses_seen.get(key, 0) :]:
+                self._note_loss(ledger, lost)
             for record in ledger.shown[self._read.get(key, 0) :]:
                 if (delayed := self._checked(record)) is not None:
-                    if delayed.offset is not None and not self.is_excused(delayed.topic, delayed.partition):
+                    if delayed.offset is not None and not self._is_exempt(delayed):
                         raise Violation(NAME, f"{delayed} is committed again, at offset {record.offset}")
                     delayed.offset = record.offset
             self._read[key] = len(ledger.shown)
+
+    def _note_loss(self, ledger: Ledger, lost: range) -> None:
+        """Exempt the records that depend on the lost end of a log, and read that log again from the loss on."""
+        self._losses_seen[ledger.key] = len(ledger.lost_ranges)
+        self._read[ledger.key] = sum(record.offset < lost.start for record in ledger.shown)
+        for delayed in self.records.values():
+            is_delivered_in_it = delayed.offset is not None and delayed.offset >= lost.start
+            if self._ledger_of(delayed.topic, delayed.partition) is ledger:
+                delayed.is_lost |= is_delivered_in_it or delayed.decided_below > lost.start
 
     def missing(self) -> str | None:
         """Describe an outstanding delivery or a replica with the wrong waiting records. Return None if there is neither."""
@@ -77,11 +104,11 @@ class DelayedOnce:
                 delayed.fate is ExpectedDelivery.ONCE
                 and delayed.offset is None
                 and not delayed.is_far
-                and not self.is_excused(delayed.topic, delayed.partition)
+                and not self._is_exempt(delayed)
             ):
                 return f"{delayed} is not delivered"
         for topic, number in sorted({(delayed.topic, delayed.partition) for delayed in self.records.values()}):
-            if self.is_excused(topic, number):
+            if self._model.was_excused(topic, number):
                 continue
             key = (self._model.ids_of_topic[topic][0], number)
             for copy in self._model.copies[key].values():
@@ -96,11 +123,7 @@ class DelayedOnce:
 
     def finish(self) -> None:
         for delayed in self.records.values():
-            if (
-                delayed.fate is ExpectedDelivery.NEVER
-                and delayed.offset is not None
-                and not self.is_excused(delayed.topic, delayed.partition)
-            ):
+            if delayed.fate is ExpectedDelivery.NEVER and delayed.offset is not None and not self._is_exempt(delayed):
                 raise Violation(NAME, f"{delayed} is committed")
 
     def _wrong(self, place: tuple[str, int], waiting: set[bytes]) -> Delayed | None:
@@ -110,8 +133,10 @@ class DelayedOnce:
                 if delayed.name in waiting
                 else (ExpectedDelivery.NEVER, ExpectedDelivery.UNKNOWN)
             )
-            if (delayed.topic, delayed.partition) == place and (
-                delayed.fate not in allowed if delayed.is_far else delayed.name in waiting
+            if (
+                (delayed.topic, delayed.partition) == place
+                and not delayed.is_lost
+                and (delayed.fate not in allowed if delayed.is_far else delayed.name in waiting)
             ):
                 return delayed
         return None

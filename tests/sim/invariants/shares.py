@@ -126,6 +126,8 @@ class ShareBook:
                 fate = of_replays.get((key, offset), DeliveryHistory(f"the replay of {self._name(key, offset)}"))
                 _check_finished([(logs[key].records[offset], fate)])
         for (key, offset), fate in [*fates.items(), *of_replays.items()]:
+            if logs[key].has_lost(offset):  # two records may have had this offset
+                continue
             self._check_contents(fate, logs[key], offset)
             self._check_final(fate)
             self._check_holders(fate, key)
@@ -134,7 +136,9 @@ class ShareBook:
             if key[0] in self.topics:
                 due = {at: record for at, record in log.records.items() if not self._hides(log, at) and at not in log.compacted}
                 of_records = [
-                    (record, fates.get((key, offset), DeliveryHistory(self._name(key, offset)))) for offset, record in due.items()
+                    (record, fates.get((key, offset), DeliveryHistory(self._name(key, offset))))
+                    for offset, record in due.items()
+                    if not log.has_lost(offset)
                 ]
                 _check_finished(of_records)
                 if self._settings["share.ordering"] == "key":
@@ -248,6 +252,7 @@ def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model:
     """Check all share groups against the final logs, and return a summary line. Raises Violation.
 
     A group is left out if its topics, its dead-letter topic or its coordinator's partition were excused, or cannot be read.
+    If damage has taken a range of one of its topics, only the records at those offsets are left out.
     """
     logs: dict[Key, Log] = {}
     unreliable = {(model.newest.topic_names.get(topic_id), partition) for topic_id, partition in model.excused}
@@ -307,6 +312,7 @@ class Log:
     def __init__(self, partition: Partition, model: ClusterModel) -> None:
         self.records: dict[int, Record] = {}
         self.aborted: set[int] = set()
+        self.has_lost = model.ledgers[partition.topic_id, partition.tp.partition].has_lost
         in_transactions: defaultdict[int, list[int]] = defaultdict(list)
         for batch, header in _batches(partition):
             if header.is_control:

@@ -321,31 +321,61 @@ def test_a_replica_that_declares_itself_damaged() -> None:
     expect_violation("damage-has-a-cause", scene)
 
 
-def test_the_last_isr_member_may_lose_records_only_to_injected_corruption() -> None:
-    """The last ISR member may lead without a committed record only if the simulator corrupted the only copy."""
-    for is_rotten, is_only_copy in ((False, True), (True, False), (True, True)):
-        scene = ReplicaSetHarness()
-        scene.commit("a")
-        if is_only_copy:
-            scene.decide(isr=(1,))
-            scene.learn()
-        scene.produce(1, "b", followers=() if is_only_copy else (2, 3))
-        scene.look()
-        if is_rotten:
-            scene.watch.on_rot(1, scene.partitions[1].log.active.path)
-        scene.decide(isr=(1,))
-        scene.look()
-        scene.crash(1)
-        scene.start(1)
-        scene.partitions[1].status.damage = Damage(1, "the CRC is another", DamageKind.TORN_TAIL)
-        scene.look()
-        scene.decide(leader=1, leader_epoch=2)
-        scene.learn(1)
-        assert scene.partitions[1].log_end_offset == 1
-        if is_rotten and is_only_copy:
-            scene.look()
-        else:
-            expect_violation("leader-is-complete", scene)
+def crashed_with_damage(*, damaged: list[int], torn_at: int, followers: tuple[int, ...] = (), is_injected: bool = True):
+    """Commit offsets 0 to 2, damage some of them on node 1, and let that node lead again with the log below `torn_at`.
+
+    Only `followers` have copies of offsets 1 and 2.
+    """
+    scene = ReplicaSetHarness()
+    scene.commit("a")
+    scene.decide(isr=(1, *followers))
+    scene.learn()
+    for text in "bc":
+        scene.produce(1, text, followers=followers)
+    scene.decide(isr=(1,))
+    scene.look()
+    segment = scene.partitions[1].log.active
+    if is_injected:
+        scene.watch.on_rot(1, segment.path)
+    for offset in damaged:
+        scene.disks[1].corrupt(segment.path, (offset + 1) * segment.size // 3 - 1)
+    scene.crash(1)
+    scene.start(1)
+    scene.partitions[1].status.damage = Damage(torn_at, "the CRC is another", DamageKind.TORN_TAIL)
+    scene.decide(leader=1, leader_epoch=2)
+    scene.learn(1)
+    assert scene.partitions[1].log_end_offset == torn_at
+    return scene
+
+
+@pytest.mark.parametrize("damaged", [[2], [1, 2]])
+def test_batches_whose_only_copy_is_damaged_may_be_lost(damaged):
+    scene = crashed_with_damage(damaged=damaged, torn_at=damaged[0])
+    scene.look()
+    assert scene.watch.model.ledgers[KEY].lost_ranges == [range(damaged[0], 3)]
+    assert scene.watch.model.allowances.counts()["no-valid-copy"] == len(damaged)
+
+
+@pytest.mark.parametrize(
+    "loss",
+    [
+        pytest.param({"damaged": [2], "torn_at": 1}, id="an earlier batch"),
+        pytest.param({"damaged": [1], "torn_at": 1}, id="a later batch"),
+        pytest.param({"damaged": [2], "torn_at": 2, "followers": (2,)}, id="a batch with another copy"),
+        pytest.param({"damaged": [2], "torn_at": 2, "is_injected": False}, id="without a fault"),
+    ],
+)
+def test_a_loss_outside_the_damaged_range_is_a_violation(loss):
+    expect_violation("leader-is-complete", crashed_with_damage(**loss))
+
+
+def test_a_partition_is_still_checked_after_it_has_lost_a_damaged_batch():
+    scene = crashed_with_damage(damaged=[2], torn_at=2)
+    scene.produce(1, "d")
+    scene.look()
+    assert scene.watch.model.ledgers[KEY].end == 3
+    scene.partitions[1].log.truncate(2)
+    expect_violation("committed-stays", scene)
 
 
 def test_committed_sequences_must_be_contiguous() -> None:
