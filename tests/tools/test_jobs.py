@@ -48,6 +48,7 @@ def job(name, script, minutes=1, needs=(), suite="nightly"):
     return f"[{suite}.{name}]\nabout = ''\nrun = '''{script}'''\nminutes = {minutes}\nneeds = {list(needs)}\n"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["TERM", "INT"])
 def test_a_second_signal_leaves_no_job_behind(tmp_path, name):
@@ -66,6 +67,14 @@ def test_a_failure_hides_no_other_result(run, tmp_path):
     status, results = run(job("first", "echo seen\n(exit 3)\necho unseen") + job("second", "true"), "nightly")
     assert (status, results) == (1, {"first": ("FAILED", "exit status 3"), "second": ("passed", "")})
     assert (tmp_path / "nightly" / "first.log").read_text() == "seen\n"
+
+
+@pytest.mark.usefixtures("run")
+def test_each_job_has_its_own_cpu_time():
+    busy = f"{sys.executable} -c 'import time\nwhile time.process_time() < 1: pass'\n"
+    catalogue.CATALOGUE.write_text(job("busy", busy) + job("idle", "true"))
+    done = CliRunner().invoke(command.main, ["nightly", "--output", "json"], catch_exceptions=False)
+    assert [row["cpu_seconds"] for row in json.loads(done.stdout)] == [1, 0]
 
 
 def test_jobs_are_chosen_by_name(run):

@@ -56,9 +56,11 @@ def main(suite: str, names: Sequence[str], only_list: bool, resume: bool, minute
     for result in results:
         if result.outcome in (Outcome.FAILED, Outcome.TIMED_OUT):
             _repeat_end(result.job, LOGS / suite / f"{result.job}.log")
-    click.echo(f"\n=== {_clock(sum(result.seconds for result in results))} in all; the output is in {LOGS / suite}", err=True)
-    rows = [(result.job, result.outcome, _clock(result.seconds), result.detail) for result in results]
-    _print(results, rows, ("job", "result", "time", ""), output)
+    seconds = sum(result.seconds for result in results)
+    cpu_seconds = sum(result.cpu_seconds for result in results)
+    click.echo(f"\n=== {_clock(seconds)} in all, {_clock(cpu_seconds)} of CPU time; the output is in {LOGS / suite}", err=True)
+    rows = [(result.job, result.outcome, _clock(result.seconds), _clock(result.cpu_seconds), result.detail) for result in results]
+    _print(results, rows, ("job", "result", "time", "CPU time", ""), output)
     sys.exit(any(result.outcome not in (Outcome.PASSED, Outcome.PASSED_BEFORE) for result in results))
 
 

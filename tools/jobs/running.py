@@ -34,6 +34,7 @@ class Result:
     outcome: Outcome
     seconds: int
     detail: str = ""
+    cpu_seconds: int = 0  # without containers, and without processes that their parents have not waited for
 
 
 def run_job(job: Job, *, logs: Path, is_strict: bool, seconds_left: float) -> Result:
@@ -42,6 +43,7 @@ def run_job(job: Job, *, logs: Path, is_strict: bool, seconds_left: float) -> Re
     If the machine lacks a need, a strict job is not run. Any other job runs, and its tests skip what they cannot check.
     """
     started = time.monotonic()
+    cpu_seconds = 0.0
     if seconds_left <= 0:
         return Result(job.name, Outcome.NOT_RUN, 0, "the time for all jobs is over")
     environment = _environment(is_strict=is_strict)
@@ -51,11 +53,18 @@ def run_job(job: Job, *, logs: Path, is_strict: bool, seconds_left: float) -> Re
         outcome = Outcome.NOT_RUN
     else:
         limit_s = min(60 * job.minutes, seconds_left - (time.monotonic() - started))
+        cpu_before = _cpu_seconds_of_children()
         status = _run(job.run, environment, logs / f"{job.name}.log", limit_s)
+        cpu_seconds = _cpu_seconds_of_children() - cpu_before
         outcome = Outcome.TIMED_OUT if status is None else Outcome.FAILED if status else Outcome.PASSED
         if status != 0:
             remarks.insert(0, f"its limit was {limit_s:.0f} s" if status is None else f"exit status {status}")
-    return Result(job.name, outcome, round(time.monotonic() - started), "; ".join(remarks))
+    return Result(job.name, outcome, round(time.monotonic() - started), "; ".join(remarks), round(cpu_seconds))
+
+
+def _cpu_seconds_of_children() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 def _environment(*, is_strict: bool) -> Environment:
