@@ -20,10 +20,10 @@ unexport PYTHONDONTWRITEBYTECODE
 .DEFAULT_GOAL := help
 # Several targets install into the same .venv.
 .NOTPARALLEL:
-.PHONY: reinstall help setup demo shop test test-changed test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
+.PHONY: reinstall help setup demo shop test test-changed test-rest test-extended test-all coverage verify fix proto bench figures picture chaos attacks sim clients dead-machine reactions streams foreign-suites kafka-suite million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 # What a seed of the simulator does depends on it.
-test test-changed test-rest test-all coverage: export PYTHONHASHSEED := 0
+test test-changed test-rest test-extended test-all coverage: export PYTHONHASHSEED := 0
 
 ### Every day
 
@@ -52,12 +52,15 @@ demo: .venv/.product ## start three nodes, kill one, and check that no record is
 test-rest: $(INSTALLED) ## run the tests that need node processes, other programs, root or much time
 	$(BIN)/python -m pytest -m rest -n 3 $(BY_FILE) $(ARGS)
 
-test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
-	$(BIN)/python -m pytest -m "quick or rest or nightly or planted" $(ARGS)
+test-extended: $(INSTALLED) ## run the further seeds, variants and slow tests that CI leaves out
+	$(BIN)/python -m pytest -m "extended and not nightly" -n 3 $(BY_FILE) $(ARGS)
 
-coverage: $(INSTALLED) ## measure the line coverage of `make test` and `make test-rest`
+test-all: $(INSTALLED) ## run all tests in one process, also those of the long jobs; ARGS="-k name" selects tests
+	$(BIN)/python -m pytest -m "quick or rest or extended or planted or nightly" $(ARGS)
+
+coverage: $(INSTALLED) ## measure the line coverage of `make test`, `make test-rest` and `make test-extended`
 	$(BIN)/coverage erase
-	$(BIN)/coverage run -m pytest -m "quick or rest" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
+	$(BIN)/coverage run -m pytest -m "not nightly and not planted" --no-forked-nodes -n 2 $(BY_FILE) $(ARGS)
 	$(BIN)/coverage combine --quiet
 	$(BIN)/coverage report --skip-covered
 

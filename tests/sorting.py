@@ -1,11 +1,13 @@
-"""A pytest plugin that sorts the tests into three suites by what they need. Select a suite with `-m`.
+"""A pytest plugin that sorts the tests into suites by their marks. Select a suite with `-m`.
 
-    quick     `make test`         logic on virtual time, and real clients on a cluster in memory; only Python
-    rest      `make test-rest`    marked `process`, `needs(...)` or `slow`
-    nightly   `make nightly`      marked `nightly` or `planted`
+    quick      `make test`                     logic on virtual time, and real clients on a cluster in memory; only Python
+    rest       `make test-rest`                marked `process`, `needs(...)` or `slow`
+    extended   `make test-extended`, at night  marked `extended`, and the cases that `sampled(every=N)` leaves out
+    planted    the nightly job `planted-bugs`  marked `planted`
+    nightly    the other long jobs             marked `nightly`
 
-A test of Hypothesis is in both of the first two: `make test` draws fewer examples. A quick test that starts a node process or
-another program's server fails, so a missing mark cannot go unnoticed.
+CI runs the first two. A quick test of Hypothesis is also in `extended`, where it draws more examples. A quick test that starts a
+node process or another program's server fails, so a missing mark cannot go unnoticed.
 """
 
 import zlib
@@ -22,6 +24,7 @@ NEEDS_OF_FIXTURES = {"browser": "chromium", "mariadb": "mariadb", "postgres": "p
 REASONS = {
     "nightly": "of the long jobs",
     "planted": "with planted bugs",
+    "extended": "extended ones",
     "needs": "that need other programs or root",
     "process": "on node processes",
     "slow": "slow ones",
@@ -48,6 +51,18 @@ def reason_of(item: pytest.Item) -> str | None:
     return next((name for name in REASONS if name in marks), None)
 
 
+def mark_unsampled_cases(items: list[pytest.Item]) -> None:
+    """Mark the cases of each test with `sampled(every=N)` as extended, except the first one and each Nth after it."""
+    counts: Counter[str] = Counter()
+    for item in items:
+        sampled = item.get_closest_marker("sampled")
+        if sampled and not item.get_closest_marker("nightly"):
+            test, _, _ = item.nodeid.partition("[")
+            if counts[test] % sampled.kwargs["every"]:
+                item.add_marker("extended")
+            counts[test] += 1
+
+
 def mix_files(items: list[pytest.Item]) -> None:
     """Put the files in an order that mixes the folders, and is the same in every run. The tests of a file keep their order.
 
@@ -63,6 +78,7 @@ def mix_files(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    mark_unsampled_cases(items)
     if config.option.markexpr == "quick":
         mix_files(items)
     reasons: Counter[str] = Counter()
@@ -71,10 +87,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.needs(NEEDS_OF_FIXTURES[fixture]))
         reason = reason_of(item)
         reasons[reason or ""] += 1
-        if not reason:
-            item.add_marker("quick")
-        if reason not in ("nightly", "planted") and (reason or is_hypothesis_test(item.obj)):
+        if reason in ("needs", "process", "slow"):
             item.add_marker("rest")
+        elif not reason:
+            item.add_marker("quick")
+            if is_hypothesis_test(item.obj):
+                item.add_marker("extended")
     config.stash[LEFT_OUT] = dict(reasons)
     if hasattr(config, "workeroutput"):
         config.workeroutput["left_out"] = dict(reasons)

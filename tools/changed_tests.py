@@ -59,7 +59,10 @@ def main(since: str | None, only_list: bool, pytest_options: Sequence[str]) -> N
         if OPTIONS_FOR_ONE_PROCESS.intersection(pytest_options):
             workers = []
         os.chdir(ROOT)
-        os.execv(sys.executable, [sys.executable, "-m", "pytest", "-m", "quick or rest", *workers, *pytest_options, *files])
+        os.execv(
+            sys.executable,
+            [sys.executable, "-m", "pytest", "-m", "not nightly and not planted", *workers, *pytest_options, *files],
+        )
 
 
 def default_base() -> str:

@@ -18,6 +18,26 @@ from tests.clients.tails.run import run_tails
 
 DOCS = Path(__file__).parents[2] / "docs"
 NAMES = [*PROGRAMS, *TOOLS]
+MAIN_SCENARIOS = (
+    "keys, nulls, headers, times; zstd",
+    "acks=all",
+    "1 MB taken, 2 MB refused",
+    "offsets: first, last, by time",
+    "commit, with metadata, and resume",
+    "three members come and go: cooperative-sticky",
+    "KIP-848: commit and resume",
+    "accept, release, reject; the delivery limit",
+    "committed and aborted",
+    "offsets of a group in a transaction",
+    "topics: made, grown, deleted",
+    "groups: listed, described",
+    "a leader is killed under a producer and consumers",
+    "delayed records",
+    "batches that compaction has emptied",
+    "kafka-topics",
+    "kafka-consumer-groups",
+    "produces and consumes",
+)
 
 
 def arguments() -> argparse.Namespace:
@@ -29,6 +49,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "-k", "--scenario", default="", help="only scenarios whose title contains one of these, separated by commas"
     )
+    parser.add_argument("--quick", action="store_true", help="only the main scenarios of each section, as in CI")
     parser.add_argument("--rounds", type=int, default=1, help="repeat the scenarios without faults, to find rare failures")
     parser.add_argument("--stall-ms", type=int, default=0, help="keep stopping nodes and clients for up to this time")
     parser.add_argument("--write", action="store_true", help="replace the results in the docs")
@@ -62,7 +83,7 @@ def main() -> int:
     words = chosen.scenario.split(",")
 
     def is_chosen(title: str) -> bool:
-        return any(word in title for word in words)
+        return any(word in title for word in words) and (not chosen.quick or title in MAIN_SCENARIOS)
 
     with ExitStack() as stack:
         logs = chosen.logs or Path(stack.enter_context(tempfile.TemporaryDirectory()))

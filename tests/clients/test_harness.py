@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.clients.__main__ import DOCS, MAIN_SCENARIOS
 from tests.clients.driver import NotSupported
 from tests.clients.matrix import BEGIN, END, Cell, Matrix, Outcome, write_tables
 from tests.clients.run import FaultParticipant, run_cell, run_in_lockstep
@@ -78,3 +79,8 @@ def test_the_summary_counts_and_names_what_failed() -> None:
     cells.append(Cell("group", "a", "kafkajs", Outcome.NOT_SUPPORTED))
     table = Matrix("quorumlog", {}, cells).summary(["java", "kafkajs", "kcat"])
     assert table.splitlines()[2] == "| group | 2 passed, **failed**: c | – |  |"
+
+
+def test_the_main_scenarios_are_rows_of_the_matrix() -> None:
+    page = (DOCS / "development" / "clients.md").read_text()
+    assert [title for title in MAIN_SCENARIOS if f"| {title} |" not in page] == []

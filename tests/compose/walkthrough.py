@@ -1,7 +1,7 @@
 """Follows the README and the guide for Docker literally: in a fresh clone of the last commit, as a user who is not root.
 
     python -m tests.compose.walkthrough                               both pages, with Compose v1 and v2
-    python -m tests.compose.walkthrough --page guide --compose v2
+    python -m tests.compose.walkthrough --page guide --compose v2 --without "Run chaos"
 
 The commands get no further option or variable, so the ports of docker-compose.yml and of the development cluster must be free.
 Two things are prepared: the image, whose base may have to be BASE_IMAGE, and the real order lines as the reader's `orders.csv`.
@@ -13,10 +13,11 @@ import gzip
 import os
 import pty
 import pwd
+import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from tests.compose.stack import IMAGE, ROOT, build_image, run, step
@@ -72,7 +73,16 @@ def prepare_home(home: Path, compose: Path, events: Path) -> list[str]:
     return ["setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", f"--groups={docker_group}", *launcher]
 
 
-def follow_page(page: str, compose: Path, events: Path) -> None:
+def without_sections(text: str, headings: Sequence[str]) -> str:
+    """Return a page without the sections that have these headings. Exits if the page lacks one."""
+    for heading in headings:
+        text, count = re.subn(rf"^## {re.escape(heading)}\n.*?(?=^## |\Z)", "", text, flags=re.DOTALL | re.MULTILINE)
+        if not count:
+            raise SystemExit(f"the page has no section {heading!r}")
+    return text
+
+
+def follow_page(page: str, compose: Path, events: Path, *, without: Sequence[str]) -> None:
     """Run a documentation page's commands in a fresh clone, with a terminal as input.
 
     Raises AssertionError if a result differs from the page.
@@ -80,11 +90,12 @@ def follow_page(page: str, compose: Path, events: Path) -> None:
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         launcher = prepare_home(Path(folder), compose, events)
         clone = Path(folder, PROJECT)
+        text = without_sections((clone / page).read_text(), without)
         keyboard, terminal = pty.openpty()
         cleanup.callback(os.close, keyboard)
         cleanup.callback(os.close, terminal)
         try:
-            follow((clone / page).read_text(), clone, {}, Shell(launcher, stdin=terminal, timeout_s=PAGE_TIMEOUT_S))
+            follow(text, clone, {}, Shell(launcher, stdin=terminal, timeout_s=PAGE_TIMEOUT_S))
             lines = (clone / "output.txt").read_text().splitlines()
             print(*(line for line in lines if "\x1b[2K" not in line), sep="\n", flush=True)  # without progress bars
         except BaseException:
@@ -99,6 +110,7 @@ def main() -> None:
     )
     parser.add_argument("--page", choices=PAGES, action="append")
     parser.add_argument("--compose", choices=("v1", "v2"), action="append")
+    parser.add_argument("--without", metavar="HEADING", action="append", default=[], help="leave out this section")
     arguments = parser.parse_args()
     events = Path(os.environ.get("QUORUMLOG_REAL_EVENTS", ""))
     if not events.is_file():
@@ -110,7 +122,7 @@ def main() -> None:
         for version, program in programs.items():
             for page in arguments.page or PAGES:
                 with step(f"follow {PAGES[page]} with Compose {version}"):
-                    follow_page(PAGES[page], program, events)
+                    follow_page(PAGES[page], program, events, without=arguments.without)
 
 
 if __name__ == "__main__":
