@@ -37,6 +37,7 @@ def back_up(cluster: Cluster, directory: Path) -> tuple[int, list[str]]:
     return Catalogue(directory).load_topic("orders").records, creation.problems
 
 
+@pytest.mark.extended
 def test_a_marker_of_a_later_leader_is_no_truncation(tmp_path: Path) -> None:
     with Cluster(nodes=3) as cluster:
         cluster.create_topic("orders", partitions=1)

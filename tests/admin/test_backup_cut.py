@@ -201,6 +201,7 @@ def commit(producer, topic, value):
     producer.commit_transaction(60)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_transaction_that_depends_on_a_late_one_causes_a_second_cut(cluster, tmp_path, monkeypatch):
     """The backup takes a second cut if the first would contain an invoice without the order that caused it.
@@ -234,6 +235,7 @@ def test_a_transaction_that_depends_on_a_late_one_causes_a_second_cut(cluster, t
     assert (len(attempts), values(cluster, "new-orders"), values(cluster, "new-invoices")) == (2, "o", "i")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_uncertain_cut_reports_its_cause_without_retrying(cluster, monkeypatch):
     producer = producer_of(cluster.bootstrap_servers, "idle")
@@ -254,6 +256,7 @@ def test_an_uncertain_cut_reports_its_cause_without_retrying(cluster, monkeypatc
             assert "hides __consumer_offsets" in cutting.take_cut(admin, ["orders"], lambda: {"billing": {OUTPUT: 1}}).doubt
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_read_that_outlasts_the_tombstones_ends_with_a_warning(cluster, tmp_path, monkeypatch):
     """A backup warns about deleted keys if reading a compacted topic takes longer than its tombstones are retained.

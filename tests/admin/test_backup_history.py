@@ -82,6 +82,7 @@ def test_the_records_of_an_interrupted_run_are_restored_with_a_warning(cluster, 
     assert admin.groups.offsets("billing")["all-orders", 0] == 2
 
 
+@pytest.mark.extended
 def test_a_topic_that_is_deleted_after_it_was_read_does_not_fail_the_run(cluster, admin, tmp_path):
     take_cut = create.take_cut
 
@@ -95,6 +96,7 @@ def test_a_topic_that_is_deleted_after_it_was_read_does_not_fail_the_run(cluster
     assert values(cluster, "orders") == "abc"
 
 
+@pytest.mark.extended
 def test_an_old_backup_continues_without_the_folder_of_a_deleted_topic(cluster, admin, tmp_path):
     cluster.create_topic("scratch", partitions=1)
     ask(cluster, f"backup create {tmp_path}/new")
@@ -117,6 +119,7 @@ def test_verify_names_a_damaged_generation_and_the_next_run_goes_on(cluster, adm
     assert check(Catalogue(tmp_path)).problems == []
 
 
+@pytest.mark.extended
 def test_a_read_only_restore_continues_with_its_generation(cluster, admin, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     url = f"file://{tmp_path}/backup"
@@ -135,6 +138,7 @@ def test_a_read_only_restore_continues_with_its_generation(cluster, admin, tmp_p
     assert not (tmp_path / "backup/restores").exists()
 
 
+@pytest.mark.extended
 def test_restoring_an_old_generation_does_not_reuse_later_schema_ids(cluster, tmp_path):
     for name in ("int", "long"):
         last_id = registry(cluster, f"/subjects/{name}/versions", {"schema": f'"{name}"'})["id"]
@@ -151,6 +155,7 @@ def test_restoring_an_old_generation_does_not_reuse_later_schema_ids(cluster, tm
         assert registry(new, "/subjects/text/versions", {"schema": '"string"'})["id"] > last_id + SKIPPED_IDS
 
 
+@pytest.mark.extended
 def test_a_tombstone_that_retention_has_deleted_is_not_missed(cluster, tmp_path):
     send(cluster, cluster.create_topic("prices", partitions=1, configs={"cleanup.policy": "compact,delete"}), "a1")
     ask(cluster, f"backup create {tmp_path}")

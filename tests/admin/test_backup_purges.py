@@ -85,6 +85,7 @@ def test_a_purge_after_each_cut_makes_the_generation_incomplete_and_the_restore_
             assert "deleted offsets 4 to 4 during the run, so group 'app' would skip them" in output
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_uncertain_cut_is_listed_as_complete_only_while_the_application_is_stopped(tmp_path):
     def uncertain_cut(*arguments):

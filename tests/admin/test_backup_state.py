@@ -68,6 +68,7 @@ def test_restore_and_copy_preserve_which_dead_letters_were_replayed(cluster: Clu
     assert [one.message.value() for one in read_letters(admin, "again")] == [b"c", b"e"] * 2
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_restore_and_copy_translate_the_offsets_at_which_a_topic_grew(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
     cluster.create_topic("orders")
@@ -87,6 +88,7 @@ def test_restore_and_copy_translate_the_offsets_at_which_a_topic_grew(cluster: C
     assert "without quorumlog.growth" in compacted.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_subscription_comes_back_paused_and_without_its_secret(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
     cluster.create_topic("orders")
@@ -148,6 +150,7 @@ def now() -> str:
     return text
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_compacted_topic_keeps_its_earlier_values(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
     def back_up(*texts: str, options: str = "") -> str:

@@ -101,6 +101,7 @@ def test_a_replica_that_cannot_give_a_range_up_holds_up_no_other(cluster, admin,
     assert [records.node for records in admin.logs.corrupt_records("orders")] == [1]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_replica_that_has_moved_away_is_not_awaited(cluster, admin):
     commit_transactions(cluster, [1, 2], 4)

@@ -65,6 +65,7 @@ def overdue(topic):
     )
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_transaction_whose_marker_all_disks_have_lost_is_unhealthy_until_it_is_aborted(cluster, admin):
     producer = open_transaction(cluster.bootstrap_servers, "billing", "orders")

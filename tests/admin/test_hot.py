@@ -6,6 +6,7 @@ import itertools
 import json
 from collections import Counter
 
+import pytest
 from confluent_kafka import Producer
 from hypothesis import given
 from hypothesis import strategies as st
@@ -90,6 +91,7 @@ def test_the_proposed_key_is_an_identifier_that_spreads_the_load() -> None:
     assert 290 <= customer.values <= 310
 
 
+@pytest.mark.extended
 def test_customer_or_invoice_is_proposed_for_real_orders_keyed_by_country(real_events: str) -> None:
     """For real orders that are keyed by country, the customer id and the invoice number are proposed as better keys."""
     fields = Fields(6)

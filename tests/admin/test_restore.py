@@ -105,6 +105,7 @@ def test_a_restore_reports_omissions_before_it_writes_anything(made: Path, targe
     assert "ledger" not in ask(target, "topics list").stdout
 
 
+@pytest.mark.extended
 def test_without_rules_the_topics_keep_their_records_by_settings_of_their_own(made: Path, target: Cluster) -> None:
     assert "not restored without --rules: settings of the cluster" in ask(target, f"backup restore {made}").stderr
     assert "log.retention.ms" not in settings(target, "broker --all-brokers")
@@ -112,6 +113,7 @@ def test_without_rules_the_topics_keep_their_records_by_settings_of_their_own(ma
     assert settings(target, "topic small") == {"retention.ms": "-1", "retention.bytes": "-1"}
 
 
+@pytest.mark.extended
 def test_the_retention_of_other_topics_does_not_change(made: Path, target: Cluster) -> None:
     target.create_topic("other")
     assert "also apply to topics that are not restored" in ask(target, f"backup restore {made} --rules --topic ledger").stderr
@@ -120,6 +122,7 @@ def test_the_retention_of_other_topics_does_not_change(made: Path, target: Clust
     assert settings(target, "group billing") == {}
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("setting", ["retention.ms=1000", "retention.bytes=1", "cleanup.policy=compact"])
 def test_a_setting_that_deletes_records_needs_consent(made: Path, target: Cluster, setting: str) -> None:
     restore = f"backup restore {made} --topic ledger --set {setting}"
@@ -130,6 +133,7 @@ def test_a_setting_that_deletes_records_needs_consent(made: Path, target: Cluste
     assert settings(target, "topic ledger")[key] == value
 
 
+@pytest.mark.extended
 def test_an_empty_topic_keeps_the_records_also_after_an_interruption(made: Path, target: Cluster) -> None:
     ask(target, "topics create ledger --partitions 1 --config cleanup.policy=compact,delete --config segment.ms=60000")
     with mock.patch.object(TopicWriting, "write", side_effect=KeyboardInterrupt):
@@ -146,6 +150,7 @@ def test_only_the_owner_can_read_a_backup(made: Path, target: Cluster) -> None:
     assert [path for path in paths if path.stat().st_mode & 0o077] == []
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("ids", "ids_max", "expected"),
     [("abc", 9, (0, 0)), ("abac", 9, (1, 0)), ("xaba", 9, (2, 1)), ("abcd", 2, (2, 0)), ("abca", 2, (2, 0)), ("a--", 9, (0, 0))],
@@ -157,6 +162,7 @@ def test_deduplication_begins_where_no_id_is_repeated(ids: str, ids_max: int, ex
     assert unique_end([block], ids_max=ids_max, since_ms=6) == (expected[0], 0)
 
 
+@pytest.mark.extended
 def test_a_reset_creates_a_new_group_and_says_so(target: Cluster) -> None:
     target.create_topic("orders", partitions=1)
     reset = "groups reset billing --topic orders --to earliest --execute"
@@ -166,6 +172,7 @@ def test_a_reset_creates_a_new_group_and_says_so(target: Cluster) -> None:
         assert consumer.committed([TopicPartition("orders", 0)], 30)[0].offset == 0
 
 
+@pytest.mark.extended
 def test_a_protected_topic_gets_its_retention_back() -> None:
     """The audit topic gets its retention back after a restore, although it normally refuses a shorter retention."""
     with Cluster(nodes=1, settings={"audit_topic": "audit"}) as cluster, Admin(cluster.bootstrap_servers) as admin:

@@ -26,6 +26,7 @@ def neighbour(place: AttackedNode) -> Iterator[Neighbour]:
         yield neighbour
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("name", ATTACKS)
 def test_an_attack_has_no_effect(place: AttackedNode, neighbour: Neighbour, name: str) -> None:
     """The node withstands each attack with little extra memory, and keeps serving other clients."""

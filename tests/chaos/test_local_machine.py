@@ -99,6 +99,7 @@ def is_received(network: NamespaceNetwork, *, sender: int, receiver: int) -> boo
         return listener.returncode == 0
 
 
+@pytest.mark.extended
 @pytest.mark.needs("networks")
 def test_two_networks_live_side_by_side(network: NamespaceNetwork) -> None:
     """Two test networks on one machine get different addresses, and closing one does not affect the second."""
@@ -108,6 +109,7 @@ def test_two_networks_live_side_by_side(network: NamespaceNetwork) -> None:
     assert probe_connection(network, 1, 2) == "reached"
 
 
+@pytest.mark.extended
 @pytest.mark.needs("networks")
 def test_a_network_adds_no_address_to_the_machine(network: NamespaceNetwork) -> None:
     """The test network adds no IP address to the host, because that would abort requests of concurrent browser tests."""
@@ -132,6 +134,7 @@ def test_a_filled_disk_refuses_writes_until_it_is_freed(tmp_path: Path) -> None:
         disks.close()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_the_target_does_not_wait_for_a_node_that_stays_down() -> None:
     """`wait_ready` ignores a stopped node, so that a round can continue without a node whose files are damaged."""

@@ -205,6 +205,7 @@ def test_a_single_anomaly_is_shown_in_the_headline(tmp_path: Path) -> None:
     assert '<span class="verdict broken">1 anomaly</span>' in page.text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("operations", [[], [Operation(1, "assign", 3.0, None, Outcome.UNKNOWN, keys=("orders-0",))]])
 @pytest.mark.slow
 def test_a_run_without_records_has_a_report_too(tmp_path: Path, operations: list[Operation]) -> None:
@@ -214,6 +215,7 @@ def test_a_run_without_records_has_a_report_too(tmp_path: Path, operations: list
     assert number(page, "longest silence")[0] == "–"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_large_report_is_truncated_and_counts_what_it_omits(tmp_path: Path) -> None:
     """Nearby anomalies share one marker, and long tables and lane lists are truncated with a note about the rest."""
@@ -229,12 +231,14 @@ def test_a_large_report_is_truncated_and_counts_what_it_omits(tmp_path: Path) ->
     assert len([name for name in page.tips() if name.startswith("band-")]) == 60
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_same_run_makes_the_same_page(page: Page, tmp_path: Path) -> None:
     """The HTML report is deterministic: it contains no date and no random ids."""
     assert written(tmp_path, BROKEN, run(), BANDS).text == page.text
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_png_suffix_selects_a_png_report(tmp_path: Path) -> None:
     """A report path that ends in .png, in any letter case, gets a PNG image that is 1,800 pixels wide."""

@@ -48,6 +48,7 @@ def without_waits(monkeypatch):
     monkeypatch.setattr(advertised, "PROBE_S", 60)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     "command",
     [
@@ -67,16 +68,19 @@ def test_a_command_that_needs_the_node_fails_with_the_diagnosis(run, misled, clo
         assert part in result.stderr
 
 
+@pytest.mark.extended
 def test_a_command_that_needs_only_the_bootstrap_address_warns(run, misled):
     result = run("topics", "list", "-b", misled)
     assert result.exit_code == 0 and "orders" in result.stdout and "kafka_advertised" in result.stderr
 
 
+@pytest.mark.extended
 def test_the_error_of_the_library_names_the_setting(misled):
     with Admin(misled, timeout_s=0) as admin, pytest.raises(AdminError, match=r"node 1 advertises .* kafka_advertised"):
         admin.groups.all()
 
 
+@pytest.mark.extended
 def test_another_name_of_a_right_address_gets_no_warning(run, started):
     cluster, addresses = started
     cluster.advertise(addresses)
@@ -91,6 +95,7 @@ def test_nothing_is_sent_to_another_cluster(run, started, misled):
     assert result.exit_code == 1 and "another cluster responds there" in result.stderr
 
 
+@pytest.mark.extended
 def test_an_address_that_never_answers_is_named_and_can_be_corrected(started, monkeypatch):
     cluster, addresses = started
     with socket.create_server(("127.0.0.1", 0)) as silent, Admin(addresses[0]) as admin:
@@ -103,6 +108,7 @@ def test_an_address_that_never_answers_is_named_and_can_be_corrected(started, mo
         admin.transport.require_advertised()
 
 
+@pytest.mark.extended
 def test_an_address_that_is_slower_than_each_probe_is_not_wrong(started, monkeypatch):
     cluster, addresses = started
     cluster.advertise([address.replace("127.0.0.1", "localhost") for address in addresses])
@@ -124,6 +130,7 @@ def test_an_address_that_is_slower_than_each_probe_is_not_wrong(started, monkeyp
         admin.transport.require_advertised()
 
 
+@pytest.mark.extended
 def test_one_wrong_node_is_named_and_stops_nothing(run, started, closed):
     cluster, addresses = started
     cluster.advertise([addresses[0], closed])
@@ -135,6 +142,7 @@ def test_one_wrong_node_is_named_and_stops_nothing(run, started, closed):
     assert "kafka_advertised" in run("cluster", "health", "-b", addresses[0]).stdout
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_a_second_container_sends_nothing_to_the_first_and_names_its_other_listener(run, tmp_path, request):
     """If a node advertises another cluster's port, `produce` sends nothing there, and suggests the node's other listener.

@@ -32,6 +32,7 @@ def test_the_console_serves_until_sigterm():
     assert process.returncode == 0
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_a_secured_local_cluster_has_a_console_until_it_is_down(run, tmp_path):

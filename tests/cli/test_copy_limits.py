@@ -33,6 +33,7 @@ def test_a_copy_has_the_tombstones_and_names_its_limits(run, source):
         assert limits("--to-bootstrap-server", other.bootstrap_servers) == ["records twice", "own ACLs", "schema ids"]
 
 
+@pytest.mark.extended
 def test_a_copy_that_outlasts_tombstones_says_so(run, source):
     topic = source.create_topic(partitions=1, configs={"cleanup.policy": "compact", "delete.retention.ms": 1})
     write(source, topic, [(b"ann", b"1"), (b"bob", b"1"), (b"bob", b"2")])
@@ -42,6 +43,7 @@ def test_a_copy_that_outlasts_tombstones_says_so(run, source):
     assert "may have keys that were deleted" in run("copy", topic, "slow", "-b", source.bootstrap_servers).stderr
 
 
+@pytest.mark.extended
 def test_a_copy_whose_tombstone_is_replaced_meanwhile_says_so(run, source, monkeypatch):
     def blocks_after_compaction(reading):
         write(source, topic, [(b"bob", b"2")])
@@ -60,6 +62,7 @@ def test_a_copy_whose_tombstone_is_replaced_meanwhile_says_so(run, source, monke
     assert "if producers write meanwhile" in remarks and "may lack" not in remarks
 
 
+@pytest.mark.extended
 def test_a_record_without_a_timestamp_gets_none(run, source):
     topic = source.create_topic(partitions=1)
     producer = Producer({"bootstrap.servers": source.bootstrap_servers})

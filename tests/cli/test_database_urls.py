@@ -71,6 +71,7 @@ def test_all_accept_each_form_of_a_url_of_mariadb(commands):
                 assert result.exit_code == 0, (url, result.output, result.exception)
 
 
+@pytest.mark.extended
 @pytest.mark.needs("mariadb")
 def test_all_log_in_with_a_password_that_was_set_in_utf8_or_in_latin1(commands):
     with maria_server() as server:
@@ -124,6 +125,7 @@ def test_a_port_of_another_server_is_named_within_the_connect_timeout(commands, 
         assert (result.exit_code, problem in line, "secret" in line) == (1, True, False), line
 
 
+@pytest.mark.extended
 @pytest.mark.needs("mariadb")
 def test_all_connect_to_mariadb_by_tcp_and_a_statement_may_outlast_the_connect_timeout(commands):
     with socket.create_server(("127.0.0.1", 0)) as listener:

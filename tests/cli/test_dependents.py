@@ -19,6 +19,7 @@ __all__ = ["used"]  # a fixture
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("words", "named"),
     [
@@ -46,6 +47,7 @@ def test_a_preview_names_the_dependent(used, words, named):
     assert "not checked" not in said
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     "words",
     [
@@ -59,6 +61,7 @@ def test_a_harmless_removal_has_no_warning(used, words):
     assert run(used, f"{words} --dry-run").stderr == ""
 
 
+@pytest.mark.extended
 def test_a_token_has_the_dependents_of_its_login_but_owns_no_subscription(used, tmp_path):
     with Admin(login(used, "ann")) as ann:
         token = ann.tokens.create()
@@ -80,6 +83,7 @@ def test_a_queue_and_a_subscription_have_dependents(used):
     run(used, "tenants delete ops")
 
 
+@pytest.mark.extended
 def test_confirmation_is_requested_only_on_a_terminal(used, monkeypatch):
     assert run(used, "tenants create shop --prefix db.").stdout.startswith("created the tenant")
     assert "tenant 'shop' owns 'db.public.t'" in run(used, "topics delete db.public.t --dry-run").stderr
@@ -97,6 +101,7 @@ def test_what_a_user_may_not_see_is_not_checked(used):
         )
 
 
+@pytest.mark.extended
 def test_a_failed_check_keeps_what_it_found():
     def failing():
         yield "first"
@@ -105,6 +110,7 @@ def test_a_failed_check_keeps_what_it_found():
     assert run_checks({"queues": failing}, 30) == Dependents(["first"], ["queues (node 2 is down)"])
 
 
+@pytest.mark.extended
 def test_a_late_check_is_not_waited_for():
     ended = threading.Event()
 

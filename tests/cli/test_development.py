@@ -104,6 +104,7 @@ def test_the_github_workflow_the_suggested_commands_and_a_reset_work(must, run, 
     assert "orders" not in must("topics", "list")
 
 
+@pytest.mark.extended
 def test_the_development_cluster_is_the_default_only_while_up_and_not_overridden(must, directory, port, standard):
     assert target() == standard
     must(*UP, "--nodes", 1)
@@ -143,6 +144,7 @@ def test_commands_for_another_local_cluster_do_not_reach_the_development_cluster
     assert target() == f"127.0.0.1:{port}"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("stopped", ["", "Exited (137) 2 days ago\nExited (0) 1 second ago\n"], ids=["down", "stop"])
 def test_a_compose_cluster_stays_the_default_until_it_is_stopped(must, directory, port, standard, docker, stopped):
     must(*UP, "--nodes", 1)
@@ -189,16 +191,19 @@ def test_with_two_clusters_an_ambiguous_destructive_command_is_refused(must, run
     must("topics", "delete", "orders")
 
 
+@pytest.mark.extended
 def test_another_cluster_at_a_later_default_port_is_never_used(port):
     with Cluster(1, base_port=port + 51):
         assert target() == f"127.0.0.1:{port + 50},127.0.0.1:{port + 52}"
 
 
+@pytest.mark.extended
 def test_a_mistaken_variable_for_the_address_gets_a_warning(run, monkeypatch):
     monkeypatch.setenv("QUORUMLOG_BOOTSTRAP_SERVERS", "other:1")
     assert "QUORUMLOG_BOOTSTRAP_SERVERS is ignored" in run("topics", "list").stderr
 
 
+@pytest.mark.extended
 def test_the_default_servers_of_a_container_yield_to_any_named_cluster(monkeypatch, tmp_path):
     monkeypatch.setenv("QUORUMLOG_DEFAULT_SERVERS", "node-1:9092, node-2:9092")
     (tmp_path / "other").write_text("bootstrap.servers=other:1")
@@ -207,6 +212,7 @@ def test_the_default_servers_of_a_container_yield_to_any_named_cluster(monkeypat
     assert target("-b", "other:1") == target("--command-config", str(tmp_path / "other")) == "other:1"
 
 
+@pytest.mark.extended
 def test_a_node_that_waits_for_a_quorum_is_named_as_the_cause(must, run, port, monkeypatch):
     monkeypatch.setattr("quorumlog.admin.contact.USUAL_PORTS", (port, port + 1))
     must(*UP, "--nodes", 2)
@@ -218,6 +224,7 @@ def test_a_node_that_waits_for_a_quorum_is_named_as_the_cause(must, run, port, m
     assert "a majority of the voters must be up" in run("cluster", "health").stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("offset", "option"), [(0, "--base-port"), (99, "--console-port")])
 def test_a_busy_port_is_named_with_its_owner(run, directory, port, offset, option):
     with socket.create_server(("127.0.0.1", port + offset)):
@@ -226,6 +233,7 @@ def test_a_busy_port_is_named_with_its_owner(run, directory, port, offset, optio
     assert node_processes(directory) == []
 
 
+@pytest.mark.extended
 def test_only_the_options_of_a_successful_start_are_remembered(must, run, directory):
     must(*UP, "--nodes", 1, "--set", "num.partitions=3", "--set", "rack=a")
     must("local", "down")
@@ -237,6 +245,7 @@ def test_only_the_options_of_a_successful_start_are_remembered(must, run, direct
     assert "container_host" not in (directory / "layout.json").read_text()  # 0.4 can still read it
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("event", ["moved", "deleted", "damaged"])
 def test_nodes_and_console_can_always_be_stopped(must, run, directory, port, event):
     must("local", "up", "--detach", "--nodes", 1, "--console" if event == "moved" else "--no-console")
@@ -288,6 +297,7 @@ def test_a_reset_deletes_only_data_and_allows_another_size(must, run, directory,
     assert "2 nodes ready" in must(*UP, "--nodes", 2)
 
 
+@pytest.mark.extended
 def test_a_node_that_waits_for_a_quorum_keeps_running(must, run, directory, monkeypatch):
     must(*UP)
     must("local", "down")
@@ -299,6 +309,7 @@ def test_a_node_that_waits_for_a_quorum_keeps_running(must, run, directory, monk
     wait_until(lambda: LocalProcesses(directory, die_with_parent=False).pid(1))
 
 
+@pytest.mark.extended
 def test_a_failed_start_does_not_save_its_node_count_port_or_mode(must, run, directory, port):
     elsewhere = ("local", "up", "--detach", "--base-port", port + 10)
     with socket.create_server(("127.0.0.1", port + 99)):
@@ -318,6 +329,7 @@ def test_a_failed_start_does_not_save_its_node_count_port_or_mode(must, run, dir
     assert not list(directory.glob("failed-start-*"))
 
 
+@pytest.mark.extended
 def test_a_slow_start_says_what_it_waits_for(must, directory, monkeypatch):
     reasons = iter(["no controller"] * 20)
     monkeypatch.setattr("quorumlog.local.cluster.unready_reason", lambda _address: next(reasons, ""))
@@ -325,6 +337,7 @@ def test_a_slow_start_says_what_it_waits_for(must, directory, monkeypatch):
     assert "waiting for node 1: no controller" in must(*UP, "--nodes", 1)
 
 
+@pytest.mark.extended
 def test_a_port_of_a_container_is_recognized(run, directory, port, monkeypatch):
     monkeypatch.setattr("psutil.Process.name", lambda _process: "docker-proxy")
     with socket.create_server(("127.0.0.1", port)):

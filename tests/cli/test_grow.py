@@ -61,6 +61,7 @@ def receive(consumer, count):
     return messages
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["eager", "cooperative", "consumer"])
 def test_a_group_gets_each_child_after_its_parent_and_from_its_start(cluster, admin, run, grow, topic, protocol):
@@ -89,6 +90,7 @@ def test_a_group_gets_each_child_after_its_parent_and_from_its_start(cluster, ad
         wait_until(lambda: has_read(2))
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_running_group_that_never_commits_gets_the_children_after_the_wait(cluster, admin, grow):
     topic = cluster.create_topic(partitions=2, configs={"quorumlog.growth.wait.ms": "0"})
@@ -103,6 +105,7 @@ def test_a_running_group_that_never_commits_gets_the_children_after_the_wait(clu
         assert receive(consumer, 1)[0].partition() == 2
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_share_group_with_order_by_key_waits(cluster, admin, grow, topic):
     cluster.configure_group("queue", {"share.auto.offset.reset": "earliest", "share.ordering": "key"})

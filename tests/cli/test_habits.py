@@ -104,6 +104,7 @@ def test_a_similar_name_with_another_meaning_is_not_suggested(run, typed):
     assert result.exit_code == 2 and "Did you mean" not in result.stderr, result.output
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "remedy"),

@@ -74,6 +74,7 @@ def test_each_json_value_of_a_file_becomes_one_record(produce, words, content, e
     assert (result.exit_code, values) == (0, expected), result.output
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("words", "content", "message"),
     [
@@ -132,6 +133,7 @@ def test_an_array_from_a_pipe_is_held_within_limits(monkeypatch, limit, message)
         next(piped(io.BytesIO(b'[1,\n{"id": 2}]')))
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_text_file_with_an_array_in_one_line_is_one_record(produce):
     result, values = produce("a.txt", json.dumps(ORDERS))

@@ -48,6 +48,7 @@ def placed(cluster, topic, *, tombstones=False):
     return {(one.key, one.partition) for one in cluster.records(topic) if (one.value is None) == tombstones}
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("partitioner", PARTITIONERS.values(), ids=PARTITIONERS)
 def test_produce_uses_the_partitioner_of_the_existing_records(ask, cluster, partitioner):
     """`produce` detects which of the three partitioners placed a topic's keys, and uses it for new records.
@@ -63,12 +64,14 @@ def test_produce_uses_the_partitioner_of_the_existing_records(ask, cluster, part
     assert (b"new", partitioner.partition(b"new", 6)) in placed(cluster, topic)
 
 
+@pytest.mark.extended
 def test_tombstones_find_keys_that_follow_no_single_partitioner(ask, cluster):
     topic = filled(cluster, MURMUR2, KEYS[5:], filled(cluster, CRC32, KEYS[:15]))
     ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES)
     assert placed(cluster, topic, tombstones=True) == placed(cluster, topic)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("option", [("--partitioner", "murmur2"), ("-X", "partitioner=murmur2_random")])
 def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
     topic = filled(cluster)
@@ -79,6 +82,7 @@ def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
     assert placed(cluster, topic, tombstones=True) == {(key, MURMUR2.partition(key, 6)) for key in KEYS}
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("is_here", [True, False])
 @pytest.mark.parametrize("size", [4, 6, 12])
 def test_an_import_keeps_keys_where_their_producers_put_them(ask, cluster, size, is_here):
@@ -90,12 +94,14 @@ def test_an_import_keeps_keys_where_their_producers_put_them(ask, cluster, size,
     assert ("by their keys" in said) == (size != 6)
 
 
+@pytest.mark.extended
 def test_an_import_keeps_partitions_that_were_chosen_by_hand(ask, cluster):
     old, new = filled(cluster, partition=2), cluster.create_topic(partitions=6)
     ask("produce", new, "--input", "json", text=ask("consume", old, "-e", "--output", "json").stdout)
     assert placed(cluster, new) == placed(cluster, old)
 
 
+@pytest.mark.extended
 def test_markers_and_aborted_records_do_not_count(ask, cluster):
     """`tail -n` counts only committed records, and `consume --group --until-end` commits past markers and aborted ones."""
     topic = cluster.create_topic(partitions=1)
@@ -113,6 +119,7 @@ def test_markers_and_aborted_records_do_not_count(ask, cluster):
         assert admin.groups.offsets(topic) == {(topic, 0): 18}
 
 
+@pytest.mark.extended
 def test_consume_and_tail_accept_several_topics_or_a_pattern(ask, cluster):
     for name in ("eu-orders", "us-orders", "us-orders-old"):
         ask("produce", cluster.create_topic(name, partitions=2), "-p", 1, text=name)
@@ -142,6 +149,7 @@ def test_csv_rows_become_records_until_an_invalid_row(ask, cluster):
     assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"c1", b'{"id": "c1", "n": "1,5"}')]
 
 
+@pytest.mark.extended
 def test_client_properties_are_accepted_only_where_they_apply(run, ask, cluster):
     """`-X` takes connection properties on any command, and librdkafka's only where it is used; errors hide secrets."""
     topic = cluster.create_topic()
@@ -153,6 +161,7 @@ def test_client_properties_are_accepted_only_where_they_apply(run, ask, cluster)
     assert "secret" not in ask("topics", "list", "-X", "sasl.password:secret", status=2).stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", [("consume", "-e", "--group", "full"), ("produce", "--print-offsets")])
 def test_a_full_disk_is_one_line(cluster, words):
     """If the output device is full, the command fails with a one-line error, and commits no offset of an unprinted record."""
@@ -165,12 +174,14 @@ def test_a_full_disk_is_one_line(cluster, words):
         assert not any(admin.groups.offsets("full").values())
 
 
+@pytest.mark.extended
 def test_a_tab_as_the_key_separator_can_be_written_with_a_backslash(ask, cluster):
     topic = cluster.create_topic(partitions=1)
     ask("produce", topic, "--key-separator", r"\t", text='a\t{"text": "x\\ty"}\nb\\tz\n')
     assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"a", rb'{"text": "x\ty"}'), (b"b", b"z")]
 
 
+@pytest.mark.extended
 def test_a_record_that_is_too_large_names_the_limit(ask, cluster):
     topic = cluster.create_topic(partitions=1, configs={"max.message.bytes": 2000})
     result = ask("produce", topic, text="x" * 3000, status=1)
@@ -183,6 +194,7 @@ def test_records_below_the_limit_of_a_topic_are_stored_however_many_they_are(ask
     assert len(cluster.records(topic)) == 50
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", [("--group", ""), ("-X", "group.id=")])
 def test_an_empty_group_is_refused(cluster, words):
     """`consume` refuses an empty group name, which would make librdkafka abort the process."""
@@ -191,6 +203,7 @@ def test_an_empty_group_is_refused(cluster, words):
     assert (done.returncode, done.stderr) == (1, "Error: the name of a group must not be empty\n")
 
 
+@pytest.mark.extended
 def test_dead_letters_are_replayed_into_a_topic_with_a_low_limit(ask, cluster):
     source, letters = cluster.create_topic(partitions=1, configs={"max.message.bytes": 20_000}), cluster.create_topic()
     values = [random.Random(number).randbytes(1000) for number in range(200)]

@@ -50,6 +50,7 @@ def start_up(directory: Path, base_port: int, *more: str) -> subprocess.Popen[st
     )
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: signal.Signals) -> None:
     """On SIGINT or SIGTERM, a foreground `local up` stops its nodes cleanly, removes cluster.json, and exits with 0."""
@@ -63,6 +64,7 @@ def test_foreground_stops_its_nodes(directory: Path, base_port: int, number: sig
     assert "stops cleanly" in (directory / "node-1.log").read_text()
 
 
+@pytest.mark.extended
 def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int) -> None:
     """Terminating `local up` before the cluster is ready leaves no node process running."""
     with start_up(directory, base_port, "--set", "fake_never_ready=1") as process:
@@ -72,6 +74,7 @@ def test_a_signal_while_starting_leaves_nothing(directory: Path, base_port: int)
     assert node_processes(directory) == []
 
 
+@pytest.mark.extended
 def test_foreground_reports_a_lost_node_and_goes_on(run: Run, directory: Path, base_port: int) -> None:
     """A foreground `local up` reports a killed node and keeps running, and at exit also stops the restarted node."""
     with start_up(directory, base_port) as process:
@@ -107,6 +110,7 @@ def test_a_detached_cluster_is_controlled_with_status_kill_start_and_down(run: R
     assert run("local", "down", "--dir", directory).exit_code == 0
 
 
+@pytest.mark.extended
 def test_local_add_adds_a_node_to_the_cluster(run: Run, directory: Path, base_port: int) -> None:
     """`local add` starts a quorum learner with the original voter list, which later stops and starts with the cluster."""
     at = ("--dir", directory)
@@ -128,6 +132,7 @@ def test_local_add_adds_a_node_to_the_cluster(run: Run, directory: Path, base_po
     assert tomllib.loads((directory / "node-3.toml").read_text()) == config
 
 
+@pytest.mark.extended
 def test_nodes_that_are_still_catching_up_outlive_the_start_timeout(run: Run, directory: Path, base_port: int) -> None:
     """A foreground `local up` keeps running past its timeout while nodes catch up, because exiting would stop them."""
     copying = 'import quorumlog.local.cluster as cluster\ncluster.unready_reason = lambda _address: "catching up"\n'
@@ -141,6 +146,7 @@ def test_nodes_that_are_still_catching_up_outlive_the_start_timeout(run: Run, di
     assert node_processes(directory) == []
 
 
+@pytest.mark.extended
 def test_local_status_fails_when_no_node_is_ready(run: Run, directory: Path, base_port: int) -> None:
     """`local status` exits with 1 if nodes run but none is ready, and with 0 if the cluster was stopped on purpose."""
     up = run("local", "up", "--nodes", 1, "--dir", directory, "--base-port", base_port, "--detach")
@@ -153,6 +159,7 @@ def test_local_status_fails_when_no_node_is_ready(run: Run, directory: Path, bas
     assert run("local", "status", "--dir", directory).exit_code == 0
 
 
+@pytest.mark.extended
 def test_an_early_exit_prints_the_log_and_fails(directory: Path, base_port: int) -> None:
     """If a node exits during startup, `local up` prints the end of its log without a traceback, and exits with 1."""
     with start_up(directory, base_port, "--set", "fake_exit=3") as process:
@@ -162,6 +169,7 @@ def test_an_early_exit_prints_the_log_and_fails(directory: Path, base_port: int)
     assert node_processes(directory) == []
 
 
+@pytest.mark.extended
 def test_invalid_options_and_a_missing_cluster_are_errors(run: Run, directory: Path) -> None:
     """A malformed setting or unsupported signal is a usage error, and a missing cluster raises LocalClusterError."""
     assert run("local", "up", "--dir", directory, "--set", "no-equals-sign").exit_code == 2
@@ -170,6 +178,7 @@ def test_invalid_options_and_a_missing_cluster_are_errors(run: Run, directory: P
     assert isinstance(missing.exception, LocalClusterError)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", ["--detach", "--secure", "--tiered --dir cluster"])
 def test_without_node_processes_up_names_the_command_that_works(
     run: Run, words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -44,6 +44,7 @@ def test_a_secured_cluster_gets_the_file(run, tmp_path, processes, port):
     assert SecuredLocal(processes.directory).password_file.read_text().strip() not in exported.stdout
 
 
+@pytest.mark.extended
 def test_no_node_runs_after_a_mistake_or_a_refusal(tmp_path, processes, port):
     mistake = up(processes, port, write(tmp_path, "topics: {t: 1}"))
     assert mistake.returncode == 1 and "line 1" in mistake.stderr and not processes.directory.exists()
@@ -51,6 +52,7 @@ def test_no_node_runs_after_a_mistake_or_a_refusal(tmp_path, processes, port):
     assert refusal.returncode == 1 and "line 1: cannot create queue q" in refusal.stderr and not processes.pids()
 
 
+@pytest.mark.extended
 def test_a_cluster_in_memory_has_the_topics_when_it_says_that_it_is_ready(tmp_path, port):
     words = ["--memory", "--base-port", str(port), "--apply", write_shop(tmp_path)]
     with subprocess.Popen([*UP, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:

@@ -19,6 +19,7 @@ def levels(run, servers, *words):
     return {row["logger"]: row["level"] for row in json.loads(result.stdout)}
 
 
+@pytest.mark.extended
 def test_only_the_named_node_changes_also_without_a_controller(run, caplog):
     with Cluster(nodes=3) as cluster:
         servers = cluster.bootstrap_servers

@@ -37,6 +37,7 @@ def listed(run: Run, cluster: LocalCluster, node_id: int) -> dict[str, object]:
     return next(row for row in json.loads(output) if row["id"] == node_id)
 
 
+@pytest.mark.extended
 def test_a_balance_moves_replicas_to_an_empty_node(run: Run, cluster: LocalCluster) -> None:
     """`balance run` moves the planned replicas to an empty node, even if the controller is killed meanwhile."""
 
@@ -100,6 +101,7 @@ def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: Loca
     command("topics", "delete", "found")
 
 
+@pytest.mark.extended
 def test_the_parts_of_a_damaged_log_are_salvaged_in_order(run: Run, cluster: LocalCluster, tmp_path) -> None:
     for offset in (8, 10):
         part = tmp_path / f"orders-0-{UUID(int=5).hex}.{offset}.3"
@@ -173,6 +175,7 @@ def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> N
     assert len(found) == count and compare_with_acks(promises, found).is_clean
 
 
+@pytest.mark.extended
 def test_unsafe_or_invalid_node_operations_are_refused_with_the_reason(run: Run, cluster: LocalCluster) -> None:
     """Node commands refuse an unknown node, and a node that is still needed for replicas or for the quorum's majority."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)

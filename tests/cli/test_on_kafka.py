@@ -74,6 +74,7 @@ def test_offsets_quotas_and_users_on_apache_kafka(kafka: KafkaCluster) -> None:
         admin.users.delete("ann")
 
 
+@pytest.mark.extended
 def test_the_console_on_apache_kafka(kafka: KafkaCluster) -> None:
     """The console works against Apache Kafka, and reports features that only quorumlog has as unsupported."""
     with Admin(kafka.bootstrap_servers, timeout_s=60) as admin:

@@ -36,6 +36,7 @@ def run(run: Run, cluster: LocalCluster) -> Run:
     return in_step(run, cluster.bootstrap_servers)
 
 
+@pytest.mark.extended
 def test_a_service_with_retries_survives_being_killed(cluster: LocalCluster) -> None:
     """A retrying service that is killed twice gives each record exactly one outcome, and keeps the order per key."""
     for topic in ("planned", "handled"):
@@ -75,6 +76,7 @@ def test_verify_finds_and_repairs_a_damaged_replica(run: Run, cluster: LocalClus
     assert run("partitions", "verify", "checked", *at).exit_code == 1
 
 
+@pytest.mark.extended
 def test_without_a_quorum_every_command_says_so(run: Run, cluster: LocalCluster) -> None:
     """With two of three nodes down, each command exits with 1, and says that there is no quorum or no response."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -112,6 +114,7 @@ def test_the_demo_loses_nothing() -> None:
     assert not [process for process in psutil.process_iter(["cmdline"]) if "quorumlog-demo-" in str(process.info["cmdline"])]
 
 
+@pytest.mark.extended
 def test_the_demo_loses_none_of_the_real_orders(tmp_path: Path, real_events: str) -> None:
     """The demo loses nothing when `--events` gives it the first 60,000 lines of the real orders file.
 

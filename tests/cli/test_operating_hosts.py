@@ -40,6 +40,7 @@ def stop(cluster, command, *nodes):
     )
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("words", ["nodes drain", "nodes undrain", "nodes decommission", "nodes delete", "cluster safe-to-stop"])
 @pytest.mark.parametrize("given", [(), ("2", "--host", "b")])
 def test_a_command_needs_either_a_node_or_a_host(run, words, given):
@@ -69,6 +70,7 @@ def test_a_host_is_drained_stopped_and_returned_as_one(on_hosts):
         assert {row["service"] for row in command("nodes list --output json")} == {"in service"}
 
 
+@pytest.mark.extended
 def test_a_host_is_needed_although_each_of_its_nodes_alone_can_stop(on_hosts):
     with on_hosts("aabc") as (cluster, command):
         with Admin(cluster.bootstrap_servers) as admin:
@@ -81,6 +83,7 @@ def test_a_host_is_needed_although_each_of_its_nodes_alone_can_stop(on_hosts):
         assert partitions.endswith("min.insync.replicas: orders-0")
 
 
+@pytest.mark.extended
 def test_a_host_is_removed_only_if_the_others_keep_the_replicas_apart(on_hosts):
     with on_hosts("abcdabcd") as (cluster, command):
         assert "node 3 stays a voter" in command("nodes decommission --host c --dry-run --output json")["warnings"][0]
@@ -100,6 +103,7 @@ def test_a_host_is_removed_only_if_the_others_keep_the_replicas_apart(on_hosts):
         assert "host c has no replicas" in command("nodes decommission --host c --allow-shared-hosts --wait")
 
 
+@pytest.mark.extended
 def test_health_names_the_vote_and_the_throttle_that_a_removed_host_has_left(on_hosts):
     with on_hosts("abcd") as (cluster, command):
         stop(cluster, command, 1)

@@ -9,6 +9,7 @@ from tests.cli.share_group import run
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.extended
 def test_both_spellings_name_a_partition_unless_a_topic_has_the_name():
     with Cluster(nodes=1) as cluster:
         cluster.create_topic("order-lines", partitions=3)

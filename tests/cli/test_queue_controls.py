@@ -45,6 +45,7 @@ def test_a_job_and_then_a_worker_can_precede_their_queue(cluster, admin):
     assert admin.configs.of_topic("early") == admin.configs.of_topic(cluster.create_queue())
 
 
+@pytest.mark.extended
 def test_a_repeated_creation_keeps_what_an_operator_has_changed(cluster, admin, caplog):
     name = cluster.create_queue(attempts=3)
     admin.configs.alter(Resource.group(name), {"share.delivery.count.limit": 4})
@@ -60,6 +61,7 @@ def test_a_repeated_creation_keeps_what_an_operator_has_changed(cluster, admin, 
     assert {"retention.ms": "-1", "quorumlog.delay.enable": "true"}.items() <= admin.configs.of_topic(name).items()
 
 
+@pytest.mark.extended
 def test_the_default_attempts_outlast_ten_minutes(cluster, admin):
     name = cluster.create_queue()
     settings = admin.shares.settings([name])[name]
@@ -90,6 +92,7 @@ def test_a_queue_is_paused_and_purged_while_a_job_runs(cluster, admin):
     assert (queue.accepted, queue.dead, queue.deleted) == (2, 0, 0)
 
 
+@pytest.mark.extended
 def test_a_worker_is_reported_from_its_job_timeout_until_it_polls_again(cluster, admin):
     name = cluster.create_queue(job_timeout_ms=1_000, backoff_ms=600_000)
     send(cluster, name, "hangs")
@@ -105,6 +108,7 @@ def test_a_worker_is_reported_from_its_job_timeout_until_it_polls_again(cluster,
         wait_until(lambda: not consumer.poll(0.1) and not admin.queues.describe(name).hung_workers, "the recovery", timeout_s=30)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("jobs_per_worker", "age_s", "hung"), [(1, 59, []), (1, 61, ["a"]), (5, 119, []), (5, 121, ["a"])])
 def test_a_lock_that_outlasts_the_timeouts_of_its_jobs_is_reported(jobs_per_worker, age_s, hung):
     settings = {

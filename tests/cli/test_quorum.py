@@ -110,6 +110,7 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
     assert command.column("role")[4] in ("voter", "leader")
 
 
+@pytest.mark.extended
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_voter_is_found_at_another_address(run: Run, cluster: LocalCluster) -> None:

@@ -178,6 +178,7 @@ def test_a_queue_runs_its_jobs_again(rewind, cluster):
     assert seen == [b"a", b"b"] * 2
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_projection_is_refused(rewind, settings, tmp_path):
     table = Table("totals", MetaData(), Column("id", Integer, primary_key=True))
@@ -189,6 +190,7 @@ def test_a_projection_is_refused(rewind, settings, tmp_path):
     assert_refused(rewind("totals-v1"), "increase the projection's `version`")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_handler_with_retries_gets_each_record_once_more(rewind, settings):
     seen = []

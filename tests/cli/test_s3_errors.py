@@ -85,6 +85,7 @@ def test_backups_and_a_recovery_succeed_although_each_request_fails_once(s3, cal
     assert read(source[0], "restored-orders") == read(source[0], "orders")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("command", "key"), [("create", "/lock"), ("parquet", "000000000002.json")])
 def test_a_conflict_is_not_taken_for_another_writer(s3, call, command, key):
     errors = [TEMPORARY["ConditionalRequestConflict"]]
@@ -93,6 +94,7 @@ def test_a_conflict_is_not_taken_for_another_writer(s3, call, command, key):
     assert (result.exit_code, errors, "another" in result.output) == (0, [], False), result.output
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("command", ["create", "verify", "restore", "recover", "parquet", "iceberg"])
 def test_a_permanent_s3_error_is_reported_at_any_point_of_a_command(s3, call, command, monkeypatch):
     if command in ("verify", "restore"):

@@ -49,6 +49,7 @@ def test_every_client_of_the_commands_authenticates(run: Run, secured: str, tmp_
         assert result.exit_code == 0, result.output
 
 
+@pytest.mark.extended
 def test_a_user_without_any_permission_finds_the_registry_and_logs_in(run, secured, tmp_path):
     admin = options(secured, tmp_path, "admin", "secret")
     assert run("users", "create", "ann", *admin, text="a-password\n").exit_code == 0

@@ -62,6 +62,7 @@ def test_an_operator_finds_the_blocking_key_and_replays_the_letter(tmp_path):
         run(cluster, "groups", "delete", "workers", "--yes")
 
 
+@pytest.mark.extended
 def test_a_letter_that_was_written_twice_counts_once_and_one_without_its_record_is_not_replayed():
     with Cluster(nodes=1) as cluster:
         cluster.create_topic("jobs", partitions=1)

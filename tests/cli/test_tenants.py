@@ -57,6 +57,7 @@ def test_a_restore_loses_nothing_to_the_limit_of_retention(admin, tmp_path):
     run(admin.at, f"{restore} days --rename days=acme.lost --allow-deletion")
 
 
+@pytest.mark.extended
 def test_a_restore_creates_the_tenant_before_the_settings_of_its_groups(admin, tmp_path):
     group, key = Resource.group("acme.workers"), "errors.deadletterqueue.topic.name"
     admin.topics.create("acme.dlq.workers", partitions=1, configs={"errors.deadletterqueue.group.enable": "true"})
@@ -68,6 +69,7 @@ def test_a_restore_creates_the_tenant_before_the_settings_of_its_groups(admin, t
         assert (restored.tenants.names(), restored.configs.describe(group)[key].value) == (["acme"], "acme.dlq.workers")
 
 
+@pytest.mark.extended
 def test_the_dead_letters_of_a_subscription_have_the_prefix(admin):
     run(admin.at, "subscriptions create acme.billing --topic acme.fresh --url http://127.0.0.1:1/never-pushed")
     assert admin.topics.find("acme.dlq.billing") is not None
@@ -77,6 +79,7 @@ def test_the_dead_letters_of_a_subscription_have_the_prefix(admin):
     assert admin.topics.find("beta.dlq.billing") is not None
 
 
+@pytest.mark.extended
 def test_an_acl_that_a_tenant_makes_void_gets_a_warning(admin):
     run(admin.at, "tenants alter acme --add-user ann")
     for words, is_void in (

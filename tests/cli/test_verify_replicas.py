@@ -26,12 +26,14 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("topic", ["orders", "__transaction_state"])
 def test_equal_replicas_agree(cluster, topic):
     rows = run(cluster, "partitions", "verify", topic, "--wait", "--output", "json")
     assert {(row["result"], row["comparison"], row["difference"]) for row in rows} == {("valid", "agrees", None)}
 
 
+@pytest.mark.extended
 def test_a_replica_that_is_not_compared_is_named_and_leaves_the_cluster_healthy(cluster, monkeypatch):
     read = DigestServer.read
 

@@ -30,6 +30,7 @@ TRIALS = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.needs("networks", "java")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(

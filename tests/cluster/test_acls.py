@@ -130,6 +130,7 @@ def test_write_permission_on_a_topic_allows_registering_its_schemas(cluster: Lis
     assert acls("delete", "--user", "alice", "--yes").exit_code == 0
 
 
+@pytest.mark.extended
 def test_other_tools_see_the_same_acls(cluster: ListenersCluster, acls: Acls) -> None:
     """librdkafka's admin client lists an ACL from `quorumlog acls` for the administrator, but not for other users."""
     assert acls("create", "--user", "*", "--operation", "describe", "--resource", "cluster", "--deny").exit_code == 0
@@ -144,6 +145,7 @@ def test_other_tools_see_the_same_acls(cluster: ListenersCluster, acls: Acls) ->
     assert acls("delete", "--all", "--yes").exit_code == 0
 
 
+@pytest.mark.extended
 def test_read_permission_suffices_to_list_describe_and_consume_a_topic(
     cluster: ListenersCluster, acls: Acls, tmp_path: Path
 ) -> None:

@@ -59,6 +59,7 @@ def topic(cluster: Cluster, request: pytest.FixtureRequest) -> str:
 # --- records
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("compression", COMPRESSIONS)
 def test_records_come_back_as_they_were_sent(library: Library, topic: str, compression: str | None) -> None:
     """Keys, values, nulls, headers and timestamps are read back unchanged, with every library and compression."""
@@ -87,6 +88,7 @@ def test_one_library_reads_what_another_wrote(cluster: Cluster, connect: Callabl
         assert [message for _, message in library.consume("mixed", BEGINNING, 60)] == sent
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("acks", ["all", 1, 0])
 def test_records_are_stored_with_every_acks_setting(library: Library, topic: str, acks: str | int) -> None:
     """Records are stored with acks=all, 1 and 0, and acknowledged records get their offsets."""
@@ -95,6 +97,7 @@ def test_records_are_stored_with_every_acks_setting(library: Library, topic: str
     assert [message.value for _, message in library.consume(topic, BEGINNING, 10)] == [b"%d" % index for index in range(10)]
 
 
+@pytest.mark.sampled(every=3)
 def test_large_records(library: Library, topic: str) -> None:
     """A record within `max.message.bytes` is stored, and each library reports MESSAGE_TOO_LARGE for a larger one."""
     fitting = Message(os.urandom(1_000_000))
@@ -107,6 +110,7 @@ def test_large_records(library: Library, topic: str) -> None:
     assert library.ends(topic) == (0, 1)
 
 
+@pytest.mark.extended
 def test_a_raised_limit_is_obeyed(library: Library, cluster: Cluster) -> None:
     """Every library can produce and consume an 8 MB record if the topic's `max.message.bytes` allows it."""
     name = f"large-{type(library).__name__}"
@@ -119,6 +123,7 @@ def test_a_raised_limit_is_obeyed(library: Library, cluster: Cluster) -> None:
 # --- reading from somewhere
 
 
+@pytest.mark.sampled(every=3)
 def test_seeking(library: Library, topic: str) -> None:
     """Every library can seek to an offset, the beginning or the end, and can look up start and end offsets."""
     library.produce(topic, [Message(b"%d" % index, timestamp_ms=1000 + index) for index in range(20)])
@@ -130,6 +135,7 @@ def test_seeking(library: Library, topic: str) -> None:
     assert library.consume(topic, 5, 1)[0][1].value == b"5"
 
 
+@pytest.mark.sampled(every=3)
 def test_offsets_for_times(library: Library, topic: str) -> None:
     """A lookup by timestamp finds the first record at or after that time, and no record after the newest."""
     for start in (1000, 2000):
@@ -146,6 +152,7 @@ def test_offsets_for_times(library: Library, topic: str) -> None:
 # --- administration
 
 
+@pytest.mark.sampled(every=3)
 def test_topics_are_made_shown_grown_and_deleted(library: Library) -> None:
     """Every library can create, describe, grow and delete a topic, and gets Kafka's error codes for invalid steps."""
     name = f"life-{type(library).__name__}"
@@ -168,6 +175,7 @@ def test_topics_are_made_shown_grown_and_deleted(library: Library) -> None:
     assert refused.value.code == ErrorCode.unknown_topic_or_partition
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("name", "replicas", "configs", "code"),
     [
@@ -189,6 +197,7 @@ def setting_at(address: str, topic: str, name: str) -> str:
         return str(node.ask("describe_configs", 4, resources=[resource]).results[0].configs[0].value)
 
 
+@pytest.mark.sampled(every=3)
 def test_settings_are_described_and_altered(library: Library, cluster: Cluster, topic: str) -> None:
     """A changed topic setting appears on every node, and an invalid value is rejected without effect."""
     assert library.configs(topic)["max.message.bytes"] == "1048588"
@@ -204,6 +213,7 @@ def test_settings_are_described_and_altered(library: Library, cluster: Cluster, 
     assert library.configs(topic)["max.message.bytes"] == "2000"
 
 
+@pytest.mark.sampled(every=3)
 def test_the_cluster_is_described(library: Library, cluster: Cluster) -> None:
     """Every library's cluster description has all brokers' addresses, and one broker as the controller."""
     _, brokers, controller = library.cluster()
@@ -211,6 +221,7 @@ def test_the_cluster_is_described(library: Library, cluster: Cluster) -> None:
     assert controller in brokers
 
 
+@pytest.mark.sampled(every=3)
 def test_records_are_deleted(library: Library, topic: str) -> None:
     """Every library can delete the records below an offset, and can still read the remaining records."""
     library.produce(topic, [Message(b"%d" % index) for index in range(10)])
@@ -219,6 +230,7 @@ def test_records_are_deleted(library: Library, topic: str) -> None:
     assert [offset for offset, _ in library.consume(topic, BEGINNING, 4)] == [6, 7, 8, 9]
 
 
+@pytest.mark.sampled(every=3)
 def test_producing_to_an_unknown_topic_creates_it(library: Library) -> None:
     """Producing to an unknown topic creates it, with the cluster's number of partitions."""
     name = f"born-{type(library).__name__}"
@@ -274,6 +286,7 @@ def kcat(*arguments: str, stdin: bytes = b"") -> bytes:
     return done.stdout
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("compression", ["none", "gzip", "snappy", "lz4", "zstd"])
 @pytest.mark.needs("kcat")
 def test_kcat_produces_and_consumes(cluster: Cluster, topic: str, compression: str) -> None:
@@ -287,6 +300,7 @@ def test_kcat_produces_and_consumes(cluster: Cluster, topic: str, compression: s
     assert last.decode().split() == ["value-97", "value-98", "value-99"]
 
 
+@pytest.mark.extended
 @pytest.mark.needs("kcat")
 def test_kcat_lists_and_searches(cluster: Cluster, topic: str) -> None:
     """kcat lists brokers and topics, and finds an offset by timestamp."""

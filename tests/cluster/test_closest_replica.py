@@ -105,6 +105,7 @@ def test_a_consumer_continues_when_the_follower_it_reads_from_dies(cluster: Clus
     assert found == [b"%d" % i for i in range(30)]
 
 
+@pytest.mark.extended
 def test_the_preferred_replica_leads_again(cluster: Cluster) -> None:
     """The controller returns leadership to the preferred replica after its killed node is back and in sync."""
     create(cluster, "preferred")

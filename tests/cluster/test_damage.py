@@ -134,6 +134,7 @@ def test_a_leader_repairs_a_corrupt_batch_from_a_follower() -> None:
             assert is_repaired(cluster, leader, offset)
 
 
+@pytest.mark.extended
 def test_damage_of_a_running_follower() -> None:
     """A follower finds its corrupt batch after it becomes the leader, and repairs it from the remaining replica."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
@@ -152,6 +153,7 @@ def test_damage_of_a_running_follower() -> None:
         assert f"{TOPIC}-0 is damaged at offset {offset}" in cluster.log(damaged)
 
 
+@pytest.mark.extended
 def test_scrubbing_repairs_corruption_that_no_client_reads() -> None:
     """A follower's scrubber finds and repairs a corrupt closed segment, and counts it in the metrics."""
     with LocalCluster(nodes=3, settings=SETTINGS | {"scrub_interval_s": 1}) as cluster:
@@ -198,6 +200,7 @@ def find_by_reading(cluster: LocalCluster, damaged: int, offset: int) -> None:
     wait_until(lambda: f"{TOPIC}-0 is damaged at offset {offset}" in cluster.log(damaged))
 
 
+@pytest.mark.extended
 def test_damage_under_production() -> None:
     """No record is lost or served corrupt when the leader's log is corrupted twice while a producer writes."""
     count = 8_000

@@ -133,6 +133,7 @@ def test_python_clients_read_past_dropped_duplicates(cluster: Cluster) -> None:
     assert asyncio.run(read()) == expected
 
 
+@pytest.mark.extended
 @pytest.mark.needs("postgres")
 def test_an_outbox_publishes_each_order_once(cluster: Cluster) -> None:
     """An outbox publishes each order once and in sequence, although a relay, the database and a leader are killed.
@@ -156,6 +157,7 @@ def test_an_outbox_publishes_each_order_once(cluster: Cluster) -> None:
         assert published(cluster.bootstrap_servers, "orders") == shop.expected()
 
 
+@pytest.mark.extended
 def test_nothing_overtakes_a_refused_event(cluster: Cluster, tmp_path: Path) -> None:
     """If the leader rejects an outbox event, later events of that key wait, and other keys are published.
 

@@ -234,6 +234,7 @@ def test_ten_thousand_malformed_requests(cluster: LocalCluster, topics: dict[str
     assert sum(count for (_, outcome), count in outcomes.items() if outcome == "silent") < MALFORMED // 50, outcomes
 
 
+@pytest.mark.extended
 def test_well_formed_nonsense_is_answered(cluster: LocalCluster, topics: dict[str, UUID]) -> None:
     """A well-formed request with extreme field values always gets a response, in every API and version."""
     chance = random.Random(SEED)
@@ -288,6 +289,7 @@ HUGE: dict[str, tuple[int, dict[str, Any]]] = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("case", HUGE)
 def test_enormous_arrays(cluster: LocalCluster, topic: str, case: str) -> None:
     """A node responds to a request with thousands of items, and serves other clients meanwhile."""
@@ -300,6 +302,7 @@ def test_enormous_arrays(cluster: LocalCluster, topic: str, case: str) -> None:
             assert connection.receive_frame() is not None
 
 
+@pytest.mark.extended
 def test_claims_of_enormous_arrays(cluster: LocalCluster) -> None:
     """A node closes the connection, without allocating memory, if an array's length exceeds the request's size."""
     counts = {
@@ -407,6 +410,7 @@ def test_produce_requests_that_wait_for_replication_do_not_stay_in_memory(cluste
 # --- floods
 
 
+@pytest.mark.extended
 def test_pipelined_floods(cluster: LocalCluster) -> None:
     """Nodes stay healthy when many connections each send thousands of requests without reading a response."""
     small = framed(request_frame("api_versions", 0, {}))
@@ -427,6 +431,7 @@ def test_pipelined_floods(cluster: LocalCluster) -> None:
 # --- the other ports
 
 
+@pytest.mark.extended
 def test_noise_at_the_port_of_the_peers(cluster: LocalCluster) -> None:
     """Nodes stay healthy when their peer port receives random bytes, HTTP, Kafka requests or a partial TLS hello."""
     chance = random.Random(SEED)
@@ -450,6 +455,7 @@ def test_noise_at_the_port_of_the_peers(cluster: LocalCluster) -> None:
         connection.close()
 
 
+@pytest.mark.extended
 def test_noise_at_the_http_port(cluster: LocalCluster) -> None:
     """The HTTP port serves health checks and metrics while other connections send garbage or unfinished requests."""
     chance = random.Random(SEED)
@@ -470,6 +476,7 @@ def test_noise_at_the_http_port(cluster: LocalCluster) -> None:
         connection.close()
 
 
+@pytest.mark.extended
 def test_acks_none_floods_are_not_answered(cluster: LocalCluster) -> None:
     """Ten thousand Produce requests with acks=0 are stored without a response, and the connection remains usable."""
     topic = "flooded"

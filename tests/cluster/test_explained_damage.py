@@ -36,6 +36,7 @@ def test_a_corrupt_leader_is_named_and_the_advice_lets_its_follower_catch_up() -
         wait_for_explanation(admin, 0, "is whole")
 
 
+@pytest.mark.extended
 def test_an_unclean_election_is_advised_when_the_last_whole_replica_is_wiped() -> None:
     with LocalCluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
         runner = CliRunner(env={"QUORUMLOG_BOOTSTRAP_SERVER": cluster.bootstrap_servers})

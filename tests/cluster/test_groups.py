@@ -104,6 +104,7 @@ def _finish(load: Load, members: Members) -> None:
     assert members.skipped(load.ends) == {}
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_rebalance_moves_only_what_must_move(cluster: LocalCluster, protocol: str) -> None:
@@ -168,6 +169,7 @@ BOTH = (0, 1)
 GROUPS = 10
 
 
+@pytest.mark.extended
 def test_ten_groups_that_rewind_do_not_disturb_each_other(cluster: LocalCluster) -> None:
     """Ten groups seek and commit in one topic at the same time, and each sees only its own positions and offsets.
 

@@ -66,6 +66,7 @@ def topic(cluster: Cluster) -> str:
     return "target"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("acks", [-1, 1, 0])
 def test_broken_records_are_refused(cluster: Cluster, acks: int) -> None:
     """Each kind of malformed batch is rejected with its error code, or with acks=0 by closing the connection."""
@@ -140,6 +141,7 @@ def test_more_connections_than_are_allowed(cluster: Cluster) -> None:
     assert wait_until(finds_room)
 
 
+@pytest.mark.extended
 def test_connections_that_come_and_go(cluster: Cluster, topic: str) -> None:
     """Nodes stay healthy when a thousand connections are closed or reset in the middle of a request."""
     chance = random.Random(SEED)

@@ -240,6 +240,7 @@ def test_five_pipelined_batches_sent_twice_are_stored_once(topic: str, node: Raw
     assert len(stored(node, topic)) == 5
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_producer_state_survives_a_failover(cluster: Cluster, topic: str, end: str) -> None:
@@ -264,6 +265,7 @@ def test_producer_state_survives_a_failover(cluster: Cluster, topic: str, end: s
         cluster.start(old)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_producer_state_survives_a_restart_of_all_nodes(cluster: Cluster, topic: str, end: str) -> None:

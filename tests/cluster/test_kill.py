@@ -83,6 +83,7 @@ def test_the_real_order_lines_survive_five_kills(real_events: str) -> None:
         check(cluster, promises, REAL_LINES)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("make_client", [AiokafkaClient, KafkaPythonClient])
 def test_aiokafka_and_kafka_python_lose_nothing_when_nodes_are_killed(
     real_events: str, make_client: Callable[[str, str], Client]
@@ -99,6 +100,7 @@ def test_aiokafka_and_kafka_python_lose_nothing_when_nodes_are_killed(
         check(cluster, promises, count)
 
 
+@pytest.mark.extended
 def test_killing_followers_does_not_stall_a_producer() -> None:
     """Killing followers, even repeatedly while they catch up, loses no record and stalls the producer only briefly."""
     count = 40_000

@@ -88,6 +88,7 @@ def test_certificates_are_renewed_while_a_client_produces(authority: Authority) 
         assert compare_with_acks(promises, read_all(secure, TOPIC, **newcomer)).is_clean
 
 
+@pytest.mark.extended
 def test_a_client_that_uses_the_wrong_protocol_is_named_in_the_log(authority: Authority) -> None:
     """A node logs the address of a client that uses plaintext on a TLS listener, or TLS on a plaintext listener."""
     with cluster_with({"SECURE": "SSL"}, nodes=1, **tls_settings(authority)) as cluster:

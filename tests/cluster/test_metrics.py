@@ -70,6 +70,7 @@ def test_nodes_export_exactly_the_declared_metrics(cluster: LocalCluster, topic:
     assert of_topic["quorumlog_topic_sent_bytes_total"] >= len(batch(b"value"))
 
 
+@pytest.mark.extended
 def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
     with LocalCluster(nodes=1, settings={**QUICK, "remote_storage_url": str(tmp_path)}) as cluster:
         servers = cluster.bootstrap_servers

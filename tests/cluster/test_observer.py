@@ -76,6 +76,7 @@ def test_a_cluster_with_an_observer_loses_nothing_when_nodes_restart() -> None:
         wait_until(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
 
 
+@pytest.mark.extended
 def test_observers_do_not_count_towards_the_quorum() -> None:
     """An observer cannot stand in for a voter: there is no controller until a majority of the voters runs."""
     with LocalCluster(nodes=4, settings=SETTINGS) as cluster:

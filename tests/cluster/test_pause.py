@@ -175,6 +175,7 @@ def pinned(address: str, partitions: list[int], observed: Observed, name: str) -
         reader.end()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("victim_is", ["controller", "leader"])
 def test_a_resumed_leader_acknowledges_and_serves_no_divergent_records(victim_is: str) -> None:
     """Every record that a replaced leader acknowledges or serves after a pause is in the new leader's log.

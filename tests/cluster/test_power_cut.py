@@ -70,6 +70,7 @@ def test_the_cut_drops_what_was_not_synced(images: Images, tmp_path: Path) -> No
     assert not (directory / "unsynced").exists() or (directory / "unsynced").stat().st_size == 0
 
 
+@pytest.mark.extended
 def test_many_files_synced_together_survive_the_cut(images: Images, tmp_path: Path) -> None:
     """The names and contents of 200 files survive a power cut after one sync of the entire file system."""
     root = tmp_path / "cluster" / "node-1"
@@ -173,6 +174,7 @@ def test_records_that_only_the_journals_have_survive(images: Images, tmp_path: P
         assert (len(copies), len(set(copies))) == (3, 1)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("kind", ["leader", "controller"])
 def test_a_node_whose_disk_fails_stops(images: Images, tmp_path: Path, kind: str) -> None:
     """A node whose disk returns EIO exits promptly, and the remaining nodes continue without losing records."""

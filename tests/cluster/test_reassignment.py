@@ -120,6 +120,7 @@ def test_partitions_move_under_load_and_nothing_is_lost(cluster: LocalCluster) -
     wait_until(lambda: {one.leader_id for one in describe(cluster.nodes[0].kafka, topic).partitions} == {1})
 
 
+@pytest.mark.extended
 def test_a_throttled_move_is_listed_and_can_be_cancelled(cluster: LocalCluster) -> None:
     """A throttled reassignment stays listed, deletes its new replica if cancelled, and completes if unthrottled."""
     topic, count = "throttled", 20_000
@@ -150,6 +151,7 @@ def test_a_throttled_move_is_listed_and_can_be_cancelled(cluster: LocalCluster) 
     wait_until(lambda: not has_segments(cluster, 1, topic))
 
 
+@pytest.mark.extended
 def test_leaders_are_elected_on_request(cluster: LocalCluster) -> None:
     """ElectLeaders returns Kafka's error codes if an election is not needed, or the preferred leader is down.
 

@@ -101,6 +101,7 @@ def aiokafka(bootstrap: str, mechanism: str, password: str) -> None:
         raise PermissionError(str(error)) from error
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("produce", [confluent, kafka_python, aiokafka])
 def test_clients_log_in_with_the_right_password(cluster: ListenersCluster, produce: Callable[[str, str, str], None]) -> None:
     """Each client library can log in with every SASL mechanism, and is rejected with a wrong password."""
@@ -127,6 +128,7 @@ def produce_in_sessions(producer: Producer, *, count: int, session_s: float) -> 
     producer.close()
 
 
+@pytest.mark.extended
 def test_a_client_authenticates_again_on_its_connection(cluster: ListenersCluster) -> None:
     """librdkafka reauthenticates before its SASL session expires (KIP-368), and sees no error."""
     logged = len(cluster.log(1))
@@ -139,6 +141,7 @@ def test_a_client_authenticates_again_on_its_connection(cluster: ListenersCluste
     assert "has not authenticated again" not in cluster.log(1)[logged:]
 
 
+@pytest.mark.extended
 def test_credentials_are_described_without_their_keys(cluster: ListenersCluster) -> None:
     """An administrator sees a user's SCRAM mechanisms and iterations, and cannot delete a missing credential."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})

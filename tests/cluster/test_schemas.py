@@ -65,6 +65,7 @@ def test_a_consumer_reads_with_the_schema_that_a_producer_registered(cluster: Cl
     assert client(cluster, 3).register_schema("next", Schema(schema("Next"), "AVRO")) == 71
 
 
+@pytest.mark.extended
 def test_serializers_for_json_and_protobuf_work_too(cluster: Cluster) -> None:
     """Confluent's JSON and Protobuf serializers work, and an imported Protobuf file is registered as a reference."""
     value = {"id": "a"}

@@ -120,6 +120,7 @@ def unpacked_snappy(data: bytes) -> bytes:
     return bytes(cramjam.snappy.decompress_raw(data))
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("parse", [by_kafka_python, by_kio])
 def test_other_readers_find_every_record(
     stopped: tuple[Path, list[StoredEvent]], parse: Callable[[bytes], Iterator[OffsetKeyValue]]
@@ -163,6 +164,7 @@ def log_sizes(directory: Path) -> dict[int, int]:
     return {node: len((directory / f"node-{node}.log").read_text()) for node in (1, 2, 3)}
 
 
+@pytest.mark.extended
 def test_a_start_after_a_clean_stop_scans_nothing(stopped: tuple[Path, list[StoredEvent]]) -> None:
     """A node skips log recovery after a clean stop, but runs it after kill -9."""
     directory, found = stopped

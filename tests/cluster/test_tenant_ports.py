@@ -29,6 +29,7 @@ def shared():
         yield cluster
 
 
+@pytest.mark.extended
 def test_metrics_without_a_login_have_the_same_pseudonyms_on_all_nodes(shared):
     pages = [httpx2.get(f"http://{node.http}/metrics", trust_env=False).text for node in shared.nodes]
     assert not re.findall(r".*(?:zeta|acme).*", "".join(pages))
@@ -54,6 +55,7 @@ def test_schemas_are_limited_through_each_node_and_in_each_context(shared):
     assert register(2, "acme.2").is_success
 
 
+@pytest.mark.extended
 def test_the_users_of_a_tenant_share_its_connections_to_a_node(shared):
     def client(user, node=0):
         return Admin(login(shared, user) | {"bootstrap.servers": shared.bootstrap("SECURED").split(",")[node]}, timeout_s=2)

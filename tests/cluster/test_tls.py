@@ -155,6 +155,7 @@ def test_a_node_with_a_wrong_certificate_does_not_get_in(certs: Path, directory:
         wait_in_sync(cluster.bootstrap_servers, TOPIC)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("host", ["0.0.0.0", "[::]"])
 def test_without_certificates_peers_are_served_on_loopback_only(tmp_path: Path, host: str) -> None:
     """A node without certificates refuses to serve peers on a wildcard address, and exits with an explanation."""

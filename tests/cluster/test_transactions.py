@@ -151,6 +151,7 @@ def coordinator(cluster: Cluster, key: str, key_type: int) -> int:
     return wait_until(ask)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_open_transaction_is_seen_and_aborted_from_the_command_line(run: Run, cluster: Cluster, topic: str) -> None:
     """The `transactions` commands list, describe and abort an open transaction.
@@ -183,6 +184,7 @@ def test_an_open_transaction_is_seen_and_aborted_from_the_command_line(run: Run,
     wait_until(lambda: values(cluster, topic) == ["behind"] or None)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_capture_that_was_replaced_can_try_again(cluster: Cluster) -> None:
     """A CDC publisher that a newer one has fenced raises TransientError, so that its process can retry.

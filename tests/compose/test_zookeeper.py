@@ -53,6 +53,7 @@ def refusal_of(broker):
     return None
 
 
+@pytest.mark.extended
 def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
     monkeypatch.setattr(zookeeper, "CONFLICT_S", 0.2)
     monkeypatch.setattr(zookeeper, "PAUSE_S", 0.05)
@@ -69,6 +70,7 @@ def test_one_of_two_brokers_at_the_same_path_stops(address, monkeypatch):
         assert [refusal_of(first), refusal_of(second)].count(None) == 1 and refusal_of(unrelated) is None
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("node_ids", "voters"), [((7, 5, 6), "5@k5:1,6@k6:1,7@k7:1"), ((2, 1), "1@k1:1")])
 def test_brokers_agree_on_their_voters_and_a_late_one_gets_the_same(address, monkeypatch, tmp_path, node_ids, voters):
     monkeypatch.setattr(zookeeper, "SETTLE_S", 0.5)
@@ -85,6 +87,7 @@ def test_brokers_agree_on_their_voters_and_a_late_one_gets_the_same(address, mon
     assert find(node_ids[0]) == voters
 
 
+@pytest.mark.extended
 def test_a_broker_that_stays_alone_gives_up_with_the_cause(address, monkeypatch):
     monkeypatch.setattr(zookeeper, "FIND_TIMEOUT_S", 3)
     broker = VotersUnknown(

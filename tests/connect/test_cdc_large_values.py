@@ -39,6 +39,7 @@ def compacted_rows(trial):
     return [json.loads(value)["after"] for value in last.values() if value]
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize(
     ("table", "settings", "verdict"),
     [
@@ -60,6 +61,7 @@ def test_the_check_refuses_a_table_that_can_lose_values_and_its_sql_helps(url, s
     assert [finding.verdict for finding in findings_of(trial)] == ["ok"]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("table", [PLAIN, PARTED])
 @pytest.mark.parametrize(("change", "row"), [("stock = 8", {"id": 1, "stock": 8}), ("id = 3", {"id": 3, "stock": 9})])
 def test_a_capture_stops_before_it_loses_a_value_and_continues_after_the_repair(url, sql, table, change, row):
@@ -83,6 +85,7 @@ def test_a_capture_stops_before_it_loses_a_value_and_continues_after_the_repair(
     assert compacted_rows(trial) == [{**row, "stock": 0, "note": LARGE}]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("settings", [{}, {**COMPACTED, "incomplete_tables": ["public.*"]}])
 def test_other_topics_get_the_placeholder(url, sql, settings):
     sql(f"{PLAIN}; INSERT INTO a VALUES (1, 9, '{LARGE}')")
@@ -93,6 +96,7 @@ def test_other_topics_get_the_placeholder(url, sql, settings):
     assert trial.events("public.a")[-1]["after"]["note"] == "__debezium_unavailable_value"
 
 
+@pytest.mark.extended
 def test_the_policy_of_an_existing_topic_counts(url, sql, tmp_path, monkeypatch):
     sql(f"{PLAIN}; INSERT INTO a VALUES (1, 9, '{LARGE}')")
     path = tmp_path / "shop.toml"

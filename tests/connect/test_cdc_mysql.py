@@ -146,6 +146,7 @@ def test_the_log_has_the_values_that_a_query_has(shop: Shop) -> None:
         assert read["schema"] == deleted["schema"]
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("key_type", "value"),
     [
@@ -173,6 +174,7 @@ def test_an_interrupted_copy_continues(shop: Shop, monkeypatch: pytest.MonkeyPat
     assert sorted(histories) == ["r0u1u2"] * 100 + ["r1u2"] * 100 + ["r2"] * 50
 
 
+@pytest.mark.extended
 def test_long_keys_are_copied_in_order(shop: Shop) -> None:
     """Keys with a long common prefix are copied in order, so that a resumed copy skips and repeats no rows."""
     shop.run("CREATE TABLE a (name text COLLATE utf8mb4_unicode_ci, id int, PRIMARY KEY (name(650), id))")
@@ -180,6 +182,7 @@ def test_long_keys_are_copied_in_order(shop: Shop) -> None:
     assert [event["after"]["name"][-1] for event in shop.capture()] == ["a", "b"]
 
 
+@pytest.mark.extended
 def test_a_copy_does_not_continue_at_an_unknown_label(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
     shop.run("CREATE TABLE a (mood enum('😀', 'x'), id int, PRIMARY KEY (mood, id))")
@@ -189,6 +192,7 @@ def test_a_copy_does_not_continue_at_an_unknown_label(shop: Shop, monkeypatch: p
         shop.capture()
 
 
+@pytest.mark.extended
 def test_a_table_is_not_replaced_while_it_waits_for_its_copy(shop: Shop) -> None:
     """A snapshot blocks RENAME of a table that it has yet to copy, since it would miss the replacement's rows."""
     shop.run(TABLE, "CREATE TABLE new LIKE a", "CREATE TABLE done LIKE a", "SET lock_wait_timeout = 0")
@@ -202,6 +206,7 @@ def test_a_table_is_not_replaced_while_it_waits_for_its_copy(shop: Shop) -> None
             shop.run("SET lock_wait_timeout = 60", "DROP TABLE done")
 
 
+@pytest.mark.extended
 def test_a_copy_gives_way_to_ddl(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshot_module, "PROBE_S", 0)
     shop.run(TABLE, "INSERT INTO a VALUES (1, 0), (2, 0)")
@@ -220,6 +225,7 @@ def test_a_copy_gives_way_to_ddl(shop: Shop, monkeypatch: pytest.MonkeyPatch) ->
         assert altering.result(60) == []
 
 
+@pytest.mark.extended
 def test_a_large_transaction_continues_with_another_table(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(capture_module, "PARTIAL_CHANGES", 2)
     shop.run(TABLE, "CREATE TABLE b LIKE a")
@@ -232,6 +238,7 @@ def test_a_large_transaction_continues_with_another_table(shop: Shop, monkeypatc
     assert [event["after"]["id"] for event in values_of(shop.memory)] == [0, 1, 9, 2, 3, 4]
 
 
+@pytest.mark.extended
 def test_unrelated_statements_between_changes_produce_no_events(shop: Shop) -> None:
     shop.run(TABLE)
     shop.capture("captured.a")
@@ -244,6 +251,7 @@ def test_unrelated_statements_between_changes_produce_no_events(shop: Shop) -> N
     assert [event["op"] for event in shop.capture("captured.a", recopy=False)] == ["t", "c", "d"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("prefix", "table", "charset"),
     [
@@ -259,6 +267,7 @@ def test_spellings_of_truncate(shop: Shop, prefix: str, table: str, charset: str
     assert [event["op"] for event in shop.capture()] == ["t"]
 
 
+@pytest.mark.extended
 def test_an_event_of_several_packets(shop: Shop) -> None:
     shop.run("CREATE TABLE a (id int PRIMARY KEY, x longtext, y longtext)")
     shop.capture()
@@ -270,6 +279,7 @@ def test_an_event_of_several_packets(shop: Shop) -> None:
 UPDATE = "UPDATE a SET version = 1"
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("statements", "message"),
     [
@@ -294,6 +304,7 @@ def test_unsupported_binlog_settings_xa_and_myisam_stop_the_capture(shop: Shop, 
     assert len(shop.memory.records) == 1
 
 
+@pytest.mark.extended
 def test_wrong_settings_are_named(shop: Shop) -> None:
     shop.run("SET GLOBAL binlog_row_image = MINIMAL")
     try:
@@ -355,6 +366,7 @@ def test_only_one_process_holds_the_capture_lock(shop: Shop) -> None:
             second.drop()
 
 
+@pytest.mark.extended
 def test_large_values_are_captured_completely(shop: Shop) -> None:
     """Values of 9 MB are captured completely, although functions such as HEX return null above max_allowed_packet."""
     shop.run("CREATE TABLE a (id int PRIMARY KEY, scan longblob, text longtext CHARSET sjis)")
@@ -376,6 +388,7 @@ def test_rows_are_published_again_if_ddl_changes_them(shop: Shop) -> None:
     assert [(event["op"], event["after"]) for event in events] == [("t", None), ("r", {"id": 7, "version": 7})]
 
 
+@pytest.mark.extended
 def test_reads_and_rollbacks_need_no_new_copy(shop: Shop) -> None:
     shop.run(TABLE, "CREATE TABLE tally (a int)")
     shop.capture("captured.a")
@@ -389,6 +402,7 @@ def test_reads_and_rollbacks_need_no_new_copy(shop: Shop) -> None:
     ]
 
 
+@pytest.mark.extended
 def test_the_check_names_each_problem_with_its_remedy(shop: Shop) -> None:
     shop.run(TABLE, "CREATE TABLE b (id int) ENGINE MyISAM", "CREATE TABLE `ä` LIKE a", "CREATE TABLE `ö` LIKE a")
     shop.run("CREATE TABLE c (id int, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
@@ -406,12 +420,14 @@ def test_the_check_names_each_problem_with_its_remedy(shop: Shop) -> None:
     assert shop.capture() == []
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_random_tables_and_statements(server: MariaServer) -> None:
     accepted = sum((run_seed(server, seed) for seed in range(8)), Counter())
     assert min(accepted[kind] for kind in ("change", "transaction", "alter", "swap", "read")) > 0, accepted
 
 
+@pytest.mark.extended
 def test_a_running_capture_finds_new_tables(shop: Shop) -> None:
     """A running capture picks up a new InnoDB table, and only reports a new MyISAM table that a restart would refuse."""
     shop.run(TABLE)
@@ -434,6 +450,7 @@ def test_a_running_capture_finds_new_tables(shop: Shop) -> None:
     assert [(event["op"], event["after"]) for event in shop.capture()] == [("r", {"id": 7})]
 
 
+@pytest.mark.extended
 def test_defaults_of_sessions_do_not_matter(shop: Shop) -> None:
     settings = {"max_join_size": 1, "wait_timeout": 1}
     if IS_MYSQL:
@@ -451,6 +468,7 @@ def test_defaults_of_sessions_do_not_matter(shop: Shop) -> None:
         shop.run(*(f"SET GLOBAL {name} = DEFAULT" for name in settings))
 
 
+@pytest.mark.extended
 def test_the_check_warns_if_a_pattern_may_have_hidden_tables(shop: Shop) -> None:
     shop.run(TABLE, "CREATE TABLE b LIKE a", "CREATE USER narrow@localhost", "GRANT SELECT ON a TO narrow@localhost")
     shop.url = shop.url.replace("root@", "narrow@")
@@ -462,6 +480,7 @@ def test_the_check_warns_if_a_pattern_may_have_hidden_tables(shop: Shop) -> None
     assert warning not in found and [one.table for one in found if one.verdict == "ok"] == ["captured.a", "captured.b"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("statements", "rows"),
     [
@@ -482,6 +501,7 @@ def test_rows_are_copied_again_if_ddl_changes_a_column_without_a_default(
     assert [event["after"] for event in events if event["op"] == "r"] == rows
 
 
+@pytest.mark.extended
 def test_a_comparison_gives_way_to_ddl(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     """A table scan for verification aborts when an ALTER TABLE waits for its lock.
 
@@ -501,6 +521,7 @@ def test_a_comparison_gives_way_to_ddl(shop: Shop, monkeypatch: pytest.MonkeyPat
         altered.result(60)
 
 
+@pytest.mark.extended
 def test_a_copy_does_not_wait_for_users_of_other_tables(shop: Shop) -> None:
     shop.run(TABLE, "INSERT INTO a VALUES (1, 0)", "CREATE TABLE b (id int)", "LOCK TABLES b WRITE")
     events = shop.capture("captured.a")
@@ -508,6 +529,7 @@ def test_a_copy_does_not_wait_for_users_of_other_tables(shop: Shop) -> None:
     assert [event["op"] for event in events] == ["r"]
 
 
+@pytest.mark.extended
 def test_a_copy_causes_no_deadlock(shop: Shop) -> None:
     """A copy does not deadlock with a transaction that writes to the same tables in the opposite order."""
     shop.run(TABLE, "CREATE TABLE b LIKE a", "BEGIN", "INSERT INTO b VALUES (1, 0)")
@@ -521,6 +543,7 @@ def test_a_copy_causes_no_deadlock(shop: Shop) -> None:
     assert sorted(event["after"]["id"] for event in values_of(shop.memory)) == [1, 2]
 
 
+@pytest.mark.extended
 def test_a_user_with_reload_can_copy(shop: Shop) -> None:
     grants = "SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT"
     shop.run(TABLE, "INSERT INTO a VALUES (1, 0)", "CREATE USER flusher@localhost", f"GRANT {grants} ON *.* TO flusher@localhost")

@@ -84,6 +84,7 @@ def test_an_interrupted_copy_continues(url: str, monkeypatch: pytest.MonkeyPatch
     assert len(copied) >= 400
 
 
+@pytest.mark.extended
 def test_a_table_that_is_emptied_between_the_parts_of_its_copy(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """A table that is truncated during an interrupted copy is copied again before later transactions are published."""
     monkeypatch.setattr(capture_module, "COPIED_MAX", 100)
@@ -129,6 +130,7 @@ def test_new_and_recreated_tables_are_copied(url: str) -> None:
             capture(url, memory, ["public.a"])
 
 
+@pytest.mark.extended
 def test_idle_tables_do_not_pin_the_log(url: str) -> None:
     """The replication slot advances while only uncaptured tables change, but never beyond the stored position."""
     memory = MemoryPublisher()

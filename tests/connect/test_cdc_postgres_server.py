@@ -65,6 +65,7 @@ def state(trial):
         return source.status(trial.cluster.position).state
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("setup", "reason"),
     [
@@ -89,6 +90,7 @@ def test_an_unfit_table_is_refused_before_anything_is_created(url, sql, setup, r
     compare(trial, "a")
 
 
+@pytest.mark.extended
 def test_an_append_only_table_needs_no_identity(url, sql):
     sql("CREATE TABLE a (v int)")
     trial = Trial(url, ["public.a"], append_only_tables=["public.*"])
@@ -117,6 +119,7 @@ def test_check_prints_verdicts_and_changes_nothing(url, sql, tmp_path):
     assert (result.exit_code, result.stdout) == (0, "public.a: ok\n")
 
 
+@pytest.mark.extended
 def test_a_user_without_permissions_gets_the_sql_for_them(url, sql):
     """`cdc check` suggests SQL that gives a user all permissions for a capture, without changing the table's owner."""
     sql(f"{PLAIN}; ALTER TABLE a ENABLE ROW LEVEL SECURITY; CREATE ROLE reader LOGIN")
@@ -132,6 +135,7 @@ def test_a_user_without_permissions_gets_the_sql_for_them(url, sql):
     assert sql("SELECT tableowner FROM pg_tables WHERE tablename = 'a'").fetchall() == [("postgres",)]
 
 
+@pytest.mark.extended
 def test_a_running_capture_follows_tables_and_releases_one_that_it_would_block(url, sql):
     sql(PLAIN)
     trial = Trial(url, ["public.*"])
@@ -149,6 +153,7 @@ def test_a_running_capture_follows_tables_and_releases_one_that_it_would_block(u
     assert trial.fold("public.a") == [{"id": 3}]
 
 
+@pytest.mark.extended
 def test_a_table_that_is_rewritten_after_the_snapshot_is_copied_with_a_new_one(url, sql):
     sql(f"{PLAIN}; CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (1); SET lock_timeout = '10s'")
     trial = Trial(url, ["public.*"])
@@ -162,6 +167,7 @@ def test_a_table_that_is_rewritten_after_the_snapshot_is_copied_with_a_new_one(u
     assert [(event["op"], event["after"]) for event in trial.events("public.b")] == [("r", {"id": 1})]
 
 
+@pytest.mark.extended
 def test_a_copy_yields_to_a_migration(url, sql, monkeypatch):
     monkeypatch.setattr(change_capture, "COPIED_MAX", 100)
     monkeypatch.setattr(snapshot, "YIELD_S", 0)
@@ -182,6 +188,7 @@ def test_a_copy_yields_to_a_migration(url, sql, monkeypatch):
     assert [event["after"]["id"] for event in trial.events("public.a")] == list(range(1, 301))
 
 
+@pytest.mark.extended
 def test_waits_are_explained_and_end_at_a_stop(url, sql):
     sql(f"{PLAIN}; CREATE TABLE b (id int PRIMARY KEY)")
     trial = Trial(url, ["public.a"])
@@ -202,6 +209,7 @@ def test_waits_are_explained_and_end_at_a_stop(url, sql):
             assert state(trial) == ("not started" if expected == "starting" else "not streaming")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("statement", "reason"),
     [
@@ -240,6 +248,7 @@ def test_changes_while_the_publication_was_missing_are_not_skipped(url, sql):
         assert trial.fold("public.a") == []
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_copy_after_a_drop_retracts_deleted_rows(url, sql, tmp_path):
     sql(f"{PLAIN}; INSERT INTO a VALUES (2)")
@@ -269,6 +278,7 @@ class Standby(PostgresServer):
         super(PostgresServer, self).__init__(directory, primary._user)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("is_behind", [False, True])
 def test_a_capture_survives_failover_if_the_standby_has_its_slot_and_changes(is_behind):

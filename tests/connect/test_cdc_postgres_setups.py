@@ -35,6 +35,7 @@ def forget_shapes(trial, **tables):
     trial.cluster.position = replace(position, catalog="", tables={**position.tables, **tables})
 
 
+@pytest.mark.extended
 def test_the_environment_does_not_change_times(url, sql, monkeypatch):
     insert = "INSERT INTO a VALUES ({}, '2020-01-02 12:00+00')"
     sql(f"CREATE TABLE a (id int PRIMARY KEY, at timestamptz(0)); {insert.format(1)}")
@@ -47,6 +48,7 @@ def test_the_environment_does_not_change_times(url, sql, monkeypatch):
     assert [event["after"]["at"] for event in trial.events("public.a")] == ["2020-01-02T12:00:00Z"] * 2
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("statement", "reason"),
     [
@@ -70,6 +72,7 @@ def test_a_first_start_that_cannot_succeed_creates_nothing(url, sql, statement, 
         trial.attempt()
 
 
+@pytest.mark.extended
 def test_a_filter_of_the_publication_can_be_allowed(url, sql):
     """A publication with row and column filters needs `incomplete_tables`, and then filters copies and changes alike."""
     sql(f"{PLAIN}, (7); CREATE PUBLICATION quorumlog_shop; {FILTER}")
@@ -82,6 +85,7 @@ def test_a_filter_of_the_publication_can_be_allowed(url, sql):
     assert [(event["op"], event["after"]) for event in trial.events("public.a")] == [("r", {"id": 1}), ("c", {"id": 2})]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "statement",
     [
@@ -104,6 +108,7 @@ def test_a_capture_without_shapes_continues_with_a_warning(url, sql, statement):
     assert trial.notices[0].startswith("warning: ")
 
 
+@pytest.mark.extended
 def test_tables_that_share_a_topic_already_continue_with_a_warning(url, sql):
     sql('CREATE TABLE "ä" (id int PRIMARY KEY)')
     trial = Trial(url, ["public.*"])
@@ -116,6 +121,7 @@ def test_tables_that_share_a_topic_already_continue_with_a_warning(url, sql):
     assert len(trial.cluster.records) == 1 and "share a topic" in trial.notices[0]
 
 
+@pytest.mark.extended
 def test_tables_are_released_if_a_pattern_matches_nothing(url, sql):
     sql(PLAIN)
     trial = Trial(url, ["public.a"])
@@ -126,6 +132,7 @@ def test_tables_are_released_if_a_pattern_matches_nothing(url, sql):
     assert sql("UPDATE old SET v = 1").rowcount == 1
 
 
+@pytest.mark.extended
 def test_an_interrupted_copy_uses_the_operators_of_its_key(url, sql, monkeypatch):
     monkeypatch.setattr(change_capture, "COPIED_MAX", 100)
     sql("CREATE SCHEMA ext; CREATE EXTENSION citext SCHEMA ext")
@@ -143,6 +150,7 @@ def test_an_interrupted_copy_uses_the_operators_of_its_key(url, sql, monkeypatch
     ]
 
 
+@pytest.mark.extended
 def test_a_copy_needs_no_sort(url, sql):
     sql("CREATE TABLE a AS SELECT md5(g::text) AS id, g FROM generate_series(1, 5000) g; ALTER TABLE a ADD PRIMARY KEY (id)")
     for setting in ("work_mem = '256kB'", "temp_file_limit = 0", "random_page_cost = 1000"):
@@ -152,6 +160,7 @@ def test_a_copy_needs_no_sort(url, sql):
     assert len(trial.cluster.records) == 5000
 
 
+@pytest.mark.extended
 def test_a_comparison_yields_to_a_migration(url, sql, monkeypatch):
     monkeypatch.setattr(snapshot, "YIELD_S", 0)
     sql("CREATE TABLE a AS SELECT repeat('x', 10000) AS v FROM generate_series(1, 2000)")

@@ -50,6 +50,7 @@ def ops_after(url, sql, setup, statements, **settings):
     return trial, "".join(event["op"] for event in trial.events("public.a")[copied:])
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("setup", "statements", "ops"),
     [
@@ -87,6 +88,7 @@ def test_a_migration_causes_only_the_events_that_it_needs(url, sql, setup, state
     compare(trial, "a")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("setting", "ops"), [("recopy", ""), ("truncates", "r")])
 def test_a_setting_that_lets_the_topic_differ_is_named(url, sql, setting, ops):
     trial, found = ops_after(url, sql, PARTED, "DROP TABLE low", **{setting: False})
@@ -115,6 +117,7 @@ def test_each_change_uses_the_table_definition_at_the_time_of_the_change(url, sq
     assert (created["after"], updated["before"]) == ({"id": 1, "v": 1, "d": 2}, {"id": 1, "v": None})
 
 
+@pytest.mark.extended
 def test_an_optional_field_of_avro_stays_optional(url, sql):
     statements = (
         "INSERT INTO a VALUES (2); UPDATE a SET v = 'z'; ALTER TABLE a ALTER v SET NOT NULL; INSERT INTO a VALUES (3, 'n')"
@@ -126,6 +129,7 @@ def test_an_optional_field_of_avro_stays_optional(url, sql):
     compare(trial, "a")
 
 
+@pytest.mark.extended
 def test_a_position_without_shapes_is_continued(url, sql, monkeypatch):
     """A capture resumes from a position in the earlier format, which lacks the table definitions.
 
@@ -166,6 +170,7 @@ RIGHT_VALUES = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("encoding", ["json", "avro"])
 def test_values_at_the_limits_of_their_types(url, sql, encoding):
     sql(f"CREATE TABLE a (id numeric PRIMARY KEY, {', '.join(f'c{n} {one[0]}' for n, one in enumerate(RIGHT_VALUES))})")
@@ -181,6 +186,7 @@ SELECT typname FROM pg_type t WHERE typnamespace = 'pg_catalog'::regnamespace AN
     AND typname <> 'gtsvector' AND NOT EXISTS(SELECT FROM pg_attribute WHERE atttypid = t.oid AND attrelid > 16383)"""
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["json", "avro"])
 def test_each_value_is_the_same_in_copy_and_stream(url, sql, encoding):
@@ -211,6 +217,7 @@ def test_each_value_is_the_same_in_copy_and_stream(url, sql, encoding):
         compare(trial, name)
 
 
+@pytest.mark.extended
 def test_a_large_key_that_an_update_leaves_unchanged(url, sql):
     setup = f"CREATE TABLE a (k text, v int, PRIMARY KEY (k) INCLUDE (v)); {EXTERNAL.format('a')}"
     setup += "; INSERT INTO a VALUES (repeat('k', 2500))"
@@ -219,6 +226,7 @@ def test_a_large_key_that_an_update_leaves_unchanged(url, sql):
     assert [trial.decode(record.key) for record in trial.records("public.a")] == 4 * [{"k": 2500 * "k"}]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_topics_equal_tables_after_random_migrations(postgres, seed):
@@ -226,6 +234,7 @@ def test_topics_equal_tables_after_random_migrations(postgres, seed):
     assert min(done["r"], done["u"], done["update"]) > 0
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_oracle_finds_a_capture_that_ignores_migrations(postgres, monkeypatch):
     monkeypatch.setattr(tracker, "compare", lambda *_: shapes.ShapeDifference(shapes.TopicDamage.NONE))

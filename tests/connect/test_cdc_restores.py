@@ -43,6 +43,7 @@ def test_a_restore_is_noticed_after_the_log_has_grown_but_a_crash_is_none(shop):
     shop.assert_refused()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", ALL[1:], indirect=True)  # PostgreSQL would lack the slot
 def test_a_restore_to_a_time_before_the_first_start_is_noticed(shop):
     shop.server.save_disk()
@@ -55,6 +56,7 @@ def test_a_restore_to_a_time_before_the_first_start_is_noticed(shop):
         shop.trial.attempt()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", ALL, indirect=True)
 def test_a_restore_is_noticed_if_only_a_copy_has_the_lost_rows(shop):
     shop.trial.attempt(commits=1)  # the position before the copy
@@ -67,6 +69,7 @@ def test_a_restore_is_noticed_if_only_a_copy_has_the_lost_rows(shop):
     shop.assert_refused()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_new_changes_before_an_idle_position_are_not_skipped(shop):
     """No published change is lost, but the position has advanced with other tables, and new changes lie before it."""
@@ -80,6 +83,7 @@ def test_new_changes_before_an_idle_position_are_not_skipped(shop):
     shop.assert_refused()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_the_status_does_not_need_a_slot_that_another_session_uses(shop):
     shop.trial.attempt(commits=2)  # the slot has not confirmed the copy
@@ -87,6 +91,7 @@ def test_the_status_does_not_need_a_slot_that_another_session_uses(shop):
         assert shop.state() == "not streaming"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_the_status_does_not_need_a_slot_that_it_may_not_read(shop):
     shop.trial.attempt(commits=2)
@@ -96,6 +101,7 @@ def test_the_status_does_not_need_a_slot_that_it_may_not_read(shop):
     assert shop.state() == "not streaming"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_a_backlog_beyond_the_limit_of_temporary_files_causes_only_a_warning(shop):
     shop.trial.attempt(commits=1)  # the position before the copy
@@ -108,6 +114,7 @@ def test_a_backlog_beyond_the_limit_of_temporary_files_causes_only_a_warning(sho
     assert [event["after"]["id"] for event in shop.trial.events(shop.table)] == list(range(1, 20002))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES, MARIADB], indirect=True)
 def test_a_position_of_an_earlier_version_continues_and_gets_landmarks(shop):
     shop.trial.catch_up()
@@ -125,6 +132,7 @@ def test_a_position_of_an_earlier_version_continues_and_gets_landmarks(shop):
     shop.assert_refused()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [MARIADB], indirect=True)
 def test_a_replica_that_is_behind_has_not_gone_back(shop):
     """The missing transaction is another server's, so it may still arrive."""
@@ -170,6 +178,7 @@ def test_an_empty_transaction_in_place_of_a_published_one_is_noticed(shop):
     shop.assert_refused("has left it out")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [MARIADB, MYSQL], indirect=True)
 def test_a_log_with_all_published_transactions_continues_and_is_searched_once(shop, monkeypatch):
     """A promoted replica has such a log. One of MySQL may have applied the transactions in another order."""
@@ -182,6 +191,7 @@ def test_a_log_with_all_published_transactions_continues_and_is_searched_once(sh
     assert [row["id"] for row in shop.trial.fold(shop.table)] == [2, 3, 4, 5]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [MARIADB, MYSQL], indirect=True)
 def test_an_earlier_file_that_cannot_be_read_is_no_loss(shop):
     """MySQL's is from before it had GTIDs, and MariaDB's is removed by hand."""
@@ -198,6 +208,7 @@ def test_an_earlier_file_that_cannot_be_read_is_no_loss(shop):
     assert [row["id"] for row in shop.trial.fold(shop.table)] == [2, 3, 4]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("cause", ["the primary has it too", "a statement without rows", "a rollback", "a filter"])
 @pytest.mark.parametrize("shop", [MARIADB], indirect=True)
 def test_a_harmless_gap_in_the_log_of_a_replica_is_no_loss(shop, cause):
@@ -224,6 +235,7 @@ def test_a_harmless_gap_in_the_log_of_a_replica_is_no_loss(shop, cause):
     assert [row["id"] for row in shop.trial.fold(shop.table)] == [1, 2, 3, 4]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", ALL, indirect=True)
 def test_a_restored_dump_causes_a_warning_without_truncate_events(shop):
     shop.trial.config = replace(shop.trial.config, truncates=False)

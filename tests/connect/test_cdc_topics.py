@@ -82,6 +82,7 @@ def shop(request, cluster, tmp_path):
         yield CapturedShop(request.param, server, cluster, tmp_path / "shop.toml")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("shop", [POSTGRES, MARIADB], indirect=True)
 def test_a_table_is_copied_again_if_its_topic_was_deleted(shop):
     shop.catch_up()
@@ -95,6 +96,7 @@ def test_a_table_is_copied_again_if_its_topic_was_deleted(shop):
     assert "0 rows and 0 changes" in shop.catch_up()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_written", [False, True])
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_a_running_capture_notices_that_its_topic_was_deleted(shop, is_written, monkeypatch):
@@ -108,6 +110,7 @@ def test_a_running_capture_notices_that_its_topic_was_deleted(shop, is_written, 
     shop.cdc("verify")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [MARIADB], indirect=True)
 def test_a_deleted_topic_does_not_disturb_a_transaction_that_is_published_in_part(shop, monkeypatch):
     shop.configure(tables=("orders", "visits"))
@@ -144,6 +147,7 @@ def test_a_crash_before_the_new_copy_is_committed_does_not_hide_the_deletion(sho
     assert "1 row and 0 changes" in shop.catch_up()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_other_topics_cause_no_new_copy(shop):
     """These are a topic that never existed, one that was restored with another id, and one in a position without ids."""
@@ -162,6 +166,7 @@ def test_other_topics_cause_no_new_copy(shop):
     assert "1 row and 0 changes" in shop.catch_up()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES], indirect=True)
 def test_the_remedy_for_a_loss_includes_compacted_topics(shop):
     shop.configure("truncates = false", COMPACTED)
@@ -177,6 +182,7 @@ def test_the_remedy_for_a_loss_includes_compacted_topics(shop):
     shop.cdc("verify")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES, MARIADB], indirect=True)
 def test_the_status_is_lost_while_the_stream_cannot_pass_a_transaction(shop):
     shop.configure(tables=("orders", "visits"))
@@ -198,6 +204,7 @@ def test_the_status_is_lost_while_the_stream_cannot_pass_a_transaction(shop):
     assert shop.state() == "not streaming"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shop", [POSTGRES, MARIADB], indirect=True)
 def test_the_check_warns_that_a_compacted_topic_refuses_truncate_events(shop):
     warning = f"{shop.table}: warning: its topic is compacted"
@@ -211,6 +218,7 @@ def test_the_check_warns_that_a_compacted_topic_refuses_truncate_events(shop):
     assert shop.cdc("check").endswith(f"{shop.table}: ok\n")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.parametrize("shop", [MARIADB], indirect=True)

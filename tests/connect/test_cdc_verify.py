@@ -88,6 +88,7 @@ def running(target):
         thread.join()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.slow
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("form", ["json", "json-with-schema", "avro"])
@@ -147,6 +148,7 @@ def test_verify_reports_equal_different_and_uncopied_tables(cluster, mariadb, tm
     ]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_the_command_needs_no_permission_for_a_group(mariadb, tmp_path):

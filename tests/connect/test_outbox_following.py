@@ -153,6 +153,7 @@ def next_of_log(source: ReplicatedRows) -> bytes | None:
     return row.value
 
 
+@pytest.mark.extended
 def test_rows_come_in_the_order_of_their_commits(
     source: ReplicatedRows, connection: Connection, postgres: PostgresServer
 ) -> None:
@@ -176,6 +177,7 @@ def test_the_relay_polls_while_its_stream_is_broken(source: ReplicatedRows, conn
     assert (row.value, "the relay polls" in source.problem) == (b"meanwhile", True)
 
 
+@pytest.mark.extended
 def test_a_long_transaction_delays_only_the_slot(
     source: ReplicatedRows, connection: Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -189,6 +191,7 @@ def test_a_long_transaction_delays_only_the_slot(
     assert [next_of_log(source), next_of_log(source), source.problem] == [b"first", b"long", ""]
 
 
+@pytest.mark.extended
 def test_a_backlog_ends_the_slot(source: ReplicatedRows, connection: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
     """A relay with too many waiting rows drops its replication slot, so that neither its memory nor the WAL grows."""
     monkeypatch.setattr(tail, "WAITING_MAX", 3)
@@ -198,6 +201,7 @@ def test_a_backlog_ends_the_slot(source: ReplicatedRows, connection: Connection,
     assert (len(source.read(ReadRows(9)).rows), source.problem) == (4, "")
 
 
+@pytest.mark.extended
 def test_an_idle_outbox_keeps_no_log(source: ReplicatedRows, connection: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(following, "CONFIRM_S", 0.0)
     read_until(source, lambda found: not found.are_first)
@@ -206,6 +210,7 @@ def test_an_idle_outbox_keeps_no_log(source: ReplicatedRows, connection: Connect
     read_until(source, lambda _: connection.execute(f"SELECT 1 {SLOTS} AND confirmed_flush_lsn >= %s", end).fetchall())
 
 
+@pytest.mark.extended
 def test_replication_needs_postgresql_and_a_publication_of_the_outbox(source: ReplicatedRows, connection: Connection) -> None:
     connection.execute(f"ALTER PUBLICATION {source.database.create_publication()} DROP TABLE {source.database.table}")
     with pytest.raises(DatabaseError, match="must have the inserts of"):

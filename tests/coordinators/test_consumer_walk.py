@@ -261,6 +261,7 @@ class Walk:
         assert sorted(every) == sorted((topic_id(name), index) for name in read for index in range(self.topics[name]))
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("seed", slow_except(range(3), range(24)))
 def test_random_consumers_never_share_a_partition_and_end_up_reading_all(seed: int) -> None:
     walk = Walk(seed)

@@ -41,6 +41,7 @@ def test_lint_and_the_schema_of_the_values():
     assert set(described) == {"global", "enabled", *yaml.safe_load((CHART / "values.yaml").read_text())}
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("values", [{}, OPTIONS, OTHERS, {"maintenance": True}])
 def test_resources_are_valid_restricted_and_always_the_same(values):
     resources = render(**values)
@@ -55,6 +56,7 @@ def test_resources_are_valid_restricted_and_always_the_same(values):
             assert (context["allowPrivilegeEscalation"], context["capabilities"]) == (False, {"drop": ["ALL"]})
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("values", "reason"),
     [
@@ -74,18 +76,21 @@ def test_wrong_values_are_refused(values, reason):
         render(**values)
 
 
+@pytest.mark.extended
 def test_the_largest_number_reaches_the_node(tmp_path):
     release, _ = arguments_in(render(settings={"retention_check_interval_ms": 2**63 - 1}))
     settings = node_settings(release, 1, SharedPaths(tmp_path), rack="", memory_bytes=1 << 32, has_ipv6=False)
     assert settings["retention_check_interval_ms"] == str(2**63 - 1)
 
 
+@pytest.mark.extended
 def test_scaling_restarts_no_pod():
     three, five = render(**OPTIONS), render(replicas=5, **OPTIONS)
     assert three[NODES]["spec"] | {"replicas": 5} == five[NODES]["spec"]
     assert all(one == five[key] for key, one in three.items() if key[0] == "Deployment")
 
 
+@pytest.mark.extended
 def test_long_and_odd_names_are_valid_and_stay_apart():
     keys = [key for name in ("a" * 53, "a" * 52 + "b", "1.0", "2.0") for key in render(name, **OPTIONS)]
     assert len(set(keys)) == len(keys)
@@ -104,6 +109,7 @@ def test_a_node_has_neither_a_token_nor_the_admins_password():
     assert not re.search("quorumlog-(admin|ca)", json.dumps([pod, resources["Role", "quorumlog"]]))
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("external", "address"), [(OPTIONS["external"], "kafka-4.example:9094"), (NODE_PORTS, "192.0.2.1:31004")]
 )
@@ -125,6 +131,7 @@ def test_the_values_become_a_node_with_fitting_certificates(external, address, t
     assert (config.http_users_file, shared.http_users.read_text()) == (str(shared.http_users), ":".join(login) + "\n")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_released", [False, True])
 def test_each_program_has_the_permissions_that_it_needs(tmp_path, is_released):
     """The chart's Roles allow every API request of its hooks and agents.
@@ -157,6 +164,7 @@ def test_each_program_has_the_permissions_that_it_needs(tmp_path, is_released):
     assert not shared.first_password.exists()
 
 
+@pytest.mark.extended
 def test_cert_manager_gets_the_identity_of_a_node():
     certificate = render(**OTHERS)["Certificate", "quorumlog-node-2"]
     spec = certificate["spec"]
@@ -166,6 +174,7 @@ def test_cert_manager_gets_the_identity_of_a_node():
     assert problems(certificate | {"spec": spec | {"dnsName": []}})
 
 
+@pytest.mark.extended
 @pytest.mark.needs("promtool")
 def test_the_package_has_the_alerts_and_the_dashboard_for_its_own_job(tmp_path):
     package_chart(ROOT, "1.2.3", tmp_path)
@@ -187,6 +196,7 @@ def test_the_chart_has_its_own_copy_of_each_file():
         assert copy.read_bytes() == original.read_bytes(), f"run: cp {original} {copy}"
 
 
+@pytest.mark.extended
 @pytest.mark.needs("promtool")
 def test_alerts_notice_a_pod_that_never_ran_and_a_missing_release_beside_another(tmp_path):
     def expect(alert, minute, summary):
@@ -221,6 +231,7 @@ def test_a_key_is_readable_only_for_the_account_of_its_node():
             other.secret("quorumlog-node-2")
 
 
+@pytest.mark.extended
 def test_the_policy_for_keys_is_left_out_only_on_request():
     with pytest.raises(ValueError, match="keyPolicy needs Kubernetes"):
         render(version="1.29.3-eks")
@@ -229,6 +240,7 @@ def test_the_policy_for_keys_is_left_out_only_on_request():
     )
 
 
+@pytest.mark.extended
 def test_a_key_without_a_value_is_the_same_as_its_empty_default():
     def blank(values):
         return {name: blank(one) if one and isinstance(one, dict) else one or None for name, one in values.items()}
@@ -240,12 +252,14 @@ def test_a_key_without_a_value_is_the_same_as_its_empty_default():
     assert render(**blank(values)) == render(**values)
 
 
+@pytest.mark.extended
 def test_all_pods_get_the_values_for_pods():
     resources = render(**OPTIONS, podLabels={"team": "a"}, podAnnotations={"mesh": "off"}, imagePullSecrets=[{"name": "pull"}])
     parts = ('"team": "a"', '"mesh": "off"', '"name": "pull"', '"operator": "Exists"')
     assert {json.dumps([*resources.values()]).count(part) for part in parts} == {len([*pods_in(resources)])}
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     "change", [{"clusterId": "b"}, {"storage": {"size": "1Ti"}}, {"storage": {"className": "b"}}, {"tls": OTHERS["tls"]}]
 )
@@ -257,6 +271,7 @@ def test_a_change_that_cannot_work_is_refused_before_any_other(change):
     assert not server.secrets
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("state", "values", "reason"),
     [
@@ -281,12 +296,14 @@ def test_a_restart_needs_all_nodes_and_a_reinstallation_keeps_them(state, values
         changes.check(kubernetes, *arguments_in(render(**{"replicas": 4} | values)))
 
 
+@pytest.mark.extended
 def test_finish_keeps_its_permissions_after_a_timeout_of_helm():
     assert [kind for (kind, name), one in render().items() if name == "quorumlog-finish" and "helm.sh/hook" in str(one)] == [
         "Job"
     ]
 
 
+@pytest.mark.extended
 def test_the_secrets_of_cert_manager_have_our_label_and_prepare_cannot_read_its_ca():
     resources = render(**OTHERS)
     assert resources["Certificate", "quorumlog-node-2"]["spec"]["secretTemplate"]["labels"]["quorumlog/cluster"] == "quorumlog"

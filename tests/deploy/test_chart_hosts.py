@@ -37,6 +37,7 @@ def started(resources, tmp_path):
     return shared
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("external", [OPTIONS["external"], NODE_PORTS])
 def test_each_container_runs_a_node_of_one_host_on_the_ports_that_the_resources_name(external, tmp_path):
     resources = render(**OPTIONS | {"nodesPerPod": 3, "external": external})
@@ -66,6 +67,7 @@ def test_each_container_runs_a_node_of_one_host_on_the_ports_that_the_resources_
     assert [config.data_dir for config in configs] == ["/data/node", "/data/node-2", "/data/node-3"]
 
 
+@pytest.mark.extended
 def test_a_machine_has_one_pod_and_a_drain_of_machines_evicts_one_at_a_time():
     one, many = render(), render(nodesPerPod=16)
     assert many[NODES]["spec"]["template"]["spec"]["affinity"] == one[NODES]["spec"]["template"]["spec"]["affinity"]
@@ -73,6 +75,7 @@ def test_a_machine_has_one_pod_and_a_drain_of_machines_evicts_one_at_a_time():
     assert many[NODES]["spec"]["replicas"] == 3
 
 
+@pytest.mark.extended
 def test_released_values_keep_the_nodes_and_their_own_host(tmp_path):
     old, new = render(chart=released_chart(tmp_path), **OPTIONS), render(**OPTIONS)
     assert arguments_in(new)[0] == arguments_in(old)[0]
@@ -82,6 +85,7 @@ def test_released_values_keep_the_nodes_and_their_own_host(tmp_path):
     assert sourced(environment, QUORUMLOG_HOST="machine")["QUORUMLOG_HOST"] == "machine"
 
 
+@pytest.mark.extended
 def test_values_that_would_join_hosts_or_exceed_the_node_ports_are_refused():
     with refused("the chart sets host"):
         check_settings(arguments_in(render(nodesPerPod=2, settings={"host": "all"}))[0])
@@ -89,6 +93,7 @@ def test_values_that_would_join_hosts_or_exceed_the_node_ports_are_refused():
         render(nodesPerPod=2, replicas=18, external=NODE_PORTS)
 
 
+@pytest.mark.extended
 def test_the_agent_drains_and_checks_the_registered_nodes_of_its_pod_together(monkeypatch):
     admin, verdict = fake_admin(), Mock(return_value=Verdict(["partitions"], []))
     monkeypatch.setattr(agent, "read_state", lambda _admin: state_of(NodeState(2, "", "down"), NodeState(202, "", "up")))
@@ -98,6 +103,7 @@ def test_the_agent_drains_and_checks_the_registered_nodes_of_its_pod_together(mo
     verdict.assert_called_once_with(admin, Host("q-2", (2, 202)))
 
 
+@pytest.mark.extended
 def test_nodes_leave_their_pods_only_after_they_were_vacated(monkeypatch):
     release, goal = arguments_in(render(nodesPerPod=2))
     server, vacate, admin = ApiServer(release.name), Mock(), fake_admin()
@@ -128,6 +134,7 @@ def test_a_scale_down_keeps_a_pod_for_each_replica(monkeypatch):
     assert not admin.configs.alter.called
 
 
+@pytest.mark.extended
 def test_a_scale_down_watches_all_leaving_nodes_together(monkeypatch):
     admin, wait = fake_admin(), Mock()
     admin.quorum.voters.return_value = [1, 2, 3]
@@ -139,6 +146,7 @@ def test_a_scale_down_watches_all_leaving_nodes_together(monkeypatch):
     assert [call.args[1:3] for call in wait.call_args_list] == [(NodeGroup(tuple(leaving)), 15)]
 
 
+@pytest.mark.extended
 def test_the_agent_asks_for_jobs_only_after_the_last_part_of_a_drain(monkeypatch):
     leads = [3000, 2000, 1000, 0]
 

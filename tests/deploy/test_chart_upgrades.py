@@ -34,6 +34,7 @@ def upgrade(directory, existing, values, reason):
         render(chart=chart, **values)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("running", "wanted", "reason"),
     [
@@ -54,11 +55,13 @@ def test_an_unfinished_change_is_not_undone_by_accident(tmp_path, running, wante
     upgrade(tmp_path, [render(**running)[NODES], completed(), {}], wanted, reason)
 
 
+@pytest.mark.extended
 def test_an_upgrade_without_changes_keeps_an_image_that_all_pods_have(tmp_path):
     nodes = render(image="new")[NODES] | {"status": {"updatedReplicas": 3}}
     upgrade(tmp_path, [nodes, completed(), {}], {}, 'image="new"')
 
 
+@pytest.mark.extended
 def test_a_rollback_without_hooks_is_completed_before_the_next_change(tmp_path):
     existing = [render(image="old")[NODES], {"data": completed()["data"] | {"revision": "2"}}, {}]
     upgrade(tmp_path / "same", existing, {"image": "old"}, None)
@@ -66,6 +69,7 @@ def test_a_rollback_without_hooks_is_completed_before_the_next_change(tmp_path):
         upgrade(tmp_path / "next", existing, {"image": "next"}, None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("values", "cpu"),
     [
@@ -79,6 +83,7 @@ def test_the_admin_gets_cpu_for_a_load_within_an_earlier_limit(values, cpu):
     assert container["resources"]["requests"]["cpu"] == cpu
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("job", "reason"), [({}, None), ({"kind": "Job"}, 'replicas=4, image="new"')])
 def test_without_former_values_a_remaining_job_protects_the_nodes_and_the_image(tmp_path, job, reason):
     nodes = render(replicas=4, image="new")[NODES] | {"status": {"readyReplicas": 4}}

@@ -115,6 +115,7 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
     ports.release()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 @pytest.mark.slow
 @pytest.mark.timeout(600)  # eight processes start, perhaps on a busy machine

@@ -138,6 +138,7 @@ def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
         assert admin.quorum.members()[3].role == "learner"
 
 
+@pytest.mark.extended
 @pytest.mark.process
 @pytest.mark.slow
 def test_an_administrator_who_is_locked_out_sets_a_new_password(tmp_path: Path) -> None:

@@ -40,6 +40,7 @@ def test_a_guide_that_starts_the_development_cluster(guide: str, tmp_path: Path)
         ports.release()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_the_disaster_drill(tmp_path: Path) -> None:
     ports = {"19092": ReservedPorts(1), "29092": ReservedPorts(1)}
@@ -64,6 +65,7 @@ def test_the_commands_of_a_tutorial_print_what_it_shows(page: Path, tmp_path: Pa
         follow(page.read_text(), tmp_path, {"QUORUMLOG_BOOTSTRAP_SERVER": cluster.bootstrap_servers, **ONLY_OUR_PLUGIN})
 
 
+@pytest.mark.extended
 def test_the_page_about_mirrors(tmp_path: Path) -> None:
     with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
         old.create_topic("orders")
@@ -72,6 +74,7 @@ def test_the_page_about_mirrors(tmp_path: Path) -> None:
         assert "orders" in new.topics()
 
 
+@pytest.mark.extended
 def test_a_migration_by_backup_moves_records_offsets_and_schemas(tmp_path: Path) -> None:
     with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
         producer = Producer({"bootstrap.servers": old.bootstrap_servers, "enable.idempotence": True})
@@ -94,6 +97,7 @@ def test_a_migration_by_backup_moves_records_offsets_and_schemas(tmp_path: Path)
             assert json.load(response)["schema"] == '"long"'
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("text", "reason"),
     [

@@ -31,6 +31,7 @@ def test_each_acknowledged_record_is_consumed_at_its_offset_after_a_failover():
         assert {record["offset"]: record["value"] for record in rest.poll(one, 4_000)} == acknowledged
 
 
+@pytest.mark.extended
 def test_a_topic_that_is_created_again_takes_records(rest, cluster):
     cluster.create_topic("again", partitions=2)
     rest.produce("again", range(10))
@@ -40,6 +41,7 @@ def test_a_topic_that_is_created_again_takes_records(rest, cluster):
     assert rest.values("again") == ["new"]
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_a_caller_outlives_the_only_node_that_the_gateway_was_started_with(monkeypatch):
     with (

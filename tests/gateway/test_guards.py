@@ -150,6 +150,7 @@ def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
         wait_until(lambda: stranger.gateway.check() or not getattr(admin.groups.find("g"), "members", ()))
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_tls_on_each_way_and_the_registry_gets_the_login_of_the_caller(tmp_path):

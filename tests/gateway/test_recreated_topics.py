@@ -28,6 +28,7 @@ def committed(cluster, group):
         return sum(admin.groups.offsets(group).values())
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("end", ["delete", "unsubscribe", "commit", "commit an offset", "expire"])
 def test_no_old_position_is_committed(cluster, rest, monkeypatch, end):
     topic, instance = reader_of(cluster, rest)
@@ -48,12 +49,14 @@ def test_no_old_position_is_committed(cluster, rest, monkeypatch, end):
     assert committed(cluster, topic) == 0
 
 
+@pytest.mark.extended
 def test_an_expired_instance_commits_what_was_confirmed(cluster, rest, monkeypatch):
     topic, _ = reader_of(cluster, rest)
     monkeypatch.setattr(instances, "IDLE_S", 0)
     wait_until(lambda: committed(cluster, topic) == 3)
 
 
+@pytest.mark.extended
 def test_a_running_instance_reads_the_new_topic_from_its_start(cluster, rest, monkeypatch):
     monkeypatch.setattr(instances, "COMMIT_S", 0.2)
     topic, instance = reader_of(cluster, rest)

@@ -18,22 +18,26 @@ def public_key_of(pem):
     return load_pem_private_key(pem, None).public_key()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("store", "key_password"), [("server.jks", KEY_PASSWORD), ("server.p12", "")])
 def test_a_key_store_yields_its_key_and_its_chain(files, store, key_password):
     assert certificate_chain(files[store], STORE_PASSWORD) == files["server.pem"] + files["ca.pem"]
     assert public_key_of(private_key(files[store], STORE_PASSWORD, key_password)) == public_key_of(files["server.key"])
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("store", "password"), [("trust.jks", STORE_PASSWORD), ("trust.jks", ""), ("trust.p12", STORE_PASSWORD)])
 def test_a_trust_store_yields_its_authorities(files, store, password):
     assert trusted_certificates(files[store], password) == files["ca.pem"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("store", ["server.jks", "server.p12"])
 def test_a_key_store_as_a_trust_store_trusts_only_its_own_certificate_as_in_java(files, store):
     assert trusted_certificates(files[store], STORE_PASSWORD) == files["server.pem"]
 
 
+@pytest.mark.extended
 def test_one_store_can_have_the_key_and_the_trusted_authority(files):
     assert files["ca.pem"] in trusted_certificates(files["both.p12"], STORE_PASSWORD)
 
@@ -44,6 +48,7 @@ def test_an_encrypted_pem_key_is_decrypted(files):
     assert public_key_of(private_key(encrypted, "", "secret")) == key.public_key()
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("store", "store_password", "cause"),
     [
@@ -58,6 +63,7 @@ def test_an_unusable_store_is_refused_with_the_cause(files, store, store_passwor
         private_key(files[store], store_password, "")
 
 
+@pytest.mark.extended
 def test_each_truncation_of_a_store_is_refused(files):
     for size in range(4, len(files["server.jks"]), 7):
         with pytest.raises(KeyStoreError):

@@ -169,6 +169,7 @@ def test_a_log_that_ends_before_the_stored_offset_stops_the_capture(parquet):
     assert "has lost or replaced records" in parquet.call("status").stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_capture_outlives_a_leader(tmp_path):
     with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
@@ -186,6 +187,7 @@ def test_a_capture_outlives_a_leader(tmp_path):
     assert scene.column("n") == [1, 2, 3, 4]
 
 
+@pytest.mark.sampled(every=2)
 def test_a_capture_can_stop_at_the_first_mismatch(scene):
     scene.send({"n": 0}, {"n": 1}, b"x", {"n": 3, "later": 1}, b"y")
     for _ in range(2):

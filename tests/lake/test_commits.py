@@ -15,6 +15,7 @@ from tests.lake.commit_steps import Killed, before_each_step, offsets, write
 FORMS = ["parquet", pytest.param("iceberg", marks=pytest.mark.slow)]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("fault", ["death", "rival"])
 @pytest.mark.slow
@@ -62,6 +63,7 @@ def test_files_may_be_removed_but_not_their_offsets(tmp_path):
         write(tmp_path, "parquet", 3)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_other_programs_may_maintain_an_iceberg_table(tmp_path):
     write(tmp_path, "iceberg", 2)
@@ -72,6 +74,7 @@ def test_other_programs_may_maintain_an_iceberg_table(tmp_path):
     assert offsets(tmp_path, "iceberg") == [[1, 2], [0, 1, 2]]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_applied_commit_that_is_reported_as_refused_is_not_duplicated(tmp_path, monkeypatch):
     def sent_twice(*arguments, real=SqlCatalog.commit_table):

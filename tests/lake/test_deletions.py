@@ -51,6 +51,7 @@ def names(scene):
     return [row["name"] for row in scene.current("name")]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("form", [b'{"name": "%b"}', b'{"op": "c", "source": {"lsn": 1}, "ts_ms": 1, "after": {"name": "%b"}}'])
 def test_a_missed_deletion_is_added_once_and_the_key_can_return(scene, admin, form):
@@ -65,6 +66,7 @@ def test_a_missed_deletion_is_added_once_and_the_key_can_return(scene, admin, fo
     assert names(scene) == ["ann", "bob 2", "cy 2"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("left", [[b"bob"], []])
 def test_deletions_at_both_ends_of_the_log_are_added(parquet, admin, left):
@@ -75,6 +77,7 @@ def test_deletions_at_both_ends_of_the_log_are_added(parquet, admin, left):
     assert names(parquet) == [key.decode() for key in left]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("change", [{"delete.retention.ms": 86_400_000}, {"cleanup.policy": "delete"}])
 def test_a_setting_that_is_changed_too_late_hides_no_deletion(parquet, admin, change):
@@ -100,6 +103,7 @@ def test_an_interrupted_comparison_is_repeated(parquet, admin, monkeypatch):
     assert names(parquet) == ["ann", "cy 2"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("is_late", [False, True])
 def test_overwritten_and_expired_records_are_no_deletions(parquet, admin, is_late):
@@ -119,6 +123,7 @@ def version_0_4(tmp_path_factory):
     return install(release, tmp_path_factory.mktemp("released"))
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_deletion_that_version_0_4_has_missed_is_added(scene, admin, version_0_4):
     fill_compacted_topic(scene, admin)

@@ -179,6 +179,7 @@ def check(cluster, directory, language, seed):
         assert record.key() is None or represents(row.get("_key_fields") or {}, value), (row, value)
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.slow
 @pytest.mark.parametrize("language", [Avro, Protobuf])
 @pytest.mark.parametrize("seed", range(3))

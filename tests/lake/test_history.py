@@ -22,6 +22,7 @@ def last_commit(scene):
     return max(scene.directory.rglob("*.json"))
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("commit", [True, False])
 def test_a_truncation_is_noticed_behind_a_marker(tmp_path, commit):
@@ -42,6 +43,7 @@ def test_a_truncation_is_noticed_behind_a_marker(tmp_path, commit):
     assert sorted(scene.column("n")) == ([0, 1, 2, 3, 4] if commit else [0, 2, 3, 4])
 
 
+@pytest.mark.sampled(every=2)
 def test_a_capture_continues_after_a_loss_only_when_it_is_moved(scene):
     old = scene.cluster
     send(old, scene.topic, *rows(0))
@@ -77,6 +79,7 @@ def test_states_are_exchanged_with_the_released_version(parquet):
     assert parquet.column("n") == [0]
 
 
+@pytest.mark.sampled(every=2)
 def test_a_capture_continues_on_a_promoted_mirror(scene):
     old = scene.cluster
     transact(old, scene.topic, *rows(0))

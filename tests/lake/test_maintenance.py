@@ -63,6 +63,7 @@ def adds(operation):
     return lambda update: update.action == "add-snapshot" and update.snapshot.summary.operation.value == operation
 
 
+@pytest.mark.extended
 def test_a_running_query_keeps_the_files_of_its_expired_snapshot(tmp_path):
     write(tmp_path, "iceberg", 2)
     running = orders(tmp_path)
@@ -77,6 +78,7 @@ def test_a_running_query_keeps_the_files_of_its_expired_snapshot(tmp_path):
     assert ([one for one in files + lists if one.exists()], read(orders(tmp_path))) == ([], [0, 1, 2, 3, 4])
 
 
+@pytest.mark.extended
 def test_a_merge_that_was_given_up_does_not_undo_later_offsets(tmp_path):
     def stalled(*arguments, real=Snapshots.write_data):
         threads.append(threading.current_thread())
@@ -121,6 +123,7 @@ def test_only_the_files_of_kept_snapshots_remain(tmp_path):
     assert len(list(tmp_path.glob("quorumlog/orders/*/*.json"))) == 21
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "setting", ["gc.enabled=false", "history.expire.min-snapshots-to-keep=5", "history.expire.max-snapshot-age-ms=3600000"]
 )
@@ -131,6 +134,7 @@ def test_table_properties_can_prevent_snapshot_expiry(tmp_path, setting):
     assert len(orders(tmp_path).snapshots()) == 2
 
 
+@pytest.mark.extended
 def test_without_maintenance_only_manifests_are_merged(iceberg, monkeypatch):
     monkeypatch.setattr("quorumlog.connect.lake.iceberg_snapshots.SMALL_MANIFESTS_MAX", 3)
     for number in range(4):
@@ -141,6 +145,7 @@ def test_without_maintenance_only_manifests_are_merged(iceberg, monkeypatch):
     assert iceberg.column("n") == [0, 1, 2, 3]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["death", "rival"])
 @pytest.mark.timeout(300)
 @pytest.mark.usefixtures("deletes_at_once")
@@ -168,6 +173,7 @@ def test_rows_survive_a_crash_or_second_writer_at_any_step_of_maintenance(tmp_pa
     assert chosen >= 20
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("operation", ["append", "replace"])
 def test_a_commit_does_not_undo_a_concurrent_deletion(tmp_path, monkeypatch, operation):
     write(tmp_path, "iceberg", 2)
@@ -176,6 +182,7 @@ def test_a_commit_does_not_undo_a_concurrent_deletion(tmp_path, monkeypatch, ope
     assert (waiting, read(orders(tmp_path))) == ([], [1, 2, 3, 4])
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("deletes_at_once")
 def test_expiry_keeps_a_snapshot_that_is_tagged_concurrently(tmp_path, monkeypatch):
     write(tmp_path, "iceberg", 1)
@@ -203,6 +210,7 @@ def test_only_old_orphans_of_this_table_are_deleted(tmp_path):
     assert before - set(folder.glob("*/*")) == {old, version}
 
 
+@pytest.mark.extended
 def test_a_merge_finds_columns_by_their_ids(iceberg):
     iceberg.send({"old": 1, "gone": "secret", "lines": [{"n": 1}]}, {"lines": None}, {"lines": []})
     iceberg.capture()
@@ -216,6 +224,7 @@ def test_a_merge_finds_columns_by_their_ids(iceberg):
     assert found["lines"][:4] == [[{"n": 1, "more": None}], None, [], [{"n": None, "more": 2}]]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_concurrent", [False, True])
 def test_rows_that_a_rollback_removes_are_captured_again(tmp_path, monkeypatch, is_concurrent):
     def roll_back():
@@ -228,10 +237,12 @@ def test_rows_that_a_rollback_removes_are_captured_again(tmp_path, monkeypatch, 
     assert offsets(tmp_path, "iceberg") == [[1, 2, 3, 4], [0, 1, 2, 3, 4]]
 
 
+@pytest.mark.extended
 def test_a_catalog_in_memory_is_refused(iceberg):
     assert "would lose its tables" in iceberg.refusal("--catalog", "in-memory")
 
 
+@pytest.mark.extended
 def test_filters_find_rows_beside_a_long_value_after_a_merge(iceberg, monkeypatch):
     monkeypatch.setattr("quorumlog.connect.lake.iceberg_merging.GROUP_BYTES", 1)
     for texts in (["a", "z" * 5000], ["m"], ["m"]):
@@ -240,6 +251,7 @@ def test_filters_find_rows_beside_a_long_value_after_a_merge(iceberg, monkeypatc
     assert (len(iceberg.table().scan().plan_files()), len(iceberg.table().scan("s == 'a'").to_arrow())) == (1, 1)
 
 
+@pytest.mark.extended
 def test_time_travel_to_an_expired_snapshot_does_not_read_an_older_tag(tmp_path):
     write(tmp_path, "iceberg", 2)
     first, second = orders(tmp_path).snapshots()
@@ -249,6 +261,7 @@ def test_time_travel_to_an_expired_snapshot_does_not_read_an_older_tag(tmp_path)
     assert (table.snapshot_as_of_timestamp(second.timestamp_ms), read(table, first.snapshot_id)) == (None, [0])
 
 
+@pytest.mark.extended
 def test_each_update_removes_one_snapshot(tmp_path, monkeypatch):
     write(tmp_path, "iceberg", 3)
     waiting = once_before(monkeypatch, lambda update: len(getattr(update, "snapshot_ids", ())) > 1, list)

@@ -27,6 +27,7 @@ SUMS = """SELECT Country, count(*) AS lines, sum(Quantity) AS pieces, sum(Quanti
     sum(epoch_us(InvoiceDate)) AS times, count(DISTINCT InvoiceNo) AS invoices FROM t GROUP BY 1 ORDER BY 1"""
 
 
+@pytest.mark.extended
 def test_a_capture_writes_through_a_rest_catalog(cluster, tmp_path):
     scene = LakeHarness(cluster, tmp_path, "iceberg")
     with served(load_catalog("quorumlog", uri=f"sqlite:///{tmp_path}/catalog.db")) as url:
@@ -58,6 +59,7 @@ def test_a_capture_writes_both_formats_to_an_s3_server(cluster, tmp_path, monkey
         assert (table.current_snapshot().summary["total-records"], len(table.scan().plan_files())) == ("2", 2)
 
 
+@pytest.mark.extended
 @pytest.mark.process
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("form", [pytest.param("parquet", marks=pytest.mark.nightly), "iceberg"])

@@ -12,6 +12,7 @@ from tests.docs.blocks import blocks
 PAGES = ("docs/features/capture.md", "docs/reference/capture.md")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_page_gives_the_results_that_it_shows(cluster, tmp_path):
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"

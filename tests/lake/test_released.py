@@ -18,6 +18,7 @@ MONEY = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "para
 EVENT = {"schema": {"type": "struct", "fields": [MONEY]}, "payload": {"total": "BOI="}}
 
 
+@pytest.mark.sampled(every=2)
 def test_old_and_new_releases_can_alternate_without_changing_columns(scene, run_released):
     for number, run in enumerate([run_released, type(scene).capture, run_released]):
         scene.send({"_deleted": number, "opens": "08:00:00"}, EVENT, b"x", key=b'{"id": 1}')
@@ -32,6 +33,7 @@ def test_old_and_new_releases_can_alternate_without_changing_columns(scene, run_
     assert scene.column("opens")[-1] == time(9)
 
 
+@pytest.mark.extended
 def test_a_table_can_be_migrated_while_a_capture_runs(iceberg, run_released):
     def migrate(progress):
         if progress.read and not results:
@@ -57,6 +59,7 @@ def test_a_table_can_be_migrated_while_a_capture_runs(iceberg, run_released):
     assert "newer version" in run_released(iceberg, status=1).stderr
 
 
+@pytest.mark.extended
 def test_old_snapshots_stay_until_the_user_decides(iceberg, run_released):
     iceberg.send({"n": 0})
     run_released(iceberg)

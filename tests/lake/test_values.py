@@ -70,6 +70,7 @@ def test_what_does_not_fit_is_rejected_with_its_bytes(scene):
     assert {name for name in scene.rows()[0] if not name.startswith("_")} == {"n", "price", "name", "mixed"}
 
 
+@pytest.mark.sampled(every=2)
 def test_names_that_collide_keep_their_columns(scene):
     scene.send({"id": 1, "ID": 2, "_offset": 3, "a.b": 4, "a b": 5, "": 6, "1st": 7, "größe": 8, "in": {"x": 9, "X": 10}})
     scene.capture()
@@ -80,6 +81,7 @@ def test_names_that_collide_keep_their_columns(scene):
     assert [one for one in second.values() if one is not None] == [12, 1, 11, 13]
 
 
+@pytest.mark.sampled(every=2)
 def test_keys_headers_timestamps_and_tombstones_are_captured(scene):
     scene.topic = scene.cluster.create_topic(partitions=1, configs={"message.timestamp.after.max.ms": str(2**63 - 1)})
     scene.send({"n": 1}, key=b"\xff", headers=[("a", b"1"), ("a", None), ("a", b"")], timestamp=1_700_000_000_123)
@@ -138,6 +140,7 @@ def test_avro_types_are_captured_exactly(scene):
     assert set(scene.column("_schema")) == {str(int.from_bytes(data[1:5]))}
 
 
+@pytest.mark.sampled(every=2)
 def test_an_evolving_avro_schema_adds_columns(scene):
     scene.send(
         *avro(scene, {"n": "int", "gone": "string", "m": {"type": "map", "values": "int"}}, {"n": 1, "gone": "a", "m": {}})
@@ -243,6 +246,7 @@ class NotUtf8(str):
         return b"\xff"
 
 
+@pytest.mark.sampled(every=2)
 def test_extreme_values_do_not_stop_a_capture(scene):
     text = "z" * 15 + "\ud7ffx"
     scene.send({"\ud800": 1, "s": text}, *[{"s": "a"}] * 20)
@@ -257,6 +261,7 @@ def test_extreme_values_do_not_stop_a_capture(scene):
     assert len(json.loads(scene.column("_rest")[21])["many"]) == 6_001
 
 
+@pytest.mark.sampled(every=2)
 def test_a_null_list_differs_from_an_empty_one_in_the_files(scene):
     """The Parquet files distinguish a null list from an empty list, although pyiceberg's reader does not."""
     scene.send({"lines": [{"n": 1}]}, {"lines": []}, {"lines": None})
@@ -289,6 +294,7 @@ def test_a_column_type_can_be_declared_inside_a_list(parquet, path):
     assert "'lines.price'" in parquet.refusal("--column", f"{path}=double")
 
 
+@pytest.mark.sampled(every=2)
 def test_keys_are_decoded(scene):
     (framed,) = avro(scene, {"id": "int"}, {"id": 2})
     for key in (b'{"id": 1}', framed, framed + b"x", b"{", b"text"):
@@ -314,6 +320,7 @@ def test_a_union_that_grows_keeps_its_column(parquet):
     assert (parquet.column("pay.c"), parquet.column("pay_json")) == ([1, 2, None], [None, '{"C":{"c":2}}', '{"B":{"b":3}}'])
 
 
+@pytest.mark.sampled(every=2)
 def test_timestamps_in_lists_and_maps_keep_their_nanoseconds(scene):
     text = """syntax = "proto3"; import "google/protobuf/timestamp.proto";
     message Job { repeated google.protobuf.Timestamp tries = 1; map<string, google.protobuf.Timestamp> ends = 2; }"""
@@ -325,6 +332,7 @@ def test_timestamps_in_lists_and_maps_keep_their_nanoseconds(scene):
     assert list(row.values()) == [2, [3, None], 4, [("a", 5)], "Job"]
 
 
+@pytest.mark.sampled(every=2)
 def test_a_kafka_connect_schema_determines_the_column_types(scene):
     money = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
     day = {"type": "int32", "name": "io.debezium.time.Date"}
@@ -350,12 +358,14 @@ def test_unusual_spellings_of_avro_types_are_accepted(parquet):
     assert parquet.rows("n, raw") == [{"n": 1, "raw": b"a"}]
 
 
+@pytest.mark.sampled(every=2)
 def test_filters_find_nan(scene):
     scene.send(*avro(scene, {"f": "double"}, {"f": 1.0}, {"f": float("nan")}))
     scene.capture()
     assert duckdb.sql(f"SELECT _offset FROM '{scene.directory}/**/*.parquet' WHERE f > 5").fetchall() == [(1,)]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("key", [None, b'{"id": 1}'], ids=["plain", "decoded"])
 def test_a_declared_column_takes_numbers_as_text_also_in_later_runs(scene, key):
     for options in (["--column=total=decimal(2)", "--column=n=long"], []):
@@ -367,6 +377,7 @@ def test_a_declared_column_takes_numbers_as_text_also_in_later_runs(scene, key):
     assert scene.rows("total_string, other_string")[-1] == {"total_string": "12.505", "other_string": "2"}
 
 
+@pytest.mark.sampled(every=2)
 def test_an_empty_cell_is_null_only_in_a_declared_numeric_column(scene):
     for options in (["--column=n=long", "--column=text=string"], []):
         scene.send({"n": "", "text": ""}, {"n": "1", "text": "a"})

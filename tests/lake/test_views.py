@@ -40,6 +40,7 @@ def test_change_events_are_applied(parquet):
     assert parquet.current() == [{"id": 3, "part": 2.5, "note": "large"}, {"id": 5, "part": 3, "note": None}]
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("name", slow_except(["numbers", "two formats", "tie", "tombstones", "wider key"], HISTORIES))
 def test_a_view_is_right_or_fails(parquet, name):
     check(parquet, name, parquet.in_view, duckdb.InvalidInputException)

@@ -81,6 +81,7 @@ def test_down_stops_cleanly_and_leaves_nothing(processes: LocalProcesses, base_p
     assert all("stops cleanly" in node.log_tail() for node in processes.nodes)
 
 
+@pytest.mark.extended
 def test_down_kills_a_node_that_does_not_stop(processes: LocalProcesses, base_port: int) -> None:
     """`down` kills a node that ignores SIGTERM once the timeout has passed."""
     processes.up(node_count=1, base_port=base_port, settings={"fake_ignore_term": "1"})
@@ -102,6 +103,7 @@ def test_the_status_follows_kill_start_pause_and_resume(processes: LocalProcesse
     assert held["nodes"][0]["pid"] == processes.pid(1) != first_pid
 
 
+@pytest.mark.extended
 def test_another_process_sees_and_drives_the_same_cluster(processes: LocalProcesses, base_port: int) -> None:
     """A second `LocalProcesses` on the same directory can control nodes that it did not start."""
     processes.up(node_count=2, base_port=base_port)
@@ -114,6 +116,7 @@ def test_another_process_sees_and_drives_the_same_cluster(processes: LocalProces
     stranger.kill_all()
 
 
+@pytest.mark.extended
 def test_an_invalid_operation_names_its_cause(processes: LocalProcesses, base_port: int) -> None:
     """An invalid operation raises an error that names the cause, such as an unknown or already running node."""
     with pytest.raises(LocalClusterError, match="no cluster in"):
@@ -142,6 +145,7 @@ def test_restart_keeps_data_ports_and_identity(processes: LocalProcesses, base_p
     assert [status.state for status in processes.status()] == ["ready", "ready"]
 
 
+@pytest.mark.extended
 def test_a_node_that_exits_early_ends_the_start(processes: LocalProcesses, base_port: int) -> None:
     """If a node exits during startup, `up` fails with that node's output and leaves no process running."""
     with pytest.raises(LocalClusterError, match="exited with status 3") as failure:
@@ -150,6 +154,7 @@ def test_a_node_that_exits_early_ends_the_start(processes: LocalProcesses, base_
     assert processes_naming(processes.directory) == [] and not processes.cluster_file.exists()
 
 
+@pytest.mark.extended
 def test_a_node_that_never_gets_ready_ends_the_start(
     processes: LocalProcesses, base_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -165,6 +170,7 @@ def test_a_node_that_never_gets_ready_ends_the_start(
     assert processes_naming(processes.directory) == []
 
 
+@pytest.mark.extended
 def test_a_node_that_copies_for_long_is_left_running(
     processes: LocalProcesses, base_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -194,6 +200,7 @@ def test_taken_ports_are_refused_before_anything_starts(processes: LocalProcesse
     assert not processes.directory.exists()
 
 
+@pytest.mark.extended
 def test_nodes_outlive_the_thread_that_started_them(processes: LocalProcesses, base_port: int) -> None:
     """Nodes keep running after the thread that called `up` ends.
 
@@ -206,6 +213,7 @@ def test_nodes_outlive_the_thread_that_started_them(processes: LocalProcesses, b
     assert [status.state for status in processes.status()] == ["ready"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("ending", ["os.kill(os.getpid(), 9)", "os._exit(0)", "raise SystemExit(3)"])
 def test_nodes_die_with_their_owner(tmp_path: Path, base_port: int, ending: str) -> None:
     """The nodes die when the process that started them ends in any way, including SIGKILL."""
@@ -223,6 +231,7 @@ print(cluster.pid(1), flush=True)
     wait_until_none(tmp_path / "node-1.toml")
 
 
+@pytest.mark.extended
 def test_a_detached_cluster_outlives_its_starter(tmp_path: Path, base_port: int) -> None:
     """`--detach` leaves the nodes running, for another process to stop."""
     script = f"""
@@ -249,6 +258,7 @@ def test_a_process_that_only_mentions_the_config_is_no_node(tmp_path: Path) -> N
     assert found == (None, pager.pid)
 
 
+@pytest.mark.extended
 def test_settings_in_the_environment_reach_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     """Local nodes do not inherit QUORUMLOG_* environment variables.
 
@@ -261,6 +271,7 @@ def test_settings_in_the_environment_reach_no_node(monkeypatch: pytest.MonkeyPat
     assert os.environ["QUORUMLOG_NODE_ID"] == "7"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("node_count", "voters"), [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (9, 5)])
 def test_voters_are_one_three_or_five(node_count: int, voters: int) -> None:
     """A local cluster has the largest odd number of voters that its nodes allow, up to five.

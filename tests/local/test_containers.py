@@ -24,6 +24,7 @@ def subjects_at(address):
     return httpx2.get(f"http://{address}/subjects", trust_env=False, timeout=60).json()
 
 
+@pytest.mark.extended
 @pytest.mark.needs("loopbacks")
 @pytest.mark.parametrize("bridge", [BRIDGE, None])
 def test_faults_in_memory_reach_containers(bridge, monkeypatch):

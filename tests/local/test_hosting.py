@@ -209,6 +209,7 @@ def test_settings_files_are_read_as_they_were_written(nodes: list[HostedNode]) -
     assert tomllib.loads(nodes[0].config_file.read_text()) == nodes[0].settings
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_sighup_waits_for_a_node_that_has_no_handler_yet(nodes: list[HostedNode], tmp_path: Path) -> None:
     received, lines = tmp_path / "received", []

@@ -99,6 +99,7 @@ def unevenness(loads: tuple[NodeLoad, ...], weights: tuple[float, ...]) -> float
     return total
 
 
+@pytest.mark.sampled(every=11)
 @pytest.mark.parametrize("seed", slow_except(range(40), range(150)))
 def test_plans_converge_and_do_not_undo_themselves(seed: int) -> None:
     """A plan terminates and evens out the load, and replanning finds no moves even after small load changes."""

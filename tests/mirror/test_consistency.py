@@ -70,6 +70,7 @@ def test_a_difference_that_the_copy_has_not_noticed_prevents_the_promotion(old, 
     run(new, "mirror", "promote", "move", "--no-verify")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_truncation_is_noticed_although_compaction_has_removed_the_last_copied_batch(start, new):
     old = start(nodes=3)
@@ -151,6 +152,7 @@ def erase_in_a_transaction(old):
         wait_until(is_forgotten, "the compaction", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catch_up(old, new):
     for topic in ("users", "whole"):

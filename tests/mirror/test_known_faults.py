@@ -59,6 +59,7 @@ def pause(new):
     wait_for(new, "m", state="paused")
 
 
+@pytest.mark.extended
 def test_the_start_follows_exactly_on_each_replica_and_without_new_records(old, new, there, here):
     fill(old, 300)
     create(new, "m", old, "--topic", "t")
@@ -74,6 +75,7 @@ def test_the_start_follows_exactly_on_each_replica_and_without_new_records(old, 
     wait_for_log(here, 300, 300)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("reason", ["before they were copied", "created it again"])
 def test_what_the_source_loses_during_a_pause_stops_the_partition(old, new, there, here, reason):
     write(old, "t", "a")
@@ -101,6 +103,7 @@ def test_no_group_is_beyond_the_end_after_a_failover(old, new, there, here):
     assert committed(here) <= len(values(new, "t")) < 500
 
 
+@pytest.mark.extended
 def test_an_emptied_partition_keeps_its_offsets_and_old_timestamps_are_accepted(old, new, there, here):
     fill(old, 500)
     there.groups.commit("g", {PLACE: 500})
@@ -117,6 +120,7 @@ def test_an_emptied_partition_keeps_its_offsets_and_old_timestamps_are_accepted(
     assert values(new, "t") == [(500, "x")]
 
 
+@pytest.mark.extended
 def test_offsets_follow_while_the_only_bootstrap_server_is_down(old, new, there, here):
     fill(old, 100)
     victim = old.coordinator("g")
@@ -129,6 +133,7 @@ def test_offsets_follow_while_the_only_bootstrap_server_is_down(old, new, there,
     wait_until(lambda: committed(here) == 20, "the second offset", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 def test_the_offsets_of_a_lagging_group_follow_after_a_restart(old, new, there, here):
     fill(old, 100)
     there.groups.commit("g", {PLACE: 10})
@@ -140,6 +145,7 @@ def test_the_offsets_of_a_lagging_group_follow_after_a_restart(old, new, there, 
     wait_until(lambda: committed(here) == 20, "the second offset", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 def test_a_frozen_source_holds_up_neither_a_restart_nor_a_failover(old, new, here):
     write(old, "t", "a")
     create(new, "m", old, "--topic", "t", "--groups", "g")

@@ -11,6 +11,7 @@ from tests.mirror.operating import TIMEOUT_S, data, on_virtual_time, run, standb
 from tests.support.waiting import wait_until
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_backup_of_a_standby_has_its_records_and_warns_of_torn_transactions(old, new, tmp_path):
     standby(new, old)
@@ -23,6 +24,7 @@ def test_a_backup_of_a_standby_has_its_records_and_warns_of_torn_transactions(ol
     assert TORN not in run(new, "backup", "create", tmp_path).stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_restore_names_outdated_topics_and_all_that_are_in_its_way(old, new, tmp_path):
     old.create_topic("mails", partitions=1)

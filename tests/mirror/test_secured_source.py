@@ -79,6 +79,7 @@ def test_a_password_is_checked_used_replaced_and_never_shown(old, new, authority
     assert "cret" not in everything_shown(new, "sasl")
 
 
+@pytest.mark.extended
 def test_a_key_in_the_file_of_the_certificate_is_used_and_never_shown(old, new, authority, tmp_path):
     pair, both = authority.pair("alice"), tmp_path / "keystore.pem"
     form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.BestAvailableEncryption(b"phrase")

@@ -60,6 +60,7 @@ def test_records_new_partitions_new_topics_and_groups_return_once(old, new):
     assert old.client.shares.starts(["workers"])["workers"][ORDERS].offset == 5
 
 
+@pytest.mark.extended
 def test_a_run_that_is_killed_between_any_two_writes_is_continued(old, new):
     promote(new, old)
     old.client.configs.alter(Resource.topic("orders"), {"max.message.bytes": 2000})  # one record in each batch
@@ -105,6 +106,7 @@ def test_a_batch_of_a_killed_run_that_arrives_during_the_next_run_is_not_doubled
     assert contents(old, "orders") == contents(new, "orders")
 
 
+@pytest.mark.extended
 def test_a_new_run_ends_one_that_follows(old, new):
     promote(new, old)
     with WayBack(new.client, old.client, [".*"]) as follower:
@@ -119,6 +121,7 @@ def test_a_new_run_ends_one_that_follows(old, new):
     assert contents(old, "orders") == contents(new, "orders")
 
 
+@pytest.mark.extended
 def test_records_of_other_clients_are_named_and_the_remedy_works(old, new):
     straggler = in_transaction(old, "orders")
     create(new, "moving", old, "--topics", ".*")
@@ -141,6 +144,7 @@ def test_records_of_other_clients_are_named_and_the_remedy_works(old, new):
     assert unread(old, "billing") == [b"c", b"d", b"e"]
 
 
+@pytest.mark.extended
 def test_no_group_is_moved_while_a_service_uses_either_cluster(old, new):
     promote(new, old)
     write(new, "orders", "d", "e")
@@ -163,6 +167,7 @@ def test_no_group_is_moved_while_a_service_uses_either_cluster(old, new):
     assert "has read further at the target" in back(new, old, "--groups", ".*", status=1)
 
 
+@pytest.mark.extended
 def test_deleted_records_are_reported_and_missed_tombstones_are_refused(old, new):
     old.client.topics.create("stock", partitions=1, configs={"cleanup.policy": "compact,delete"})
     stock = TopicPartition("stock", 0)
@@ -185,6 +190,7 @@ def test_deleted_records_are_reported_and_missed_tombstones_are_refused(old, new
     assert "stock-0: tombstones may have been removed" in back(new, old, status=1)
 
 
+@pytest.mark.extended
 def test_a_compacted_topic_is_refused_only_if_its_tombstones_may_have_expired(old, new):
     old.client.topics.create("stock", partitions=1, configs={"cleanup.policy": "compact"})
 
@@ -204,6 +210,7 @@ def test_a_compacted_topic_is_refused_only_if_its_tombstones_may_have_expired(ol
     assert [value for _, _, value, *_ in contents(old, "stock")] == [b"1", None]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("words", "message"),
     [

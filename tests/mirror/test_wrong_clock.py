@@ -29,6 +29,7 @@ def commit(cluster, *, in_transaction):
     consumer.close()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_copied_offsets_have_the_agreed_time(old, new, in_transaction):

@@ -68,6 +68,7 @@ async def count_events(events, count, hosts):
             await asyncio.sleep(5)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("hosts", [3, 24])
 def test_a_node_of_a_large_cluster_makes_few_calls(hosts):

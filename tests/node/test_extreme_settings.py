@@ -15,6 +15,7 @@ from tests.partitions.delays.stage import record
 NUMBERS = (SettingType.SHORT, SettingType.INT, SettingType.LONG, SettingType.DOUBLE)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("extreme", ["least", "most"])
 def test_a_node_restarts_with_each_number_at_its_limit(extreme):

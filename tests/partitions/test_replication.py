@@ -6,6 +6,7 @@ from tests.partitions.trio import NODES, Trio, run
 from tests.sorting import slow_except
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", slow_except(range(5), range(40)))
 def test_no_committed_record_is_lost_or_changed(seed: int) -> None:
     """Under random faults, the logs match below the high watermark, and every ISR member has all committed records.

@@ -7,12 +7,14 @@ from tests.sim.mutants.catalogue import find
 from tests.sorting import slow_except
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", slow_except([0], range(6)))
 def test_three_voters_lose_no_acknowledged_command(seed: int) -> None:
     """Three voters keep all Raft invariants under crashes, link failures, duplicate frames and snapshots."""
     run_seed(seed, duplicate=True, crash_points=True)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.slow
 def test_five_voters_lose_no_acknowledged_command(seed: int) -> None:
@@ -20,6 +22,7 @@ def test_five_voters_lose_no_acknowledged_command(seed: int) -> None:
     run_seed(seed, nodes=5, duplicate=True, crash_points=True, steps=1000)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.slow
 def test_nothing_is_lost_when_disks_are_replaced(seed: int) -> None:
@@ -27,12 +30,14 @@ def test_nothing_is_lost_when_disks_are_replaced(seed: int) -> None:
     assert run_seed(seed, crash_points=True, replace_disks=True)["replaced disks"]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", slow_except([0], range(3)))
 def test_nothing_is_lost_when_voters_change(seed: int) -> None:
     """The Raft invariants hold when voters are added and removed during crashes and disk replacements."""
     assert run_seed(seed, learners=2, crash_points=True, replace_disks=True)["voters: committed"]
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(100, 125))
 def test_nothing_is_lost_in_many_runs(seed: int) -> None:

@@ -137,6 +137,7 @@ def chain(count: int) -> dict:
     return {"definitions": links | {str(count): {"type": "integer"}}, "$ref": "#/definitions/0"}
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("schema", "reason"),
     [

@@ -19,6 +19,7 @@ def test_a_compatible_json_schema_accepts_the_old_documents() -> None:
     assert counts["compatible"] > 100 and counts["incompatible"] > 30
 
 
+@pytest.mark.extended
 @pytest.mark.needs("java", "node")
 @pytest.mark.parametrize(("oracle", "verdict"), [(oracle_avro, "valid"), (oracle_patterns, "matched")], ids=["java", "node"])
 def test_avro_schemas_and_patterns_mean_what_they_mean_to_java_and_javascript(oracle, verdict) -> None:

@@ -21,6 +21,7 @@ def run(seed: int) -> Counter[str]:
     return Counter({"runs": 1, "replicas that moved": world.watch.model.moved})
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seeds", SEEDS)
 @pytest.mark.slow
 def test_balancing_converges_under_faults(seeds: tuple[int, ...]) -> None:

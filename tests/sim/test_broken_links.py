@@ -12,6 +12,7 @@ from tests.sim.drawn import finish, run_seeds
 from tests.sim.scenarios.broken_links import EXAMPLES, ReconnectingCluster, among_five, among_three, run
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", EXAMPLES.values(), ids=EXAMPLES)
 def test_clients_make_progress(damage) -> None:
@@ -25,6 +26,7 @@ def test_a_node_that_sends_its_clients_away_refuses_the_batches_of_those_that_re
     assert world.error_code == ErrorCode.not_leader_or_follower
 
 
+@pytest.mark.sampled(every=18)
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", among_three(is_firewall=False), ids=str)
 def test_each_way_to_cut_links_among_three_nodes(damage) -> None:
@@ -42,6 +44,7 @@ def run_among_five(seed: int) -> Counter[str]:
     return Counter(runs=1, promised=run(seed, among_five(seed)).is_promised)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_drawn_damage_among_five_nodes() -> None:
     assert sum(run_among_five(seed)["promised"] for seed in range(6)) >= 3

@@ -8,6 +8,7 @@ from quorumlog.partitions.differences import Comparison
 from tests.sim.run import DRAWINGS, run_plan
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["compaction", "transactions", "delays", "tiering"])
 def test_replicas_agree_under_faults(workload, monkeypatch):

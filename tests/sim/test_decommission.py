@@ -39,6 +39,7 @@ def run(seed: int) -> Counter[str]:
     return Counter({"runs": 1, "nodes that left": len(decommissioned_nodes(image))})
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_nodes_leave_under_faults(seed: int) -> None:

@@ -16,6 +16,7 @@ def held_by_fenced(image: Image) -> int:
     return sum(not all(map(image.is_live, state.isr)) for state in states)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("dies", [True, False])
 @pytest.mark.slow
 def test_the_next_controller_completes_the_fail_over(monkeypatch: pytest.MonkeyPatch, dies: bool) -> None:

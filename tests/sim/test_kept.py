@@ -12,6 +12,7 @@ from .command import failures, simulate
 PARTS = 4  # on a slow and busy machine, all plans together exceed the timeout of one command
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("workload", sorted(DRAWINGS))
 @pytest.mark.slow
 def test_a_saved_plan_loads_unchanged(workload: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,12 +16,14 @@ def losses(nodes: int) -> list[Loss]:
     return [Loss(nodes, has_controller, is_power) for has_controller, is_power in product((True, False), repeat=2)]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("loss", losses(9), ids=str)
 def test_nine_nodes_lose_a_host(loss: Loss) -> None:
     run(1, loss)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_48_nodes_lose_the_host_of_the_controller() -> None:

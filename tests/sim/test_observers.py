@@ -10,6 +10,7 @@ from tests.sorting import slow_except
 VOTERS, OBSERVER, KILLED = (1, 2, 3), 4, 5
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("voter", slow_except([1], VOTERS))
 @pytest.mark.parametrize("cut_from", [VOTERS, (*VOTERS, OBSERVER)], ids=["cut from the quorum", "cut from all"])

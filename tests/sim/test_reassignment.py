@@ -93,6 +93,7 @@ def run(seed: int) -> MovingWorld:
     return world
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_partitions_that_move_under_faults_lose_nothing(seed: int) -> None:

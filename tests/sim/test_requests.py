@@ -19,6 +19,7 @@ def run(seed: int) -> Counter[str]:
     return world.answers
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_each_request_takes_effect_at_most_once(seed: int) -> None:

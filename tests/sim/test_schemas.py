@@ -20,6 +20,7 @@ def run(seed: int) -> RegistryWorld:
     return world
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_schema_ids_are_unique_and_survive_faults(seed: int) -> None:

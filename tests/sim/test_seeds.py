@@ -50,7 +50,7 @@ def split(workload: str, first: int, last: int, *, nightly_to: int) -> list[obje
 @pytest.mark.parametrize(
     ("workload", "seeds"),
     [
-        *split("records", 5, 10, nightly_to=24),
+        *split("records", 5, 6, nightly_to=24),
         at_night("groups", "2..7"),  # members of both protocols, and the responses that they receive
         at_night("growth", "2..4"),  # groups wait for the new partitions of a topic
         ("growth", "6017..6017"),  # a group changes its protocol twice while it waits
@@ -66,12 +66,12 @@ def split(workload: str, first: int, last: int, *, nightly_to: int) -> list[obje
         at_night("tiering", "2..5"),  # topics are tiered, and the object store fails
         at_night("sick", "2..9"),  # one node is slow, and commits do not wait for it
         at_night("failover", "2..20"),  # exactly-once services continue at a standby
-        *split("switch", 2, 2, nightly_to=13),  # the roles of a pair change, and clients stay at both clusters
-        *split("outages", 2, 9, nightly_to=60),  # a second fault strikes during an outage of all nodes
+        at_night("switch", "2..13"),  # the roles of a pair change, and clients stay at both clusters
+        *split("outages", 2, 5, nightly_to=60),  # a second fault strikes during an outage of all nodes
         at_night("keyed-outages", "2..40"),  # the same with compaction, transactions, groups and old snapshots
-        *split("absences", 2, 3, nightly_to=40),  # a node is down for days, and the others compact what it has missed
+        at_night("absences", "2..40"),  # a node is down for days, and the others compact what it has missed
         at_night("mirror", "2..3"),  # one cluster copies another one, and both fail
-        *split("everything", 2, 3, nightly_to=7),  # each topic draws its features, and each of these seeds has another drill
+        at_night("everything", "2..7"),  # each topic draws its features, and each of these seeds has another drill
     ],
 )
 def test_more_seeds(workload: str, seeds: str) -> None:
@@ -83,7 +83,8 @@ def test_more_seeds(workload: str, seeds: str) -> None:
 @pytest.mark.parametrize(
     ("workload", "seeds"),
     [
-        ("records", "51..53"),
+        ("records", "51..51"),
+        at_night("records", "52..53"),
         at_night("groups", "13..13"),
         at_night("compaction", "11..11"),
         at_night("transactions", "13..13"),

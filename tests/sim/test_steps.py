@@ -31,6 +31,7 @@ def plan_of(kind: str, seed: int) -> Plan:
     )
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("how", slow_except(["power"], ["kill", "power"]))
 @pytest.mark.parametrize("step", slow_except(["marker sent"], STEPS))
 def test_transactions_stay_atomic_after_a_crash_at_each_step(step: str, how: str) -> None:

@@ -47,6 +47,7 @@ def run_pytest(folder, *options):
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=100, check=False)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("last_file", "status", "summary"),
@@ -73,6 +74,7 @@ def test_a_worker_that_dies_with_the_only_file_fails_the_run(tmp_path):
     assert done.returncode == 1 and "Not all tests have run" in done.stdout, done.stdout + done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_first_failure_stops_all_workers_on_request(tmp_path):
     (tmp_path / "test_0.py").write_text("def test(): assert False")

@@ -37,6 +37,7 @@ def test_no_node_calls_the_sleep_that_tests_replace():
     assert code_mentions(Path(__file__), "asyncio.sleep"), "the search finds this line"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_idle_cluster_calls_no_mock():
     """An idle cluster calls none of the time and sleep functions that a user's test has mocked.
@@ -107,6 +108,7 @@ def test_a_program_and_its_fork_exit_with_an_open_cluster():
     assert (done.returncode, done.stdout) == (0, "0 orders\n"), done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_under_gevent_a_cluster_in_memory_is_refused_and_processes_work():

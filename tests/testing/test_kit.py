@@ -43,6 +43,7 @@ def test_nodes_can_be_killed_paused_and_restarted(cluster: LocalCluster) -> None
     cluster.start(2)
 
 
+@pytest.mark.extended
 def test_bootstrap_names_every_node(cluster: LocalCluster) -> None:
     """`bootstrap_servers` lists all nodes, so that a client can start while one is down."""
     assert cluster.bootstrap_servers == ",".join(node.kafka for node in cluster.nodes)
@@ -59,6 +60,7 @@ def test_the_block_leaves_no_process_and_no_file() -> None:
     assert any("fake node 1 starts" in note for note in failure.value.__notes__)
 
 
+@pytest.mark.extended
 def test_a_given_directory_keeps_its_data(tmp_path: Path) -> None:
     """A cluster in a given directory stops cleanly, and a second cluster there reuses its nodes and identity."""
     with fake_cluster(nodes=2, directory=tmp_path) as cluster:
@@ -69,12 +71,14 @@ def test_a_given_directory_keeps_its_data(tmp_path: Path) -> None:
         assert (tmp_path / "node-1" / "meta.json").read_text() == first
 
 
+@pytest.mark.extended
 def test_settings_reach_the_nodes_as_a_config_file_would_spell_them() -> None:
     """Settings are passed to the nodes in config file syntax, so Python's False becomes `false`."""
     with fake_cluster(auto_create_topics=False, num_partitions=6) as cluster:
         assert psutil.Process(cluster.pid(1)).cmdline()[-4:] == ["--set", "auto_create_topics=false", "--set", "num_partitions=6"]
 
 
+@pytest.mark.extended
 def test_clusters_have_fast_group_defaults_that_can_be_overridden() -> None:
     """Test clusters have no initial rebalance delay, and a test can override their single offsets partition."""
     with fake_cluster(offsets_topic_num_partitions=3) as cluster:
@@ -83,6 +87,7 @@ def test_clusters_have_fast_group_defaults_that_can_be_overridden() -> None:
     assert "offsets_topic_num_partitions=3" in words and "offsets_topic_num_partitions=1" not in words
 
 
+@pytest.mark.extended
 def test_a_cluster_that_cannot_start_leaves_nothing() -> None:
     """If a node exits during startup, the cluster raises an error and removes its directory."""
     cluster = fake_cluster(fake_exit=3)

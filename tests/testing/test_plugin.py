@@ -88,6 +88,7 @@ def test_documented_examples_pass_and_a_duplicate_is_reported(tmp_path: Path) ->
     assert "slow node" in (reports / "report.html").read_text(encoding="utf-8")
 
 
+@pytest.mark.extended
 def test_tests_with_long_names_have_reports_of_their_own(tmp_path: Path) -> None:
     """Two tests with very long names get separate reports with short paths.
 
@@ -100,6 +101,7 @@ def test_tests_with_long_names_have_reports_of_their_own(tmp_path: Path) -> None
     assert max(len(str(path.relative_to(tmp_path))) for path in reports) < 160
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("option", ["quorumlog_scope", "quorumlog_nodes"])
 def test_a_wrong_option_is_named(option: str, tmp_path: Path) -> None:
     done = python("-m", "pytest", "-o", f"{option}=many", directory=tmp_path)
@@ -107,6 +109,7 @@ def test_a_wrong_option_is_named(option: str, tmp_path: Path) -> None:
     assert f"{option} is 'many'; allowed" in done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(pytest.version_tuple < (9, 2), reason="an option has only one type")
 @pytest.mark.parametrize("value", ["1", '"1"'])
 def test_the_number_of_nodes_in_native_toml(value: str, tmp_path: Path) -> None:
@@ -116,6 +119,7 @@ def test_the_number_of_nodes_in_native_toml(value: str, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.extended
 def test_pytest_does_not_rewrite_the_modules_of_quorumlog(tmp_path: Path) -> None:
     """pytest's assertion rewriting skips quorumlog's modules, even if the package is registered for it.
 
@@ -143,6 +147,7 @@ def test_nothing_remains_of_a_cluster() -> None:
     assert unchanged >= {"threads", "descriptors", "files", "nodes"}, run.stdout + run.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_node_processes_have_the_same_controls() -> None:
     with LocalCluster(nodes=1) as cluster:

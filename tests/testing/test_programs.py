@@ -15,6 +15,7 @@ from tests.gateway.push.receivers import Hook
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", [Cluster, pytest.param(LocalCluster, marks=pytest.mark.process)])
 def test_the_registry_address_outlasts_a_node(kind):
     with kind() as cluster, httpx2.Client(base_url=(url := cluster.schema_registry_url), trust_env=False, timeout=60) as client:

@@ -84,6 +84,7 @@ def test_records_and_offsets_are_restored_from_s3_after_all_disks_are_lost(tmp_p
             assert sorted(handled + consume(cluster, len(before) - len(handled))) == [one[:2] for one in before]
 
 
+@pytest.mark.extended
 def test_a_user_logs_in_after_a_restore_that_was_killed(tmp_path):
     settings = {**SETTINGS, "remote_object_bytes": 256, "remote_storage_url": tmp_path / "bucket"}
     with LocalCluster(1, settings=settings) as cluster, Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:

@@ -73,6 +73,7 @@ def test_a_hanging_backup_does_not_delay_the_backups_of_groups_and_schemas():
         assert not is_backed_up(admin, store, "jobs")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_schemas_are_saved_without_waiting_for_the_interval():
     store = MemoryObjects()
@@ -164,6 +165,7 @@ def test_a_share_group_reads_tiered_records_and_continues_after_a_restore():
         assert [one[4] for one in read(cluster, "dlq.jobs")] == [b"bad 1", b"bad 3"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_metadata_is_saved_at_once_after_the_first_upload_of_a_partition():
     def saved_remotes():

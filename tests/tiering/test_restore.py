@@ -113,6 +113,7 @@ def lost():
     return remains
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("nodes", slow_except([3], [3, 1, 4]))
 def test_a_restored_cluster_has_everything_at_its_offsets(lost, nodes):
     old = lost.bucket()
@@ -141,6 +142,7 @@ def test_a_restored_cluster_has_everything_at_its_offsets(lost, nodes):
     assert (old.objects, old.requests["put"], old.requests["delete"]) == (lost.objects, 0, 0)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_restored_cluster_can_lose_a_node_and_be_restored_again(lost):
     second = MemoryObjects()
@@ -382,6 +384,7 @@ def test_a_lost_manifest_or_list_is_named(restore, lost, tmp_path, monkeypatch, 
     assert (result.exit_code, f"{loss} records of {topic}-0" in result.stdout) == (status, True)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
     monkeypatch.setattr(completion, "PAGE_ENTRIES", 2)
@@ -403,6 +406,7 @@ def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
         assert any("/pages/" in key for key in bucket.objects)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", slow_except([0], range(5)))
 def test_nodes_that_are_restored_at_once_through_a_failing_store_get_the_same_state(lost, seed):
     old, new = lost.bucket(), MemoryObjects(seed=seed)

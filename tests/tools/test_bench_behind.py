@@ -26,6 +26,7 @@ def impatient_producers(*arguments):
     return clients.produce_small_batches(*arguments)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_many_ends_with_a_row_for_a_peer_that_does_not_keep_up(monkeypatch, tmp_path) -> None:
     mock = Producer({"test.mock.num.brokers": 1, "test.mock.broker.rtt": 300, "log_level": 3})

@@ -6,6 +6,7 @@ from click.testing import CliRunner
 from tools.bench.console import command
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.timeout(300)

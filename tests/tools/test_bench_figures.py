@@ -109,6 +109,7 @@ def test_small_machines_share_their_cores() -> None:
     assert cores.parse("0,2-4") == (0, 2, 3, 4)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.timeout(300)

@@ -33,6 +33,7 @@ def test_targets_apply_only_to_the_configuration_that_syncs() -> None:
     assert [(verdict.seen, verdict.met) for verdict in targets.judged(figures)] == [(0.5, True)]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_each_target_of_publish_has_a_figure(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

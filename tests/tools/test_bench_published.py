@@ -235,6 +235,7 @@ def test_the_page_shows_whether_kafka_was_warm() -> None:
     assert "Kafka: 80.0 s. The rate of its last three intervals is 1.02 (0.98 to 1.30) times" in rows.machine(data)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_smoke_run_saves_and_renders_outside_the_pages(monkeypatch, tmp_path) -> None:
     """`figures --quick` saves its data and renders its pages in a separate directory.

@@ -10,6 +10,7 @@ from tools.bench.sick.cluster import NODES, slow_cluster
 pytestmark = [pytest.mark.slow, pytest.mark.needs("cc")]
 
 
+@pytest.mark.extended
 def test_a_write_waits_if_all_disks_or_all_links_are_slow() -> None:
     with slow_cluster() as cluster:
         cluster.create_topic("t", NODES)

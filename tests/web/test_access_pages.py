@@ -118,6 +118,7 @@ def test_a_user_gets_permissions_and_a_quota(serve, secured, browse):
     expect(row).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_a_cluster_without_a_registry_and_an_authorizer_says_so(api, browse, monkeypatch):
     def describe(*_):
         raise Refused(ErrorCode.security_disabled)
@@ -129,6 +130,7 @@ def test_a_cluster_without_a_registry_and_an_authorizer_says_so(api, browse, mon
     expect(tab.open("access?tab=acls").get_by_text("This cluster has no authorizer")).to_be_visible()
 
 
+@pytest.mark.extended
 def test_a_user_without_permissions_sees_not_permitted(serve, secured, browse):
     tab = browse(serve(secured.servers))
     page = tab.open("access")
@@ -140,6 +142,7 @@ def test_a_user_without_permissions_sees_not_permitted(serve, secured, browse):
     expect(tab.open("transactions").get_by_text("No transactional ids")).to_be_visible()
 
 
+@pytest.mark.extended
 def test_transactions_are_shown_and_aborted(api, cluster, browse, monkeypatch):
     topic = cluster.create_topic("orders", partitions=2)
     open_transaction(cluster.bootstrap_servers, "lost", topic, [1])
@@ -164,6 +167,7 @@ def test_transactions_are_shown_and_aborted(api, cluster, browse, monkeypatch):
     tab.check()
 
 
+@pytest.mark.extended
 def test_a_read_only_console_has_no_buttons_that_change(serve, api, cluster, browse):
     api.post("schemas", {"subject": "kept", "text": '"int"'})
     api.post("acls", {"user": "bob", "role": "producer", "resources": [{"type": "topic", "name": "orders"}]})
@@ -173,6 +177,7 @@ def test_a_read_only_console_has_no_buttons_that_change(serve, api, cluster, bro
         expect(tab.page.locator("main button:not(th button)")).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_a_pasted_response_of_a_registry_is_unwrapped(api, browse):
     page, text = browse(api).open("schemas"), '{"type": "object", "required": ["id"]}'
     page.get_by_role("link", name="Check or register").click()

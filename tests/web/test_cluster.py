@@ -108,6 +108,7 @@ def test_moves_crowd_a_node_and_a_balance_relieves_it(api, cluster):
     wait_until(lambda: not api.get("balance")["is_running"], timeout_s=30)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("change", "status", "complaint"),
     [

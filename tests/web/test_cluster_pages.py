@@ -48,6 +48,7 @@ def test_a_kill_is_seen_without_a_reload_and_so_is_the_loss_of_the_quorum(serve,
         expect(page.get_by_role("link", name="orders")).to_be_visible(timeout=60_000)
 
 
+@pytest.mark.extended
 def test_a_node_is_drained_and_a_partition_moved_after_a_preview(api, cluster, browse):
     cluster.create_topic("moved", partitions=1, replicas=1)
     target = cluster.leader("moved") % 3 + 1
@@ -79,6 +80,7 @@ def test_a_node_is_drained_and_a_partition_moved_after_a_preview(api, cluster, b
         tab.check()
 
 
+@pytest.mark.extended
 def test_the_keyboard_finds_a_topic_and_read_only_mode_has_no_buttons(serve, cluster, browse):
     cluster.create_topic("invoices")
     page = browse(serve(cluster.bootstrap_servers, is_read_only=True)).open("cluster?tab=operations")
@@ -91,6 +93,7 @@ def test_the_keyboard_finds_a_topic_and_read_only_mode_has_no_buttons(serve, clu
     expect(page.get_by_role("heading", level=1)).to_have_text("invoices")
 
 
+@pytest.mark.extended
 def test_a_person_without_permissions_logs_in_and_each_page_says_what_is_missing(serve, secured, browse):
     with Admin(secured.bootstrap_servers) as admin:
         admin.users.create(MARKUP, PASSWORD)

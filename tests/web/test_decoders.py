@@ -23,6 +23,7 @@ def test_fields_keep_their_digits():
     assert [fields_of(odd, ["a"]) for odd in (None, b"7", b'{"\xff": 1}', b"[" * 100_000)] == [[None]] * 4
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("key", [b"", b"\0\1\0\x09g", b"\x01\x77"])
 def test_a_malformed_internal_record_raises_value_error(key):
     with pytest.raises(ValueError, match=r"record"):
@@ -64,6 +65,7 @@ def test_internal_topics_are_decoded(api, cluster):
     assert (transaction["state"], transaction["partitions"]) == ("ONGOING", [f"{builder.name}-0"])
 
 
+@pytest.mark.extended
 def test_the_page_has_columns_and_decoders_and_names_waiting_records(browse, api, cluster):
     topic = cluster.create_topic(partitions=1, configs={"quorumlog.delay.enable": "true"})
     send(cluster, topic, "later", headers={"deliver-after-ms": "3600000"})

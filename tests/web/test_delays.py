@@ -23,6 +23,7 @@ def test_the_next_records_are_listed(api, topic):
     api.get("topic/delays", name="missing", expect=404)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_a_topic_with_delays_has_a_tab_for_delayed_records(browse, api, topic):

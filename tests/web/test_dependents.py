@@ -10,6 +10,7 @@ from tests.web.forms import fill, press
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
+@pytest.mark.extended
 def test_each_dialog_names_the_dependents(used, serve, browse):  # noqa: F811
     run(used, "tenants create team --user bob")
     run(used, "queues create team.jobs")

@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 ASSIGNOR = {"setting": "share.assignor", "value": "all"}
 
 
+@pytest.mark.extended
 def test_a_guess_is_marked_and_its_action_is_absent_in_read_only_mode(browse, serve, cluster):
     with Admin(cluster.bootstrap_servers) as admin:
         builder = SituationBuilder(cluster, admin)
@@ -43,6 +44,7 @@ def test_a_finding_elects_the_preferred_leader_whose_page_lists_the_partition(br
     api.get("node", node=9, expect=404)
 
 
+@pytest.mark.extended
 def test_the_actions_need_their_permissions(serve, secured):
     let_ann_describe(secured, "orders", "billing")
     ann, admin = serve(secured.servers).log_in("ann"), serve(secured.servers).log_in("admin")

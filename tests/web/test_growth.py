@@ -8,6 +8,7 @@ from tests.cli.keyed_records import KEYS, send
 from tests.web.forms import press
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_a_person_grows_a_topic_in_two_steps(browse, api, cluster):

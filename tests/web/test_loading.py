@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lost_files", ["**/static/pages/index.js", "**/static/**"])
 def test_an_interrupted_load_says_what_to_do(browser, api, lost_files):
     with browser.new_page() as page:

@@ -27,6 +27,7 @@ def test_a_mirror_is_listed_with_its_offsets_as_text_and_its_stop(serve, mirrore
     assert api.get("cluster")["reasons"] == [f"mirror standby: {mirror['stops'][0]}"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_page_shows_a_stopped_partition(serve, mirrored, browse):
     tab = browse(serve(mirrored.bootstrap_servers))

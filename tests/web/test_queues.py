@@ -20,6 +20,7 @@ def test_queues_are_listed_with_their_jobs(api):
     assert (queue["name"], queue["dead_letters"], queue["waiting"], queue["workers"]) == ("images", "dlq.images", "3", 0)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_page_marks_jobs_without_workers(api, browse):
     tab = browse(api)

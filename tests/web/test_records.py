@@ -79,6 +79,7 @@ def test_paging_works_in_both_directions_without_a_consumer_group(api, cluster, 
         assert admin.groups.find("quorumlog-cli") is None
 
 
+@pytest.mark.extended
 def test_client_properties_may_allow_large_records(serve, cluster):
     topic = cluster.create_topic(configs={"max.message.bytes": 4 << 20})
     produce(cluster, topic, [{"value": b"x" * (3 << 20)}], **{"message.max.bytes": 4 << 20})
@@ -99,6 +100,7 @@ def test_null_binary_and_huge_records_are_shown_accurately(api, odd):
     assert f"no offset {BIG}:" in api.get("record", topic=odd, partition=0, offset=BIG, expect=404)["error"]["message"]
 
 
+@pytest.mark.extended
 def test_a_header_whose_name_is_not_utf8_is_marked_and_stops_an_export(api, cluster, monkeypatch):
     topic = filled(cluster, [{"value": b"sound"}] * 50)
     with closing(KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)) as producer:
@@ -115,6 +117,7 @@ def test_a_header_whose_name_is_not_utf8_is_marked_and_stops_an_export(api, clus
     assert received.splitlines()[-1].startswith(b"INCOMPLETE")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("wanted", "found"),
     [
@@ -132,6 +135,7 @@ def test_a_search_finds_records_by_text_regex_and_jsonpath(api, orders, wanted, 
     assert lines[-1]["done"] == lines[0]["total"] == ("10" if "partition" in wanted else "30")
 
 
+@pytest.mark.extended
 def test_a_search_pauses_at_its_bound_and_continues(api, orders):
     request = {"topic": orders, "text": "köln", "matches_max": 2}
     first = api.post("records/search", request)
@@ -139,6 +143,7 @@ def test_a_search_pauses_at_its_bound_and_continues(api, orders):
     assert numbers(*api.post("records/search", request | {"cursor": first[-1]["cursor"]})) == [7]
 
 
+@pytest.mark.extended
 def test_bad_requests_name_their_cause(api, orders):
     for wrong, status, words in (
         ({"text": "(", "is_regex": True}, 400, "not a regular expression"),
@@ -163,6 +168,7 @@ def test_a_tail_has_new_matches_and_counts_what_it_leaves_out(api, cluster):
     assert numbers(*lines)[-50:] == [*range(250, 300)]
 
 
+@pytest.mark.extended
 def test_a_client_that_disconnects_ends_its_stream(api, orders):
     for _ in range(STREAMS_MAX + 2):
         for attempt in Retrying(stop=stop_after_delay(30), wait=wait_fixed(0.1), reraise=True):
@@ -227,6 +233,7 @@ def test_a_schema_encodes_decodes_and_is_searched(api, cluster):
     assert api.post("records/count", {"topic": topic, "jsonpath": f"$.id == {BIG}"})["matches"] == "1"
 
 
+@pytest.mark.extended
 def test_binary_keys_do_not_hide_the_schema_of_a_later_value(api, cluster, monkeypatch):
     keys = [b"\0" + (first + n).to_bytes(4) + b"rest" for first in (2**31, 100_000) for n in range(25)]
     topic = filled(cluster, [{"key": key, "value": b"plain"} for key in keys])
@@ -248,6 +255,7 @@ def test_a_replay_sends_what_its_preview_has_counted(api, cluster):
     assert cluster.records(target)[-1].timestamp_ms > 1_000
 
 
+@pytest.mark.extended
 def test_a_replay_that_fails_says_so(api, cluster, odd):
     target = cluster.create_topic(configs={"max.message.bytes": 2000})
     lines = api.post("records/replay", {"topic": odd, "target": target})
@@ -255,6 +263,7 @@ def test_a_replay_that_fails_says_so(api, cluster, odd):
     assert not any(line.get("is_over") for line in lines)
 
 
+@pytest.mark.extended
 def test_an_export_and_a_replay_fail_if_the_topic_is_replaced(
     api: Api, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -279,6 +288,7 @@ def test_a_read_only_console_reads_and_sends_nothing(serve, cluster, orders):
     api.post("records/replay", {"topic": orders, "target": orders}, expect=403)
 
 
+@pytest.mark.extended
 def test_a_partition_without_a_leader_is_named_and_stops_an_export(api, cluster):
     topic = filled(cluster, [{"value": json.dumps({"n": n}), "partition": n} for n in range(3)], partitions=3, replicas=1)
     cluster.stop(cluster.leader(topic, 1))
@@ -318,6 +328,7 @@ def test_each_request_has_the_permissions_of_the_person(serve, secured):
     assert api.post("records/replay", request | {"target": topic})[-1]["error"]["kind"] == "not permitted"
 
 
+@pytest.mark.extended
 def test_a_text_is_found_where_json_has_escaped_it(api, cluster):
     wanted = ["東京", "zÜrich", '7" frame', "😀", "C:\\tmp", "M&S", "a.example/x"]
     values = [json.dumps({"a": one}) for one in ["東京", "Zürich", '7" FRAME', "😀", "C:\\tmp"]]
@@ -328,6 +339,7 @@ def test_a_text_is_found_where_json_has_escaped_it(api, cluster):
         assert [int(one["offset"]) for line in lines for one in line["records"]] == [offset][: len(wanted) - offset]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("number", ["1700000000", "1700000000000"])
 def test_a_unix_time_is_not_taken_for_an_offset(api, orders, number):
     for path, field in (("records/page", "position"), ("records/count", "end")):

@@ -57,6 +57,7 @@ def test_browse_inspect_and_produce(browse, api, cluster):
     expect(rows(page).first).to_contain_text("by hand")
 
 
+@pytest.mark.extended
 def test_search_export_and_replay(browse, api, cluster):
     topic, target = filled(cluster, [{"value": f'{{"n": {n}}}'} for n in range(300)]), cluster.create_topic()
     tab = browse(api)
@@ -84,6 +85,7 @@ def test_search_export_and_replay(browse, api, cluster):
     tab.check()
 
 
+@pytest.mark.extended
 def test_a_search_is_stopped_and_continued(browse, api, cluster):
     topic = filled(cluster, [{"value": "a needle"}])
     is_closed = threading.Event()
@@ -105,6 +107,7 @@ def test_a_search_is_stopped_and_continued(browse, api, cluster):
     expect(page.locator("mark")).to_have_text("needle")
 
 
+@pytest.mark.extended
 def test_a_tail_goes_on_after_its_leader_is_killed(browse, api, cluster):
     topic = cluster.create_topic()
     page = browse(api).open(f"records?topic={topic}&tab=tail&text={quote(MARKUP)}")
@@ -159,6 +162,7 @@ def test_dead_letters_can_be_inspected_replayed_and_discarded(browse, api, clust
     expect(page.get_by_text("No dead-letter records")).to_be_visible()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_records_need_a_permission_and_read_only_mode_offers_only_export(browse, serve, secured):
     topic, tab = filled(secured, [{"value": "secret"}]), browse(serve(secured.servers, is_read_only=True))
@@ -171,6 +175,7 @@ def test_records_need_a_permission_and_read_only_mode_offers_only_export(browse,
     expect(page.locator(".page-head button")).to_have_text(["Export"])
 
 
+@pytest.mark.extended
 def test_times_are_shown_and_read_in_the_zone_of_the_browser(browse, api, cluster):
     hours = [{"value": "x", "timestamp": 1_700_000_000_000 + n * 3_600_000} for n in range(12)]
     topic, tab = filled(cluster, hours, configs={"retention.ms": -1}), browse(api, timezone_id="Asia/Tokyo")
@@ -181,6 +186,7 @@ def test_times_are_shown_and_read_in_the_zone_of_the_browser(browse, api, cluste
     expect(tab.open(f"records?topic={topic}&from=2023-02-31").get_by_role("alert")).to_contain_text("'2023-02-31' is neither")
 
 
+@pytest.mark.extended
 def test_json_escapes_are_decoded_and_strings_are_not_compared_as_numbers(browse, api, cluster):
     stored = r'{"a": "\u6771\ud83d\ude00 \\u6771 \u0022\u202e\ud83d", "n": "12"}'
     topic, tab = filled(cluster, [{"value": stored}]), browse(api)
@@ -193,6 +199,7 @@ def test_json_escapes_are_decoded_and_strings_are_not_compared_as_numbers(browse
     expect(tab.open(f"records?topic={topic}&tab=search&path=$.n>10").get_by_text("write number($.price)")).to_be_visible()
 
 
+@pytest.mark.extended
 def test_an_emptied_topic_says_so(browse, api, cluster):
     topic = filled(cluster, [{"value": "x"}])
     with Admin(cluster.bootstrap_servers) as admin:
@@ -200,6 +207,7 @@ def test_an_emptied_topic_says_so(browse, api, cluster):
     expect(browse(api).open(f"records?topic={topic}").get_by_text("The earlier offsets were deleted")).to_be_visible()
 
 
+@pytest.mark.extended
 def test_keyboard_focus_survives_paging_and_dialogs(browse, api, cluster):
     page = browse(api).open(f"records?topic={filled(cluster, [{'value': 'x'}] * 120)}")
     older, newer = (page.get_by_role("link", name=name) for name in ("Older", "Newer"))
@@ -218,6 +226,7 @@ def test_keyboard_focus_survives_paging_and_dialogs(browse, api, cluster):
     expect(page.get_by_role("button", name="Produce")).to_be_focused()
 
 
+@pytest.mark.extended
 def test_a_dialog_takes_the_keyboard_as_soon_as_it_is_rendered(browse, api, cluster):
     page = browse(api).open(f"records?topic={filled(cluster, [{'value': 'x'}])}")
     has_focus_when_rendered = """button => new Promise(resolve => {
@@ -230,6 +239,7 @@ def test_a_dialog_takes_the_keyboard_as_soon_as_it_is_rendered(browse, api, clus
     assert page.get_by_role("button", name="Produce").evaluate(has_focus_when_rendered)
 
 
+@pytest.mark.extended
 def test_a_page_whose_files_do_not_load_says_why(browse, api):
     tab = browse(api)
     tab.page.route("**/static/**", lambda route: route.fulfill(status=404))
@@ -238,6 +248,7 @@ def test_a_page_whose_files_do_not_load_says_why(browse, api):
     tab.errors.clear()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_the_next_person_in_a_tab_does_not_see_a_replay(browse, serve, secured):
     topic, tab = filled(secured, [{"value": "x"}]), browse(serve(secured.servers))
@@ -254,6 +265,7 @@ def test_the_next_person_in_a_tab_does_not_see_a_replay(browse, serve, secured):
     expect(page.get_by_role("heading", name="Replay into")).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_binary_keys_can_be_told_apart_and_an_internal_topic_takes_no_records(browse, api, cluster):
     topic, tab = cluster.create_topic(partitions=3), browse(api)
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})

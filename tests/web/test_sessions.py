@@ -48,6 +48,7 @@ def test_a_session_ends_when_its_user_is_deleted(serve, secured, monkeypatch):
     api.get("cluster", expect=401)
 
 
+@pytest.mark.extended
 def test_a_session_ends_with_its_user_also_if_the_first_node_of_the_console_is_down(serve, monkeypatch):
     with (
         cluster_with({"SECURED": "SASL_PLAINTEXT"}, super_users="User:bob;User:ANONYMOUS") as cluster,
@@ -63,6 +64,7 @@ def test_a_session_ends_with_its_user_also_if_the_first_node_of_the_console_is_d
         wait_until(lambda: api.get("session")["user"] is None)
 
 
+@pytest.mark.extended
 def test_a_tail_ends_when_the_password_changes_although_no_request_follows(serve, secured, monkeypatch):
     monkeypatch.setattr(viewers, "VERIFIED_S", 0.5)
     with Admin(secured.bootstrap_servers) as admin:
@@ -77,6 +79,7 @@ def test_a_tail_ends_when_the_password_changes_although_no_request_follows(serve
             admin.users.create("admin", PASSWORD, replace=True)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("limit", ["IDLE_S", "LIFETIME_S"])
 def test_a_session_expires(serve, secured, monkeypatch, limit):
     api = serve(secured.servers).log_in("ann")
@@ -84,6 +87,7 @@ def test_a_session_expires(serve, secured, monkeypatch, limit):
     api.get("cluster", expect=401)
 
 
+@pytest.mark.extended
 def test_one_user_cannot_take_all_sessions(serve, secured, monkeypatch):
     monkeypatch.setattr(viewers, "SESSIONS_OF_USER_MAX", 1)
     monkeypatch.setattr(viewers, "SESSIONS_MAX", 1)

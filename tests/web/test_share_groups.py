@@ -8,6 +8,7 @@ from tests.cli.share_group import fill, receive, worker
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
+@pytest.mark.extended
 def test_a_share_group_shows_its_deliveries_and_can_be_reset(browse, api, cluster):
     fill(cluster)
     with worker(cluster) as consumer:

@@ -25,6 +25,7 @@ def test_subscriptions_are_listed_without_their_secrets(serve, subscribed):
     assert "whsec" not in str(found)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_page_shows_states_and_the_last_failure(serve, subscribed, browse):
     tab = browse(serve(subscribed.bootstrap_servers))

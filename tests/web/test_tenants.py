@@ -123,6 +123,7 @@ def test_tenants_are_restored_from_a_backup(shared, tmp_path):
     assert [one | {"usage": None} for one in restored] == [one | {"usage": None} for one in old]
 
 
+@pytest.mark.extended
 def test_tiered_bytes_count_for_a_tenant_and_a_restore_keeps_the_tenant():
     store, settings = MemoryObjects("memory://old"), {"authorization": "acl", **OPEN, **QUICK}
     with Cluster(nodes=1, settings=settings, object_store=store) as old, Admin(old.bootstrap_servers) as admin:
@@ -147,6 +148,7 @@ def test_tiered_bytes_count_for_a_tenant_and_a_restore_keeps_the_tenant():
             admin.topics.create("acme.more", partitions=1)
 
 
+@pytest.mark.extended
 def test_the_page_creates_changes_and_deletes_a_tenant(shared, serve, browse):
     tab = browse(serve(shared.servers))
     page, dialog = tab.open("access?tab=tenants"), tab.page.get_by_role("dialog")
@@ -179,6 +181,7 @@ def test_the_page_creates_changes_and_deletes_a_tenant(shared, serve, browse):
     expect(row).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_the_console_refuses_users_that_would_not_be_confined(shared: ListenersCluster, serve: Callable[..., Api]) -> None:
     api = serve(shared.servers).log_in("admin")
     for user, as_written, reason in (("User:admin", True, "super user"), ("eve, fay", False, "no list")):
@@ -186,6 +189,7 @@ def test_the_console_refuses_users_that_would_not_be_confined(shared: ListenersC
         assert reason in str(api.send("PUT", "tenant", {"name": "beta", "added_users": [user]}, expect=400))
 
 
+@pytest.mark.extended
 def test_the_preview_of_a_decommission_names_the_topics_that_shrink_and_only_warns_of_tenants(serve, browse):
     with Cluster(nodes=4, settings={"authorization": "acl", **OPEN}) as cluster:
         run(at := cluster.bootstrap_servers, "tenants create shop")

@@ -16,6 +16,7 @@ def cluster():
         yield running
 
 
+@pytest.mark.extended
 def test_the_remote_size_the_lag_and_a_failure_are_shown(browse, api, cluster):
     cluster.create_topic("orders", configs=TIERED)
     write(cluster, "orders", [(None, bytes(1000))] * 10)

@@ -80,6 +80,7 @@ def test_markup_in_group_names_keys_and_client_ids_is_shown_as_text(browse, api,
         tab.check()
 
 
+@pytest.mark.extended
 def test_a_topic_opens_at_its_records_and_is_emptied(browse, api, cluster, admin):
     admin.topics.create("drafts", partitions=1)
     write(cluster, "drafts", 300, partition=0)
@@ -99,6 +100,7 @@ def test_a_topic_opens_at_its_records_and_is_emptied(browse, api, cluster, admin
     assert admin.topics.record_count(admin.topics.describe("drafts")) == 0
 
 
+@pytest.mark.extended
 def test_one_partition_is_reset_and_the_group_deleted(browse, api, cluster, admin):
     first, second = admin.topics.create("payments", partitions=2).places()
     write(cluster, "payments", 9, partition=1)
@@ -122,6 +124,7 @@ def test_one_partition_is_reset_and_the_group_deleted(browse, api, cluster, admi
     assert admin.groups.find("billing") is None
 
 
+@pytest.mark.extended
 def test_the_pages_follow_a_killed_node(browse, serve, quorumlog):
     with Admin(quorumlog.bootstrap_servers) as admin:
         admin.topics.create("copies", partitions=3, replication_factor=3)
@@ -138,6 +141,7 @@ def test_the_pages_follow_a_killed_node(browse, serve, quorumlog):
     expect(page.locator(".stat").filter(has_text="unknown in 1 partition")).to_contain_text("≥ 0")
 
 
+@pytest.mark.extended
 def test_a_read_only_console_shows_a_restricted_user_only_the_permitted_parts(browse, serve, secured):
     let_ann_describe(secured, "open", "readers")
     tab = browse(serve(secured.servers, is_read_only=True))
@@ -153,6 +157,7 @@ def test_a_read_only_console_shows_a_restricted_user_only_the_permitted_parts(br
     expect(page.get_by_role("button", name="Reset offsets")).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_a_group_that_is_ahead_of_the_log_is_not_called_fine(browse, api, cluster):
     with Admin(cluster.bootstrap_servers) as admin:
         admin.groups.commit("copied", dict.fromkeys(admin.topics.create("mirrored", partitions=1).places(), 99))

@@ -124,6 +124,7 @@ def commit_of(topic: bytes, count: int) -> bytes:
     return empty[:-2] + unsigned_varint(count + 1) + topic * count + b"\x00"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["structs", "strings", "numbers"])
 @pytest.mark.slow
 def test_a_message_has_a_bounded_number_of_items(kind: str) -> None:

@@ -157,6 +157,7 @@ def test_record_buffers_are_handed_through() -> None:
     assert len(buffers) == 6
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_mutations_are_refused_or_read(version: int) -> None:

@@ -127,6 +127,7 @@ def test_records_are_views_of_the_frame(version: int) -> None:
     assert partition.records.obj is frame
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.slow
 def test_mutations_are_refused_or_read(version: int) -> None:

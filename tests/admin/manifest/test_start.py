@@ -96,6 +96,7 @@ def test_node_processes_get_the_file(tmp_path):
         assert "shop.orders" in cluster.topics() and cluster.applied[-1].endswith("11 changes")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_plugin_takes_the_file_from_the_configuration(tmp_path):
     write(tmp_path, "topics: {orders: {replication_factor: 3}}")

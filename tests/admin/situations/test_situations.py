@@ -72,6 +72,7 @@ def test_a_deadlocked_member_that_sends_heartbeats_is_reported_as_stuck(stage):
     assert (first["partitions"], report["members"][0]["assigned"]) == ([f"{stage.name}-0"], [f"{stage.name}:0"])
 
 
+@pytest.mark.extended
 def test_a_member_that_commits_the_same_offset_again_is_reported_as_stuck(stage):
     backlog(stage)
     stage.commit(3)
@@ -84,6 +85,7 @@ def test_a_member_that_catches_up_with_old_records_is_healthy(stage):
     assert verdict(stage) == "healthy: slowest"
 
 
+@pytest.mark.extended
 def test_the_first_record_after_an_idle_period_raises_no_alarm(stage):
     backlog(stage)
     with stage.earlier():
@@ -92,6 +94,7 @@ def test_the_first_record_after_an_idle_period_raises_no_alarm(stage):
     assert verdict(stage) == "healthy: slowest"
 
 
+@pytest.mark.extended
 def test_a_partition_that_stays_paused_is_reported_as_stuck(stage):
     backlog(stage, 2)
     stage.commit(10, 0)
@@ -99,6 +102,7 @@ def test_a_partition_that_stays_paused_is_reported_as_stuck(stage):
     assert stage.explain().reasons[0].partitions == [stage.place(1)]
 
 
+@pytest.mark.extended
 def test_a_busy_member_with_a_hot_key_is_healthy(stage):
     backlog(stage, 2)
     stage.write(500, 0, key="hot")
@@ -106,6 +110,7 @@ def test_a_busy_member_with_a_hot_key_is_healthy(stage):
     assert verdict(stage) == "healthy: busy?"
 
 
+@pytest.mark.extended
 def test_a_stuck_partition_is_reported_although_another_has_a_recent_backlog(stage):
     backlog(stage, 2)
     with stage.earlier(20):
@@ -114,6 +119,7 @@ def test_a_stuck_partition_is_reported_although_another_has_a_recent_backlog(sta
     assert verdict(stage) == "stuck?"
 
 
+@pytest.mark.extended
 def test_a_repeated_commit_in_a_short_window_is_no_progress(stage, monkeypatch):
     monkeypatch.setattr(commits, "SEARCHED", 2)
     backlog(stage)
@@ -124,6 +130,7 @@ def test_a_repeated_commit_in_a_short_window_is_no_progress(stage, monkeypatch):
     assert stage.explain().group.partitions[0].advances
 
 
+@pytest.mark.extended
 def test_a_new_record_with_an_old_event_time_raises_no_alarm(stage, monkeypatch):
     def commit_while_watched(*arguments, **options):
         stage.commit(11)
@@ -147,6 +154,7 @@ def test_a_crash_loop_at_one_record_is_reported_as_stuck(stage):
     assert verdict(stage) == "stuck?"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_consumer_that_starts_after_a_deployment_is_healthy(stage, protocol):
     def start():
@@ -163,6 +171,7 @@ def test_a_consumer_that_starts_after_a_deployment_is_healthy(stage, protocol):
         assert verdict(stage) == "healthy: starting?"
 
 
+@pytest.mark.extended
 def test_a_new_group_that_begins_at_the_log_end_is_healthy(stage):
     stage.topic()
     with stage.earlier():
@@ -181,12 +190,14 @@ def test_a_backlog_without_members_raises_an_alarm(stage):
     assert verdict(stage) == "no_members?"
 
 
+@pytest.mark.extended
 def test_a_job_that_assigns_its_partitions_itself_is_healthy(stage):
     backlog(stage, has_member=False)
     stage.commit(8)
     assert verdict(stage) == "healthy: no_members?"
 
 
+@pytest.mark.extended
 def test_delayed_records_that_are_not_due_do_not_count_as_lag(stage):
     stage.topic(configs={"quorumlog.delay.enable": "true"})
     with stage.earlier():
@@ -195,6 +206,7 @@ def test_delayed_records_that_are_not_due_do_not_count_as_lag(stage):
     assert (verdict(stage), stage.explain().group.lag) == ("healthy: fine", 0)
 
 
+@pytest.mark.extended
 def test_lag_on_an_unsubscribed_topic_is_reported_as_not_owned(stage):
     other = SituationBuilder(stage.cluster, stage.admin)
     backlog(other, has_member=False)
@@ -205,6 +217,7 @@ def test_lag_on_an_unsubscribed_topic_is_reported_as_not_owned(stage):
     assert "delete its offsets" in stage.explain().findings[0]
 
 
+@pytest.mark.extended
 def test_a_standby_member_raises_no_alarm(stage):
     stage.topic()
     stage.join("a")
@@ -213,6 +226,7 @@ def test_a_standby_member_raises_no_alarm(stage):
     assert verdict(stage) == "healthy: idle_members"
 
 
+@pytest.mark.extended
 def test_a_member_that_does_not_revoke_its_partitions_raises_a_rebalance_alarm(stage):
     backlog(stage, 2)
     with stage.earlier(200):
@@ -220,6 +234,7 @@ def test_a_member_that_does_not_revoke_its_partitions_raises_a_rebalance_alarm(s
     assert verdict(stage) == "rebalance?, stuck?"
 
 
+@pytest.mark.extended
 def test_a_group_that_is_scaling_out_is_healthy(stage):
     backlog(stage, 2)
     stage.commit(5, 0)
@@ -239,6 +254,7 @@ def test_a_producer_that_died_in_a_transaction_raises_an_alarm(stage):
     assert verdict(stage) == "transaction?"
 
 
+@pytest.mark.extended
 def test_a_transaction_that_has_just_begun_raises_no_alarm(stage):
     backlog(stage)
     stage.commit(10)
@@ -246,6 +262,7 @@ def test_a_transaction_that_has_just_begun_raises_no_alarm(stage):
     assert verdict(stage) == "healthy: transaction?"
 
 
+@pytest.mark.extended
 def test_a_read_uncommitted_consumer_is_healthy_during_a_long_transaction(stage):
     backlog(stage)
     with stage.earlier(300):
@@ -254,6 +271,7 @@ def test_a_read_uncommitted_consumer_is_healthy_during_a_long_transaction(stage)
     assert verdict(stage) == "healthy: fine"
 
 
+@pytest.mark.extended
 def test_a_read_uncommitted_consumer_that_hangs_past_an_open_transaction_is_stuck(stage):
     stage.topic()
     with stage.earlier():
@@ -264,6 +282,7 @@ def test_a_read_uncommitted_consumer_that_hangs_past_an_open_transaction_is_stuc
     assert (verdict(stage), stage.explain().group.lag) == ("stuck?", 6)
 
 
+@pytest.mark.extended
 def test_markers_and_aborted_records_do_not_count_as_lag(stage):
     stage.topic()
     with stage.earlier():
@@ -286,6 +305,7 @@ def test_deleting_unread_records_raises_an_alarm(stage):
     assert verdict(stage) == "deleted?"
 
 
+@pytest.mark.extended
 def test_deleting_only_an_unread_marker_raises_no_alarm(stage):
     stage.topic()
     stage.end(stage.transaction(3).commit_transaction)
@@ -294,6 +314,7 @@ def test_deleting_only_an_unread_marker_raises_no_alarm(stage):
     assert verdict(stage) == "healthy: deleted?"
 
 
+@pytest.mark.extended
 def test_a_committed_offset_beyond_the_log_end_raises_an_alarm(stage):
     backlog(stage)
     stage.commit(5_000)
@@ -309,12 +330,14 @@ def test_a_queue_with_jobs_and_no_workers_raises_an_alarm(stage):
     assert verdict(stage) == "no_members"
 
 
+@pytest.mark.extended
 def test_an_idle_queue_with_only_delayed_jobs_is_healthy(stage):
     stage.queue(has_delays=True)
     stage.write(3, headers=DELAYED)
     assert (verdict(stage), stage.explain().group.lag) == ("healthy: fine", 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("timeout_s", "expected"), [(200, "old_lock?"), (900, "healthy: old_lock")])
 def test_an_old_job_lock_raises_an_alarm_only_near_the_job_timeout(timeout_s, expected):
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin, SituationBuilder(cluster, admin) as stage:
@@ -327,6 +350,7 @@ def test_an_old_job_lock_raises_an_alarm_only_near_the_job_timeout(timeout_s, ex
         assert verdict(stage) == expected
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("outcome", "expected"), [(release(), "blocking_key"), (None, "healthy: blocking_key")])
 def test_a_blocked_key_raises_an_alarm_only_if_its_job_has_failed(stage, outcome, expected):
     stage.queue(is_ordered=True, backoff_ms=600_000)
@@ -335,6 +359,7 @@ def test_a_blocked_key_raises_an_alarm_only_if_its_job_has_failed(stage, outcome
     assert verdict(stage) == expected
 
 
+@pytest.mark.extended
 def test_deleting_unprocessed_jobs_raises_an_alarm(stage):
     stage.queue()
     stage.write(3)

@@ -60,6 +60,7 @@ def test_a_broker_that_acknowledges_without_appending_is_found(cluster, tmp_path
     assert (tmp_path / result["history"]).exists() and set(result["topics"]) < set(cluster.topics())
 
 
+@pytest.mark.extended
 def test_a_replica_whose_compaction_loses_keys_is_found(tmp_path, monkeypatch):
     kept_by, broken = RecordFilter._kept, []
 
@@ -82,6 +83,7 @@ def test_a_replica_whose_compaction_loses_keys_is_found(tmp_path, monkeypatch):
     assert "-table-" in difference and difference in (tmp_path / result["report"]).read_text()
 
 
+@pytest.mark.extended
 def test_a_killed_command_undoes_its_fault_and_deletes_its_topics(cluster, tmp_path):
     with ChaosProcess(tmp_path, "-b", cluster.bootstrap_servers, *MARKERS) as command:
         wait_until((tmp_path / "down").exists, timeout_s=180)
@@ -102,6 +104,7 @@ def test_nothing_happens_without_consent_or_with_a_node_down(cluster, tmp_path, 
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.extended
 def test_a_fault_whose_command_fails_is_undone_too(tmp_path):
     guard = Guard(1, Action(("false",), ("touch", str(tmp_path / "undone"))), 60)
     assert "status 1" in guard.wait_injected()
@@ -119,6 +122,7 @@ def test_no_fault_follows_one_that_went_wrong(cluster, tmp_path, start, status, 
     assert len((tmp_path / "stops").read_text().split()) == 1 and cluster.topics() == ["orders"]
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_the_manuals_max_pause_example_ends_as_too_slow(tmp_path):
     options = documented("quorumlog chaos --compose", containing="--max-pause")
@@ -135,6 +139,7 @@ def test_the_manuals_max_pause_example_ends_as_too_slow(tmp_path):
     assert leaders.keys() == {None, *range(6)} and fault["nodes"][0] not in leaders.values()
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_sigterm_heals_a_local_cluster(tmp_path):
     with (

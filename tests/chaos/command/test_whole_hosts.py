@@ -88,6 +88,7 @@ def test_a_pod_with_several_nodes_is_deleted_only_for_a_fault_of_its_host(monkey
     assert stops == (["delete"] if whole_hosts else ["exec", "exec"])
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_survey_finds_a_partition_that_has_two_replicas_on_a_host():
     with cluster_on("abca") as cluster, Admin(cluster.bootstrap_servers) as admin:

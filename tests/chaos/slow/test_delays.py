@@ -33,6 +33,7 @@ def preload(tmp_path_factory):
     return Delays(tmp_path_factory.mktemp("slow") / "delays").node_command[:2]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.needs("cc")
 @pytest.mark.parametrize(
     ("call", "is_slow"),

@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("cc")]
 NEVER_MS = 900_000
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_controller", [False, True])
 def test_clients_leave_a_leader_whose_disk_hangs(tmp_path, is_controller):
     delays = Delays(tmp_path / "delays")

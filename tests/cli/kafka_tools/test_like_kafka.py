@@ -210,6 +210,7 @@ def comparable(result: Result, mark: str = "") -> tuple[int, list[str], list[str
     return result.status, lines if mark == "=" else sorted(lines), PARSED_ERRORS.findall(result.err)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "script", [TOPICS, RECORDS, GROUPS, CONFIGS, ACLS], ids=["topics", "records", "groups", "configs", "acls"]
 )
@@ -233,6 +234,7 @@ def assert_same(originals: Originals, cluster: Cluster, line: str) -> str:
     return actual.out
 
 
+@pytest.mark.extended
 def test_the_health_checks_describe_a_cluster_that_loses_a_node(originals: Originals) -> None:
     with Cluster(3) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("wide", partitions=3, replication_factor=3)
@@ -257,6 +259,7 @@ def test_the_health_checks_describe_a_cluster_that_loses_a_node(originals: Origi
             assert "Partition: " in described, option
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "settings", [{}, {"group.protocol": "consumer", "group.instance.id": "first"}], ids=["classic", "consumer"]
 )

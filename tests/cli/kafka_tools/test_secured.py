@@ -70,6 +70,7 @@ def test_both_kinds_of_clients_use_the_stores_of_java(cluster: ListenersCluster,
     assert refused.status == 1 and "cannot use ssl.keystore.location" in refused.err and "hunter2" not in refused.err
 
 
+@pytest.mark.extended
 def test_a_user_of_an_init_script_logs_in_and_has_its_acls(cluster: ListenersCluster, stores: Path, tmp_path: Path) -> None:
     for line in (
         "kafka-configs @ --alter --user ann --add-config 'SCRAM-SHA-256=[iterations=8192,password=a=b,c]'",

@@ -128,6 +128,7 @@ def test_a_running_task_keeps_its_slot_without_its_reservation(worker):
     assert worker.passed == [first, second]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.process
 @pytest.mark.parametrize("granted", [[], [Operation.CREATE, Operation.DESCRIBE_CONFIGS, Operation.WRITE]])
 def test_a_worker_that_may_not_claim_begins_tasks_in_doubt_and_warns_once(worker, secured, name, caplog, granted):

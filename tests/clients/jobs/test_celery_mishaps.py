@@ -35,6 +35,7 @@ def test_only_a_running_task_waits_for_the_end_of_an_outage():
         assert build_tracer("step", task, app=app)("id", (), {}, {}).retval == "sent"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_deleted_topics_return_also_for_a_tenant_without_compaction(cluster, admin, name):
     admin.tenants.create(name, prefix=f"{name}.", limits={"retention.ms.max": "1d"})

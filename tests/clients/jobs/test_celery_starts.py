@@ -81,6 +81,7 @@ def shop(cluster, admin, name, tmp_path):
         yield Shop(app, tmp_path, admin, f"{name}.celery")
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.slow
 @pytest.mark.parametrize("pool", ["prefork", "threads", "gevent", "eventlet", "solo"])
 def test_reserved_tasks_begin_once_after_their_locks_have_gone_to_another_consumer(shop, admin, pool):
@@ -106,6 +107,7 @@ def test_reserved_tasks_begin_once_after_their_locks_have_gone_to_another_consum
     assert (shop.notes()["a"], shop.notes()["b"], shop.notes()["last"]) == (0, 0, 1)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_acknowledged_tasks_begin_although_a_lock_is_lost_while_the_pool_replaces_its_processes(shop, admin, capfd):
     (shop.directory / "shop.py").write_text(APPLICATION + SLOW_PROCESSES)
@@ -124,6 +126,7 @@ def test_acknowledged_tasks_begin_although_a_lock_is_lost_while_the_pool_replace
     assert [shop.notes()[word] for word in "abc"] == [1, 1, 1]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_unlocked_task_runs_only_once_more_on_its_own_worker(shop, admin):
     shop.send("a", until="go", task="late")
@@ -155,6 +158,7 @@ def test_a_task_begins_although_the_response_to_its_acknowledgment_is_lost(shop,
     assert set(shop.notes().values()) == {1}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("pool", ["prefork", "threads"])
 def test_a_warm_shutdown_runs_the_tasks_whose_acknowledgments_are_on_their_way(shop, cluster, pool):
@@ -173,6 +177,7 @@ def test_a_warm_shutdown_runs_the_tasks_whose_acknowledgments_are_on_their_way(s
     assert (queue.accepted, queue.waiting) == (shop.notes().total(), 6 - shop.notes().total())
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_stock_of_short_tasks_returns_to_the_queue_when_they_become_long(shop):
     with ThreadPoolExecutor(8) as pool:
@@ -183,6 +188,7 @@ def test_the_stock_of_short_tasks_returns_to_the_queue_when_they_become_long(sho
         shop.wait_for_queue(running=8, waiting=92)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_lost_lock_is_a_connection_error(shop, admin):
     shop.send("a")

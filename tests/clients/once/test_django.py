@@ -67,6 +67,7 @@ def consume(cluster, group, database, handle, **options):
         wait_until(lambda: consumer.step(handle, 0.1), "the committed batch", timeout_s=60)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("way", ["connection", "function"])
 def test_a_failed_batch_leaves_no_row(cluster, invoices, way):
     failures, commits = [TimeoutError()], []
@@ -81,6 +82,7 @@ def test_a_failed_batch_leaves_no_row(cluster, invoices, way):
     assert (invoices.count(), commits, once.offsets_of(connection, way)) == (1, [1], {("orders", 0): 1})
 
 
+@pytest.mark.extended
 @pytest.mark.needs("postgres")
 def test_the_consumer_outlasts_a_crash_of_the_database(cluster, invoices):
     with postgres_server() as server:
@@ -107,6 +109,7 @@ def test_only_reads_may_bypass_the_transaction(cluster, invoices, tmp_path):
     assert invoices.count() == 0
 
 
+@pytest.mark.extended
 def test_a_repeatable_write_outside_the_transaction_is_made_with_one_warning(cluster, invoices, tmp_path, caplog):
     failures = [TimeoutError()]
 
@@ -122,6 +125,7 @@ def test_a_repeatable_write_outside_the_transaction_is_made_with_one_warning(clu
     assert invoices.count() == 0
 
 
+@pytest.mark.extended
 def test_the_consumer_for_asyncio_can_refuse_the_orm(cluster, invoices, tmp_path):
     async def main():
         engine = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/offsets")
@@ -136,12 +140,14 @@ def test_the_consumer_for_asyncio_can_refuse_the_orm(cluster, invoices, tmp_path
     assert invoices.count() == 0
 
 
+@pytest.mark.extended
 def test_a_missing_table_is_not_retried(invoices):
     with pytest.raises(OperationalError) as raised:
         invoices.using("other").count()
     assert not is_transient(raised.value)
 
 
+@pytest.mark.extended
 def test_the_examples_of_the_django_page_work(cluster, invoices):
     page = {"Invoice": invoices.model}
     exec("".join(re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)), page)

@@ -133,6 +133,7 @@ def test_a_failover_that_lost_records_names_the_offset_to_continue_at(service, o
             assert service.until("z") == ["a", "lost", "too", "x", "y", "z"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.slow
 @pytest.mark.parametrize("service", ["sync", "async", "only librdkafka"], indirect=True)
 def test_a_restore_that_lost_records_is_noticed(service):
@@ -149,6 +150,7 @@ def test_a_restore_that_lost_records_is_noticed(service):
         assert service.read(new, "z") == ["a", "lost", "x", "y", "z"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_running_consumer_notices_only_an_unclean_election(service):
     with Cluster(nodes=3) as cluster:
@@ -168,6 +170,7 @@ def test_a_running_consumer_notices_only_an_unclean_election(service):
     assert service.seen == ["a", "lost"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("service", ["sync", "async", "only librdkafka"], indirect=True)
 def test_a_running_consumer_notices_a_recreated_topic(service, old):
@@ -179,6 +182,7 @@ def test_a_running_consumer_notices_a_recreated_topic(service, old):
             service.until("x")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("may_create", [True, False])
 def test_the_tables_of_the_released_version_continue(service, old, caplog, may_create):
     with closing(sqlite3.connect(service.path)) as connection:
@@ -193,6 +197,7 @@ def test_the_tables_of_the_released_version_continue(service, old, caplog, may_c
             service.read(old, "z")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_settings_of_aiokafka_log_in_without_describe_configs(secured):
     context, pair = ssl.create_default_context(cafile=secured.authority.file), secured.authority.pair("alice")

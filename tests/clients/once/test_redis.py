@@ -65,6 +65,7 @@ def test_a_former_owner_in_its_transaction_is_refused(client: Any) -> None:
     assert client.get("late") is None
 
 
+@pytest.mark.extended
 def test_the_start_offsets_of_a_topic_are_stored_only_once(client: Any) -> None:
     store = store_for(client, timedelta(days=1))
     store.begin_topic("late", "orders", lambda: {0: 5, 1: 6})
@@ -72,6 +73,7 @@ def test_the_start_offsets_of_a_topic_are_stored_only_once(client: Any) -> None:
     assert [store.claim("late", ("orders", number), lambda: 0).offset for number in range(3)] == [5, 6, 0]
 
 
+@pytest.mark.extended
 def test_a_history_lasts_until_a_move_or_an_earlier_version_takes_over(client: Any) -> None:
     store, key = store_for(client, timedelta(days=1)), "quorumlog:offsets:known:orders:3"
     client.hset(key, mapping={"epoch": 7, "offset": 5})  # as 6a475b0d stores it

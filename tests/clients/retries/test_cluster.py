@@ -44,6 +44,7 @@ def test_a_paused_partition_is_read_again_after_a_rebalance(cluster: KafkaCluste
         cluster.release([LANE])
 
 
+@pytest.mark.extended
 def test_a_record_for_a_missing_topic_is_refused(cluster: KafkaCluster) -> None:
     """An output for a missing topic is reported as refused.
 

@@ -52,6 +52,7 @@ def test_librdkafka_can_resume_repeatedly_after_the_last_record_of_a_batch(write
             assert (event.error().code(), event.offset()) == (KafkaError._PARTITION_EOF, 3)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("duplicates", [0, 2], ids=["in_its_batch", "later"])
 def test_the_position_of_librdkafka_reaches_the_end(writer, duplicates):
     """The position of a librdkafka consumer reaches the end offset of a log that ends with duplicates.
@@ -98,6 +99,7 @@ def test_a_member_of_a_share_group_gets_only_the_records(cluster, writer):
         assert wait_until(polled, "the last record", timeout_s=WAIT_S) == [b"last"]
 
 
+@pytest.mark.extended
 def test_a_mirror_copies_and_compares_the_empty_batches(writer):
     topic = writer.log.topic
     writer.write(b"duplicate", SAME_EVENT)

@@ -84,6 +84,7 @@ def trial(cluster):
         yield SecuredSubscription(cluster, stack)
 
 
+@pytest.mark.extended
 def test_a_request_that_outlasts_the_login_is_not_repeated(trial):
     trial.hook.respond = lambda _: threading.Event().wait(1.5 * SESSION_S) or 204
     trial.start_gateway()
@@ -92,6 +93,7 @@ def test_a_request_that_outlasts_the_login_is_not_repeated(trial):
     assert trial.hook.bodies() == ["one"]
 
 
+@pytest.mark.extended
 def test_a_connection_stays_open_if_the_identity_provider_has_no_new_token(trial, monkeypatch):
     with closing(connection.Connection(trial.cluster.bootstrap("SECURED"), trial.user.servers.security, "test", 30)) as line:
         monkeypatch.setattr(connection, "_login", Mock(side_effect=TokenError("status 503")))
@@ -101,6 +103,7 @@ def test_a_connection_stays_open_if_the_identity_provider_has_no_new_token(trial
         assert line.send(OutgoingRequest(ApiKey.METADATA, {"topics": []}), 30).brokers
 
 
+@pytest.mark.extended
 def test_a_gateway_pushes_only_while_it_can_confirm_its_subscriptions(trial, monkeypatch):
     monkeypatch.setattr(pusher, "CONFIRMED_S", 2)
     trial.start_gateway()
@@ -128,6 +131,7 @@ def test_records_wait_while_the_owner_may_not_read_them(trial):
     assert trial.hook.wait_for(1)[0].body == b"private"
 
 
+@pytest.mark.extended
 def test_a_user_lists_and_deletes_its_subscription_without_the_topic(trial):
     trial.start_gateway()
     trial.root.acls.delete([trial.reading])
@@ -136,6 +140,7 @@ def test_a_user_lists_and_deletes_its_subscription_without_the_topic(trial):
     assert (stored.find_subscription(trial.root, trial.name), trial.root.groups.find(trial.name)) == (None, None)
 
 
+@pytest.mark.extended
 def test_the_subscription_of_a_deleted_user_stops_until_another_takes_it(trial):
     trial.root.users.delete(trial.name)
     assert trial.status().state == "denied"
@@ -150,6 +155,7 @@ def test_a_user_can_neither_name_another_owner_nor_remove_itself(trial):
     assert trial.status().owner == f"User:{trial.name}"
 
 
+@pytest.mark.extended
 def test_a_subscription_of_an_older_version_runs_and_gets_its_owner_with_the_next_change(trial):
     trial.root.configs.alter(stored.resource_of(trial.name), {"topic": trial.name, "owner": None})
     assert (trial.status().state, trial.status().owner) == ("running", None)
@@ -157,6 +163,7 @@ def test_a_subscription_of_an_older_version_runs_and_gets_its_owner_with_the_nex
     assert trial.status().owner == f"User:{trial.name}"
 
 
+@pytest.mark.extended
 def test_a_restore_keeps_the_owner_or_says_that_it_cannot(trial):
     saved = backup.read_subscriptions(trial.root)
     for admin, owner, count in [(trial.root, trial.name, 0), (trial.pusher, f"{trial.name}-gateway", 1)]:

@@ -74,6 +74,7 @@ def test_a_request_that_hangs_stops_no_other_record(trial):
     assert len(hook.requests) == 101
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_more_hanging_records_than_the_first_limit_stop_no_other(trial):
     hook = trial.subscribe("--request-timeout", "10m", respond=lambda one: hook.hang(one) if one.body == b"slow" else 200)
@@ -168,6 +169,7 @@ def test_an_outage_uses_no_attempts(trial):
     assert hook.wait_for(1)[0].headers["quorumlog-attempt"] == "1"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_gateway_that_is_cut_off_returns_its_records(trial, monkeypatch):
     monkeypatch.setattr(delivery, "UNREACHABLE_S", 0.5)
@@ -183,6 +185,7 @@ def test_a_gateway_that_is_cut_off_returns_its_records(trial, monkeypatch):
         trial.run("delete")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_an_idle_gateway_notices_an_outage_and_takes_no_records(trial, monkeypatch):
     monkeypatch.setattr(delivery, "PROBE_S", 0.1)
@@ -199,6 +202,7 @@ def test_an_idle_gateway_notices_an_outage_and_takes_no_records(trial, monkeypat
             trial.run("delete")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_gateway_that_may_not_call_the_url_leaves_the_last_failure_to_the_others(trial):
     hook, lookups = trial.subscribe(), []
@@ -209,6 +213,7 @@ def test_a_gateway_that_may_not_call_the_url_leaves_the_last_failure_to_the_othe
     assert trial.status()["last_failure"] is None
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_410_is_kept_until_the_cluster_has_stored_it(trial, monkeypatch):
     store, errors = pusher.report_failure, [Unavailable("no controller")] * 2
@@ -234,6 +239,7 @@ def test_locks_are_renewed_while_a_request_is_open(trial):
     assert [one.headers["quorumlog-attempt"] for one in hook.requests] == ["1", "1"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_pause_and_another_url_keep_the_position(trial):
     hook = trial.subscribe()
@@ -252,6 +258,7 @@ def test_pause_and_another_url_keep_the_position(trial):
         assert admin.groups.find(trial.name) is None
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_later_topic_of_the_same_name_is_pushed_only_after_resume(trial):
     hook = trial.subscribe()
@@ -265,6 +272,7 @@ def test_a_later_topic_of_the_same_name_is_pushed_only_after_resume(trial):
     assert hook.wait_for(1)[0].body == b"of another owner"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_after_a_growth_in_order_a_new_partition_waits_for_its_parent(trial):
     release = threading.Event()
@@ -283,6 +291,7 @@ def test_after_a_growth_in_order_a_new_partition_waits_for_its_parent(trial):
     wait_until(lambda: "child" in hook.bodies())
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_transactions_compression_tombstones_and_huge_headers(trial):
     hook = trial.subscribe()
@@ -302,6 +311,7 @@ def test_transactions_compression_tombstones_and_huge_headers(trial):
     assert "allowed are 65536" in trial.failure()
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_gateway_switches_nodes_if_one_has_stale_metadata(monkeypatch):
     asked = []
@@ -322,6 +332,7 @@ def test_a_gateway_switches_nodes_if_one_has_stale_metadata(monkeypatch):
     assert len(set(asked)) > 1
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_open_requests_and_prefetched_records_move_to_the_next_leader(restarts):

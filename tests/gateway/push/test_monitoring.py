@@ -17,6 +17,7 @@ from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
 from tests.support.waiting import wait_until
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_a_dead_receiver_is_visible_until_it_is_back(monkeypatch):

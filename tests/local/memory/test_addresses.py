@@ -28,6 +28,7 @@ def test_by_default_no_other_interface_has_the_ports() -> None:
                 socket.create_connection(("127.0.0.2", port_of(address)), timeout=60)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("listen", "advertised", "expected"),
     [("127.0.0.2", None, "127.0.0.2"), ("0.0.0.0", None, "127.0.0.1"), ("0.0.0.0", "127.0.0.3", "127.0.0.3")],

@@ -30,6 +30,7 @@ def requested(url: str, body: str = "", **headers: str) -> Any:
         return json.load(response)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.process
 @pytest.mark.slow
 @pytest.mark.parametrize(("options", "host"), [("", "127.0.0.1"), ("--listen-host 127.0.0.2", "127.0.0.2")])

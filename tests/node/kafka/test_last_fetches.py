@@ -24,6 +24,7 @@ from tests.node.kafka.repeated_fetches import harness_with, request_of
 from tests.sorting import slow_except
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("version", slow_except([4, 12, 18], VERSIONS))
 def test_each_response_equals_that_of_the_plain_path(version):
     """Cached and uncached fetches give equal responses while logs, leaders, ACLs and requests change at random."""

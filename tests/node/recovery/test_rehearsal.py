@@ -139,6 +139,7 @@ async def test_a_backup_that_is_replaced_after_the_plan_is_restored_as_planned(c
     assert pieces.isdisjoint(cluster.objects.objects)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", slow_except([0], range(4)))
 def test_a_slow_restore_beside_transactions_is_consistent(seed):
     async def work(writer):

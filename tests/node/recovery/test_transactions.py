@@ -44,6 +44,7 @@ def delay_markers(machine, rng):
     sender.send = late
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", slow_except([0], range(8)))
 def test_a_disaster_at_any_time_leaves_each_group_at_its_last_output(seed):
     rng, written, buckets, jobs = random.Random(seed), [], [], ("x", "y", "z")
@@ -189,6 +190,7 @@ async def test_a_bucket_without_its_watermarks_is_damaged(cluster):
             pass
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("stuck", slow_except(["a"], ["horizons", "a"]))
 @pytest.mark.parametrize("topic", ["b", "c"])
 def test_a_timer_that_outlasts_the_marker_of_its_transaction_is_reported(topic, stuck):
@@ -371,6 +373,7 @@ async def leave_a_deletion(cluster, writer, topic):
         await asyncio.sleep(20)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("topic", "leave", "is_marker_uploaded"),
     [

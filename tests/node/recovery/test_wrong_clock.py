@@ -24,6 +24,7 @@ async def write(machine, key, value):
     assert await machine.produce("t", [Record(timestamp=machine.node.agreed_clock.wall_ms(), key=key, value=value)]) == 0
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("hours_at_upload", "hours_at_deletion", "hours_at_expiry", "delete_retention_ms"),

@@ -639,6 +639,7 @@ class DedupTrio(Trio):
             assert offset < partition.log_start_offset or (offset, event) in entries, (event, offset)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", slow_except(range(5), range(25)))
 def test_replicas_agree_on_which_events_were_seen(seed: int) -> None:
     """Each replica's event ids match its log despite crashes, elections, truncations and stale leaders."""

@@ -14,6 +14,7 @@ from tests.partitions.trio import run
 MASKS = (0x01, 0x80, 0x12)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "when", ["in a running process", "before a clean start", "before a start after a crash", "with the store lost"]
 )
@@ -26,6 +27,7 @@ def test_corruption_of_any_byte_of_a_batch_is_repaired(when: str, where: str) ->
     rot_everywhere(trio, when=when, where=where)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("when", ["in a running process", "after a crash"])
 @pytest.mark.slow
 def test_corruption_is_repaired_in_a_log_that_allows_gaps(when: str) -> None:

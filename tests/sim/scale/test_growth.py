@@ -29,6 +29,7 @@ def test_idle_partitions_groups_and_connections_cost_nothing() -> None:
     assert many.calls.total() / IDLE_S < 17_000
 
 
+@pytest.mark.extended
 def test_traffic_per_node_grows_at_most_linearly_with_the_cluster() -> None:
     small, large = with_quickest_election(4, 200), with_quickest_election(8, 400)
     assert large[IDLE].services["raft"].messages.total() < 1.1 * small[IDLE].services["raft"].messages.total()

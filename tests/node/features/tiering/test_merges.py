@@ -32,6 +32,7 @@ async def unmerged(count: int, **settings):
     return stage, await stage.partition(), data
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("page_objects", slow_except([4], [2, 4, 512]))
 @on_virtual_time
 async def test_an_old_log_is_merged_while_it_is_read_and_searched(page_objects: int) -> None:
@@ -64,6 +65,7 @@ async def test_retention_passes_many_pages_in_one_check() -> None:
     assert (partition.log_start_offset, stage.keys()) == (90, stage.listed(partition))
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", slow_except([0], range(6)))
 @on_virtual_time
 async def test_the_bucket_ends_with_each_retained_record_and_no_orphan(seed: int) -> None:

@@ -47,6 +47,7 @@ async def twins(stage: TieringHarness, rng: random.Random):
     return both
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("settings", [{}, {"remote_page_objects": 2}, LARGE])
 @pytest.mark.parametrize("seed", slow_except([0], range(4)))
 @on_virtual_time
