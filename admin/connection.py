@@ -11,6 +11,7 @@ from contextlib import suppress
 from enum import Enum
 
 from quorumlog.host.network.race import SHARED_RESOLVER, dial_blocking
+from quorumlog.metadata.levels import FEATURE, why_too_old
 from quorumlog.wire.client.conversation import (
     KEYS_UNAVAILABLE,
     Conversation,
@@ -183,6 +184,9 @@ class Connection:
                 self.address, ConnectionProblem.REFUSING, detail, is_guess=isinstance(error, ConnectionError)
             ) from error
         self._finish_login(opening, response, timeout_s)
+        level = self.conversation.feature_levels.get(FEATURE)
+        if level is not None and (reason := why_too_old(f"the cluster at {self.address}", level)):
+            raise Unsupported(reason)
 
     def _finish_login(self, steps: Generator[OutgoingRequest, Struct], response: Struct, timeout_s: float) -> None:
         with finishing_before_exit() if self._security.uses_sasl else contextlib.nullcontext(), suppress(StopIteration):

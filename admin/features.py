@@ -4,27 +4,22 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
+from quorumlog.metadata import levels
 from quorumlog.wire.client.conversation import OWN_SOFTWARE
-from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.codes import ApiKey
 
-from .errors import Refused, Unsupported, checked
-from .groups import Groups
+from .errors import Unsupported, checked
 from .metadata import read_metadata
-from .shares import SHARE, Shares
 from .transport import Node, Transport
-from .wording import join_limited
 
 __all__ = ["Direction", "Feature", "Features", "Levels"]
 
-FEATURE = "quorumlog.version"
+FEATURE = levels.FEATURE
 TIMEOUT_MS = 7_000  # within the time that a node has to respond
 
 
 class Direction(IntEnum):
-    """The direction in which a feature level changes.
-
-    An unsafe downgrade may lose settings that the older formats cannot express.
-    """
+    """The direction in which a feature level changes. Only Apache Kafka accepts downgrades."""
 
     UPGRADE = 1
     SAFE_DOWNGRADE = 2
@@ -51,7 +46,7 @@ class Levels:
     def level(self) -> int:
         """The cluster's level of `quorumlog.version`. Raises Unsupported."""
         if FEATURE not in self.features:
-            raise Unsupported(f"no node has the feature {FEATURE}: they run version 0.1, or another program than quorumlog")
+            raise Unsupported(f"no node has the feature {FEATURE}: this cluster is not quorumlog")
         return self.features[FEATURE].level
 
     @property
@@ -81,12 +76,11 @@ class Features:
         """Return the cluster's feature levels, and the levels that each node supports. All brokers in service must respond."""
         nodes = self._transport.persist(lambda: {node: self._of(node) for node in read_metadata(self._transport, ()).brokers})
         newest = max(nodes.values(), key=len, default={})
-        # A node of version 0.1 does not list the feature.
-        by_node = {node: features.get(FEATURE, Feature(1, 1, 1)) for node, features in nodes.items()}
+        by_node = {node: features[FEATURE] for node, features in nodes.items() if FEATURE in features}
         return Levels(dict(sorted(newest.items())), {node: (feature.least, feature.most) for node, feature in by_node.items()})
 
     def is_quorumlog(self) -> bool:
-        """Return whether the cluster runs quorumlog, in a version after 0.1. This needs no permission."""
+        """Return whether the cluster runs quorumlog. This needs no permission."""
         return FEATURE in self._transport.persist(lambda: self._of(None))
 
     def level(self) -> int:
@@ -97,39 +91,18 @@ class Features:
         features = self._transport.persist(lambda: self._of(None))
         return features[FEATURE].level if FEATURE in features else 0
 
-    def has_event_scopes(self) -> bool:
-        """Return whether all nodes keep the event ids of different scopes apart."""
-        from quorumlog.metadata.levels import EVENT_SCOPES  # see `update`
-
-        return self.level() >= EVENT_SCOPES
-
     def update(self, level: int, direction: Direction, *, feature: str = FEATURE, validate_only: bool = False) -> None:
         """Change the level of a feature."""
-        from quorumlog.metadata.levels import QUEUES  # the commands that scripts repeat start faster without it
-
-        if feature == FEATURE and direction is Direction.SAFE_DOWNGRADE and level < QUEUES <= self.level():
-            self._check_no_backlogs()
         update = {"feature": feature, "max_version_level": level, "upgrade_type": int(direction)}
         body = {"timeout_ms": TIMEOUT_MS, "feature_updates": [update], "validate_only": validate_only}
         for result in self._transport.request(ApiKey.UPDATE_FEATURES, body, versions=range(1, 100)).results:
             checked(result, feature)
 
-    def _check_no_backlogs(self) -> None:
-        """Refuse a downgrade while a key has a long backlog in a share group.
-
-        The client checks this, because the controller does not know the positions of groups.
-        """
-        shares = Shares(self._transport)
-        groups = [listing.id for listing in Groups(self._transport).all().values() if listing.type == SHARE]
-        if behind := [group for group in groups if any(deliveries.backlogs for deliveries in shares.deliveries(group))]:
-            reason = f"a key has a long backlog in the share groups {join_limited(behind)}"
-            raise Refused(ErrorCode.invalid_update_version, f"{reason}; let them catch up, or they would repeat finished records")
-
     def _of(self, node: Node) -> dict[str, Feature]:
         """Request the features that a node supports, with their levels in the cluster."""
         response = checked(self._transport.send(ApiKey.API_VERSIONS, OWN_SOFTWARE, node=node, versions=range(3, 100)))
-        levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
+        finalized = {feature.name: feature.max_version_level for feature in response.finalized_features}
         return {
-            feature.name: Feature(levels.get(feature.name, 0), feature.min_version, feature.max_version)
+            feature.name: Feature(finalized.get(feature.name, 0), feature.min_version, feature.max_version)
             for feature in response.supported_features
         }

@@ -14,7 +14,7 @@ import msgspec
 from quorumlog.wire.actions import FLUSH_TO_BUCKET
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
-from quorumlog.wire.flushes import FLUSH, FlushState
+from quorumlog.wire.flushes import FlushState
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import (
     BUCKET_CHECKS,
@@ -126,10 +126,9 @@ class Logs:
             return self._transport.try_each(self._topics.metadata(()).brokers, lambda node: step_at(node, flush_id))
 
         def step_at(node: int, flush_id: str) -> FlushState | None:
-            if self._transport.version_of(ApiKey.PERFORM_ACTION, node=node) is not None:
-                return perform(self._transport, FLUSH_TO_BUCKET, UUID(flush_id), node=node)
-            state: FlushState | None = self._configs.state(Resource.broker(node), f"{FLUSH.name}.{flush_id}", node=node)
-            return state
+            if self._transport.version_of(ApiKey.PERFORM_ACTION, node=node) is None:  # a broker of Kafka
+                return None
+            return perform(self._transport, FLUSH_TO_BUCKET, UUID(flush_id), node=node)
 
         return flush(step, observer, timeout_s)
 

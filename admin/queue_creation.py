@@ -13,16 +13,14 @@ from quorumlog.metadata.configs.share import (
     ShareConfig,
 )
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
-from quorumlog.metadata.features.deduplication import BY_CONTENT, CONTENT_COMPARISON, WINDOW
+from quorumlog.metadata.features.deduplication import BY_CONTENT, WINDOW
 from quorumlog.metadata.features.delays import DELAY_ENABLE
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.interventions import REPLAYED_RECORDS_MAX
 
 from .configs import Configs, Resource, Settings, values_of
 from .errors import InvalidInput, PartialFailure, Refused
-from .features import Features
 from .groups import Groups
 from .needed import KEEPING_ALL
 from .settings.properties import as_text
@@ -99,8 +97,7 @@ class QueueCreation:
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, 2**63 - 1))
-        level = Features(self._transport).level()
-        deduplication = _deduplication(level, tenant)
+        deduplication = _deduplication(tenant)
         of_jobs: Values = {**UNLIMITED, RETENTION: min(RETENTION_MS, longest_ms), **deduplication, **self._of_topic}
         letters_ms = min(2 * max(int(of_jobs[RETENTION]), RETENTION_MS), longest_ms)
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: letters_ms, TAKES_DEAD_LETTERS: True}
@@ -135,7 +132,7 @@ class QueueCreation:
                 self._configure_group(of_group)  # before a new topic exists, so that no worker begins at its end
 
         self._complete_topic(of_jobs)
-        self._warn_of_deduplication(level)
+        self._warn_of_deduplication()
         self._transport.persist(lambda: self._store_positions(name))
         if self._of_group and not (exists and has_topic):  # a worker may have created the queue meanwhile, with the defaults
             self._configs.alter(Resource.group(name), self._of_group)
@@ -218,22 +215,15 @@ class QueueCreation:
         if self._partitions not in (None, count):
             log.warning("queue %r keeps its number of partitions: %d, not %d", self._name, count, self._partitions)
 
-    def _warn_of_deduplication(self, level: int) -> None:
-        """Log a warning if the queue drops different jobs or stores retries, and its user may not have asked for that."""
+    def _warn_of_deduplication(self) -> None:
+        """Log a warning if the queue drops different jobs, and its user may not have asked for that."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
         if values_of(settings).get(WINDOW.name) == str(WINDOW_MS) and BY_CONTENT.name not in _stated(settings):
             log.warning(
-                "queue %r drops a job whose event-id it knows, even with other content. To drop only retries, %srun `%s`",
+                "queue %r drops a job whose event-id it knows, even with other content. To drop only retries, run `%s`",
                 self._name,
-                f"upgrade to level {CONTENT_COMPARISON.level} and " if level < CONTENT_COMPARISON.level else "",
                 _command(resource, {BY_CONTENT.name: "true"}),
-            )
-        elif level <= QUEUES and values_of(settings).get(WINDOW.name) == "0" and WINDOW.name not in _stated(settings):
-            log.warning(
-                "queue %r deduplicates nothing at this cluster's level. For the outbox and the gateway's retries, run `%s`",
-                self._name,
-                _command(resource, {WINDOW.name: str(WINDOW_MS)}),
             )
 
     def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:
@@ -332,15 +322,10 @@ class QueueCreation:
                 raise next(iter(failure.errors.values())) from None
 
 
-def _deduplication(level: int, tenant: Tenant | None) -> Values:
-    """Return the settings with which a new queue drops retries.
-
-    A cluster that cannot compare contents gets the queues of its own version: without a window at level 4, with one at level 5.
-    """
-    if level <= QUEUES:
-        return {}
+def _deduplication(tenant: Tenant | None) -> Values:
+    """Return the settings with which a new queue drops retries."""
     requested_ms = int(tenant.defaults.get(WINDOW.name, 0)) if tenant else 0
-    if requested_ms or level < CONTENT_COMPARISON.level:
+    if requested_ms:
         return {WINDOW.name: max(requested_ms, WINDOW_MS)}
     return {WINDOW.name: WINDOW_MS, BY_CONTENT.name: True}
 

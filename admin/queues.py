@@ -11,7 +11,6 @@ from quorumlog.metadata.configs.share import (
     MEMBER_LOCKS_MAX,
 )
 from quorumlog.metadata.features.delays import DELAY_ENABLE
-from quorumlog.metadata.levels import QUEUE_CONTROLS, QUEUES, WORKERS
 from quorumlog.wire.codes import ErrorCode
 
 from .configs import Configs, Kind, Resource, values_of
@@ -119,7 +118,7 @@ class Queues:
         for what, number in {"jobs per worker": jobs_per_worker, "partitions": partitions, "retention": retention_ms}.items():
             if number is not None and number < 1:
                 raise InvalidInput(f"the {what} of queue {name!r} must be above 0, not {number}")
-        self._check_level(QUEUES, "queues")
+        self._check_quorumlog("queues")
         # A default is no request, so it neither replaces nor questions the setting of an existing queue.
         of_group = _given(
             {
@@ -138,8 +137,7 @@ class Queues:
 
     def check_for_workers(self, names: Iterable[str]) -> None:
         """Raise AdminError unless quorumlog's own workers can run the jobs of these queues."""
-        if self._features.level() < WORKERS:
-            raise Unsupported(f"workers need a quorumlog cluster at feature level {WORKERS}; see `quorumlog features describe`")
+        self._check_quorumlog("workers")
         for name in names:
             settings = if_permitted(partial(self._configs.describe, Resource.group(name)))
             if self._topics.find(name) is None or (settings is not None and not is_queue(values_of(settings))):
@@ -194,13 +192,13 @@ class Queues:
     def pause(self, name: str) -> None:
         """Stop giving jobs to the workers. Running jobs continue, and producers can add jobs."""
         self._settings(name)
-        self._check_level(QUEUE_CONTROLS, "pauses of queues")
+        self._check_quorumlog("pauses of queues")
         self._configs.alter(Resource.group(name), {DELIVERY_PAUSED: True})
 
     def resume(self, name: str) -> None:
         """End the pause of a queue, if it is paused."""
-        if DELIVERY_PAUSED in self._settings(name):  # older nodes do not know the setting
-            self._configs.alter(Resource.group(name), {DELIVERY_PAUSED: None})
+        self._settings(name)
+        self._configs.alter(Resource.group(name), {DELIVERY_PAUSED: None})
 
     def purge(self, name: str) -> int:
         """Discard the jobs that wait, back off or are delayed, and return their number at the start of the call.
@@ -208,7 +206,7 @@ class Queues:
         Workers may be running. Their current jobs stay, and so do dead-letter records and the jobs from an open transaction on.
         """
         count = self.pending(name)
-        self._check_level(QUEUE_CONTROLS, "purges of queues")
+        self._check_quorumlog("purges of queues")
         self._delays.cancel_all(name)  # first, because a job that becomes due meanwhile is appended to the log
         for partition, (_, end) in self._topics.watermarks(self._topics.describe(name).places(), committed=True).items():
             self._shares.purge(name, partition, end)
@@ -238,9 +236,9 @@ class Queues:
             self._topics.delete(topic)
         self._configs.alter(resource, dict.fromkeys(self._configs.describe(resource)))
 
-    def _check_level(self, level: int, subject: str) -> None:
-        if self._features.level() < level:
-            raise Unsupported(f"{subject} need a quorumlog cluster at feature level {level}; see `quorumlog features describe`")
+    def _check_quorumlog(self, subject: str) -> None:
+        if not self._features.is_quorumlog():
+            raise Unsupported(f"{subject} need a quorumlog cluster")
 
     def _settings(self, name: str) -> dict[str, str]:
         """Return the settings of the queue's group. Raises NotFound if it is not a queue."""

@@ -104,8 +104,6 @@ class Quorum:
         }
         reasons = {  # the response has a code, and no message
             ErrorCode.invalid_request: f"voter {node} does not respond at {address}: its address stays as it is",
-            ErrorCode.unsupported_version: "at the cluster's level the metadata log has no addresses; first: "
-            "quorumlog features upgrade",
             ErrorCode.request_timed_out: "the change is not confirmed: another one is under way, or the leader has changed. "
             "Try again",
         }

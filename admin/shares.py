@@ -83,7 +83,7 @@ class Deliveries:
     accepted: int = 0
     deleted: int = 0
     locks: Sequence[Lock] = ()  # the oldest ones
-    backlogs: int = 0  # keys with more waiting records than a level below 4 can store
+    backlogs: int = 0  # keys with so many waiting records that the leader searches the log for them
     hung_members: Sequence[str] = ()  # workers of a queue that have been silent since the lock of their job expired
 
     @property

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from quorumlog.metadata.configs import tenant as stored
-from quorumlog.metadata.features.tenants import LATER_LIMITS
+from quorumlog.metadata.features.tenants import CONNECTIONS_MAX, GROUPS_MAX, REPLICAS_MIN, SCHEMAS_MAX, TRANSACTIONAL_IDS_MAX
 from quorumlog.wire import reports
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.reports import Usage
@@ -27,7 +27,11 @@ LIMITS = (
     stored.KEEPS_COMPACTED,
     stored.STORED_MAX,
     *stored.RATES,
-    *LATER_LIMITS,
+    REPLICAS_MIN,
+    SCHEMAS_MAX,
+    GROUPS_MAX,
+    TRANSACTIONAL_IDS_MAX,
+    CONNECTIONS_MAX,
 )
 NUMBERS = (stored.DEFAULT_PARTITIONS, stored.DEFAULT_REPLICAS)  # defaults that are no settings of a topic
 DEFAULTS = (

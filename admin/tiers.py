@@ -17,7 +17,7 @@ from .wording import join_limited
 ENABLE, STATE, STORE = "remote.storage.enable", reports.TIERS.name, reports.STORE.name
 UNUSED = {  # no failures: a cluster passes through these states while its nodes are restarted one by one
     "off": "it has no remote_storage_url",
-    "starting": "it is starting; if this lasts, check that the controller has remote_storage_url and the level is 3 or higher",
+    "starting": "it is starting; if this lasts, check that the controller has remote_storage_url",
 }
 
 

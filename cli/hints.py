@@ -32,6 +32,7 @@ MEANINGS = {
     ),
     "delete-records": "`quorumlog topics delete-records TOPIC --before OFFSET`",
     "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`, where COUNT is the new total",
+    "features downgrade": "a backup from before the upgrade, because a level never falls",
     "configs use-context": "`quorumlog profile use NAME`",
 }
 VERBS = {

@@ -47,7 +47,7 @@ COMMANDS = {
     "disk": ("quorumlog.cli.disk", "Show what fills the disks, and when they will be full."),
     "dlq": ("quorumlog.cli.dlq", "Show dead-letter records and their causes, and replay or discard them."),
     "export": ("quorumlog.cli.manifest", "Print what the cluster has as a file for `apply`."),
-    "features": ("quorumlog.cli.features", "Show and change the feature level of the cluster."),
+    "features": ("quorumlog.cli.features", "Show and raise the feature level of the cluster."),
     "gateway": ("quorumlog.cli.gateway", "Produce and consume over HTTP."),
     "groups": ("quorumlog.cli.groups", "List, describe and delete consumer groups, and reset their offsets."),
     "host": ("quorumlog.cli.machine.host", "Run several nodes on this machine as one service."),

@@ -37,7 +37,7 @@ class PeerUnreachable(PeerGone):
 
 
 class UnknownMethod(PeerGone):
-    """The other node runs an older version, which does not serve the method of a call."""
+    """The other node runs an older version, which does not serve the requested stream."""
 
 
 class Clock(Protocol):

@@ -4,18 +4,13 @@ from collections.abc import Callable
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
-from quorumlog.wire.wording import join_limited
 
 from . import elections, records
 from .configs.maintenance import without_node
-from .configs.share import DEAD_LETTER_OWNER
-from .configs.subscription import OWNER
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
-from .features.conflicts import why_level_is_needed
-from .features.shares import DROPPED_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
-from .levels import DISASTER_RECOVERY, FEATURE, HOSTS, OWNED_DEAD_LETTERS, SERVICES, SUPPORTED
+from .levels import FEATURE
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .requests import (
     NOT_YET,
@@ -24,7 +19,6 @@ from .requests import (
     AllocateProducerIdsReply,
     BrokerHeartbeat,
     BrokerHeartbeatReply,
-    Direction,
     Done,
     RegisterBroker,
     RegisterBrokerReply,
@@ -50,26 +44,25 @@ def register(draft: Draft, sessions: Sessions, request: RegisterBroker, now: flo
             f"not {request.storage_id})",
         )
     # Noted even if the node is refused below: no live broker has this id, so these are the levels of what runs there now.
-    levels = sessions.note_levels(request.node_id, request.levels)
-    if draft.image.level not in levels:
+    sessions.levels[request.node_id] = request.levels
+    if draft.image.level not in request.levels:
         raise ClusterError(
             ErrorCode.unsupported_version,
-            f"the cluster has level {draft.image.level} of {FEATURE}, and node {request.node_id} supports {levels}: "
+            f"the cluster has level {draft.image.level} of {FEATURE}, and node {request.node_id} supports {request.levels}: "
             "start another version of quorumlog there",
         )
     if old is not None and (old.incarnation_id, old.storage_id) == (request.incarnation_id, request.storage_id):
-        if request.host != old.host and draft.image.level >= HOSTS:  # it registers again when the level has changed
-            _change(draft, old, fenced=old.fenced, in_shutdown=old.in_shutdown, host=request.host)
         return RegisterBrokerReply(old.broker_epoch)
-    if has_its_disk and draft.image.is_live(request.node_id) and not sessions.has_heard_all and draft.image.level >= SERVICES:
+    if has_its_disk and draft.image.is_live(request.node_id) and not sessions.has_heard_all:
         # All nodes may have failed. If this one left the ISRs now, the others could be dead, and yet be the only eligible ones.
         sessions.restarted.add(request.node_id)
         return RegisterBrokerReply(NOT_YET)
     if has_its_disk and sessions.restarted and sessions.has_heard_all:
         fence(draft, sessions, request.node_id)  # together with those that have waited
     sessions.end(request.node_id)
-    if draft.image.next_broker_epoch == FIRST_BROKER_EPOCH and min(SUPPORTED.most, levels.most) > draft.image.level:
-        draft.add(LevelRecord(min(SUPPORTED.most, levels.most)))  # a new cluster uses the newest formats
+    newest_level = min(draft.config.levels.most, request.levels.most)
+    if draft.image.next_broker_epoch == FIRST_BROKER_EPOCH and newest_level > draft.image.level:
+        draft.add(LevelRecord(newest_level))  # a new cluster uses the newest formats
     _record_default_min_isr(draft)
     # Same disk, new incarnation: the storage lock proves that the old process is gone, and its flushed records are there.
     # Any other disk, including that of an unknown broker, may lack all records that its replicas have acknowledged.
@@ -88,7 +81,7 @@ def _replace_process(
     """
     epoch = draft.image.next_broker_epoch
     trial = Draft(draft.image, draft.config)
-    trial.add(_registration(request, epoch, host=request.host if draft.image.level >= HOSTS else None))
+    trial.add(_registration(request, epoch))
     release(trial, request.node_id)
     if trial.leftovers.failing:
         fence(draft, sessions, request.node_id)
@@ -98,7 +91,7 @@ def _replace_process(
     return RegisterBrokerReply(epoch)
 
 
-def _registration(request: RegisterBroker, epoch: BrokerEpoch, host: str | None) -> records.BrokerRecord:
+def _registration(request: RegisterBroker, epoch: BrokerEpoch) -> records.BrokerRecord:
     return records.BrokerRecord(
         node_id=request.node_id,
         broker_epoch=epoch,
@@ -110,7 +103,7 @@ def _registration(request: RegisterBroker, epoch: BrokerEpoch, host: str | None)
         fenced=True,
         in_shutdown=False,
         listeners=request.listeners,
-        host=host,
+        host=request.host,
     )
 
 
@@ -131,7 +124,7 @@ def heartbeat(draft: Draft, sessions: Sessions, request: BrokerHeartbeat, now: f
     Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH.
     """
     broker = draft.require_broker(request.node_id, request.broker_epoch)
-    sessions.note_levels(request.node_id, request.levels)
+    sessions.levels[request.node_id] = request.levels
     if request.want_shutdown and not broker.in_shutdown:
         _change(draft, broker, fenced=broker.fenced, in_shutdown=True)
         elections.remove_from_isrs(draft, broker.node_id)
@@ -145,9 +138,9 @@ def heartbeat(draft: Draft, sessions: Sessions, request: BrokerHeartbeat, now: f
     return BrokerHeartbeatReply(fenced=broker.fenced, may_shut_down=may_shut_down)
 
 
-def _change(draft: Draft, broker: Broker, *, fenced: bool, in_shutdown: bool, host: str | None = None) -> None:
-    """Add a record that sets whether the broker is fenced and whether it is shutting down. `host` None keeps its host."""
-    draft.add(BrokerChange(broker.node_id, broker.broker_epoch, fenced=fenced, in_shutdown=in_shutdown, host=host))
+def _change(draft: Draft, broker: Broker, *, fenced: bool, in_shutdown: bool) -> None:
+    """Add a record that sets whether the broker is fenced and whether it is shutting down."""
+    draft.add(BrokerChange(broker.node_id, broker.broker_epoch, fenced=fenced, in_shutdown=in_shutdown))
 
 
 def _is_needed(draft: Draft, node_id: NodeId) -> bool:
@@ -179,7 +172,7 @@ def fence_dead(draft: Draft, sessions: Sessions, node_id: NodeId, *, is_restarti
 
     Otherwise it would leave the ISRs alone, and lose its eligibility only because its machine boots a little later.
     """
-    may_be_outage = (is_restarting or sessions.restarted) and draft.image.level >= SERVICES
+    may_be_outage = is_restarting or sessions.restarted
     if may_be_outage and draft.image.is_live(node_id):
         sessions.restarted.add(node_id)
         if not sessions.has_heard_all:
@@ -200,58 +193,26 @@ def unregister(draft: Draft, sessions: Sessions, request: UnregisterBroker) -> D
 
 
 def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done:
-    """Raise or lower the cluster's format level. Raises INVALID_UPDATE_VERSION, as Kafka does (KIP-778)."""
+    """Raise the cluster's format level. Raises INVALID_UPDATE_VERSION, as Kafka does (KIP-778)."""
     current = draft.image.level
-    wanted = request.level
-    if (reason := _why_not(draft, sessions, request)) is not None:
+    if (reason := _why_not(draft, sessions, request.level)) is not None:
         raise ClusterError(ErrorCode.invalid_update_version, f"{FEATURE} stays at level {current}: {reason}")
-    if wanted != current and not request.validate_only:
-        for name, settings in sorted(draft.image.subscription_configs.items()) if wanted < SUBSCRIPTION_ADDITIONS.level else ():
-            dropped = (key for key in DROPPED_SUBSCRIPTION_SETTINGS if key in settings)
-            draft.add_all([ConfigRecord(ResourceKind.SUBSCRIPTION, name, key, None) for key in dropped])
-        for name in _groups_losing_owner(draft, wanted):
-            draft.add(ConfigRecord(ResourceKind.GROUP, name, DEAD_LETTER_OWNER, None))
-        draft.add(LevelRecord(wanted))
+    if request.level != current and not request.validate_only:
+        draft.add(LevelRecord(request.level))
     return Done()
 
 
-def _groups_losing_owner(draft: Draft, level: int) -> list[str]:
-    """Return the groups whose dead-letter settings have an owner that this level cannot store."""
-    if level >= OWNED_DEAD_LETTERS:
-        return []
-    return sorted(name for name, settings in draft.image.group_configs.items() if DEAD_LETTER_OWNER in settings)
-
-
-def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | None:
-    """Return the reason to refuse the requested change of the cluster's level, or None if it is allowed."""
+def _why_not(draft: Draft, sessions: Sessions, wanted: int) -> str | None:
+    """Return the reason why the cluster cannot have the wanted level, or None if it can."""
     current = draft.image.level
-    wanted = request.level
-    is_upgrade = request.direction is Direction.UPGRADE
-    if wanted not in SUPPORTED:
-        return f"the active controller supports {SUPPORTED}, not {wanted}"
-    if wanted < current and is_upgrade:
-        return f"going back to level {wanted} is a downgrade, but the request asks for an upgrade"
-    if wanted > current and not is_upgrade:
-        return f"the request asks for a downgrade, but level {wanted} is not lower"
-    hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
-    if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
-        return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"
-    if (reason := why_level_is_needed(draft.image, wanted, draft.state)) is not None:
-        return reason
-    if request.direction is Direction.SAFE_DOWNGRADE and wanted < DISASTER_RECOVERY and (moved := sorted(draft.image.lineages)):
-        loss = f"clients could not continue the positions that they stored before {join_limited(moved)} moved here"
-        return f"level {wanted} has no lineages, so {loss}. Choose an unsafe downgrade"
-    owned = sorted(name for name, settings in draft.image.subscription_configs.items() if OWNER in settings)
-    if request.direction is Direction.SAFE_DOWNGRADE and wanted < SUBSCRIPTION_ADDITIONS.level and owned:
-        loss = f"the subscriptions {join_limited(owned)} would push even if their owners may not read"
-        return f"level {wanted} has no owners, so {loss}. Choose an unsafe downgrade"
-    if request.direction is Direction.SAFE_DOWNGRADE and (groups := _groups_losing_owner(draft, wanted)):
-        loss = f"the groups {join_limited(groups)} would copy even records that their owners may not read"
-        return f"level {wanted} has no owners of dead-letter topics, so {loss}. Choose an unsafe downgrade"
+    if wanted < current:
+        return "a level never falls"
+    if wanted not in draft.config.levels:
+        return f"the active controller supports {draft.config.levels}, not {wanted}"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)
         if levels is None or (wanted != current and broker.fenced):
-            # It may return with the old version, which could not read an upgrade, nor start if it has missed a downgrade.
+            # It may return with the old version, which could not read the new level.
             return f"node {node_id} is down, or has not reported yet. Start it, or unregister it if it will not return"
         if wanted not in levels:
             return f"node {node_id} supports {levels}, not {wanted}: start another version of quorumlog there"

@@ -21,15 +21,14 @@ from .codec import decode_reply, encode_reply
 from .configs import alter
 from .configs.maintenance import decommissioned_nodes
 from .draft import ControllerConfig, ControllerResult, Draft, Leftovers
-from .features.conflicts import Known
 from .image import Image
-from .levels import RECEIPTS
 from .links.broken import ReportLinks
 from .links.groups import QuorumMembers
 from .links.watch import LinkWatch
 from .probations import Probations, excluded_nodes
 from .receipts import REPLY_BYTES_MAX, Origin, ReceiptRecord
 from .recent_changes import TOO_OLD, StaleRequest
+from .records import LevelRecord
 from .replicas import handovers, isr, reassignment
 from .replicas.balancing import Balancer, Description, Progress
 from .replicas.evacuation import Evacuation
@@ -115,15 +114,14 @@ class Controller:
             raise StaleRequest(f"the result of the request was too large to keep; {NOT_REPEATED}")
         return decode_reply(receipt.reply)
 
-    def decide(self, request: Request, now: float, known: Known | None = None, origin: Origin | None = None) -> ControllerResult:
+    def decide(self, request: Request, now: float, origin: Origin | None = None) -> ControllerResult:
         """Decide on a request, and return the records to log and the reply. With `origin`, a change gets a receipt.
 
-        Raises ClusterError to refuse the request as a whole, and StateNeeded. The image is unchanged in both cases.
+        Raises ClusterError to refuse the request as a whole. The image is then unchanged.
         """
         self._sessions.extend_after_pause(now)
-        draft = Draft(self.image, self._config, known)
+        draft = self._new_draft()
         reply = self._answer(draft, request, now)
-        draft.state.check_complete()
         if decommissioned_nodes(draft.image) != decommissioned_nodes(self.image):
             self._evacuate_at = now
         if draft.image.replica_index.moving is not self.image.replica_index.moving:  # a move may have ended
@@ -131,11 +129,9 @@ class Controller:
             self._balance_at = now if self._balance_at != NEVER else NEVER
         if draft.image.broker_configs is not self.image.broker_configs:
             self._balance_at = now
-        if draft.image.level < self.image.level:
-            self._sweep.decide_part(draft)  # all that is left: an older version would not complete it
         if self._exclude_at == NEVER and excluded_nodes(draft.image):
             self._exclude_at = now
-        if origin is not None and draft.records and min(self.image.level, draft.image.level) >= RECEIPTS:
+        if origin is not None and draft.records:
             encoded = encode_reply(reply)
             kept = encoded if len(encoded) <= REPLY_BYTES_MAX else b""
             draft.add(ReceiptRecord(origin.node_id, origin.request_id, origin.seen_index, kept))
@@ -148,7 +144,7 @@ class Controller:
         controller's own broker has yet to register, so that all nodes may have failed.
         """
         self._sessions.extend_after_pause(now)
-        draft = Draft(self.image, self._config)
+        draft = self._new_draft()
         brokers.fence_dead(draft, self._sessions, node_id, is_restarting=is_restarting)
         return self._take(draft, Done())
 
@@ -157,7 +153,7 @@ class Controller:
 
         Call it when the previous part is committed. If the decision has no records, nothing is left, or `tick` continues.
         """
-        draft = Draft(self.image, self._config)
+        draft = self._new_draft()
         self._decide_part(draft)
         if self._probations.has_more_to_exclude and not draft.records:
             self._probations.exclude(draft)
@@ -180,7 +176,7 @@ class Controller:
         Call it at `next_deadline`.
         """
         self._sessions.extend_after_pause(now)
-        draft = Draft(self.image, self._config)
+        draft = self._new_draft()
         if silent := self._sessions.expired(now):
             brokers.fence(draft, self._sessions, *silent)
         if now >= self._sweep_at:
@@ -266,6 +262,13 @@ class Controller:
         self._links.report(self.image, report, now)
         if self._links_at == NEVER and not self._links.is_idle:
             self._links_at = now
+
+    def _new_draft(self) -> Draft:
+        """Begin a decision. If the metadata has a level at which no node runs, the decision first raises it."""
+        draft = Draft(self.image, self._config)
+        if self.image.level < self._config.levels.least:
+            draft.add(LevelRecord(self._config.levels.least))
+        return draft
 
     def _take(self, draft: Draft, reply: Reply) -> ControllerResult:
         """Adopt the draft's image, start a sweep if the draft has left elections undone, and return its decision."""

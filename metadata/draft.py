@@ -10,9 +10,9 @@ from quorumlog.wire.values import Value
 
 from .configs.maintenance import drained_nodes
 from .configs.topic import effective_min_isr, unclean_election_allowed
-from .features.conflicts import HeldState, Known, check_features
+from .features.conflicts import check_features
 from .image import Broker, Image, PartitionState
-from .levels import SERVICES
+from .levels import SUPPORTED, Levels
 from .records import Record
 from .replay import replay, replay_all
 from .requests import Reply
@@ -35,6 +35,7 @@ class ControllerConfig:
     partitions_per_request_max: int = 10_000
     partitions_max: int = 100_000  # in the cluster
     broker_defaults: Mapping[str, str] = field(default_factory=dict)  # static settings under Kafka's names
+    levels: Levels = SUPPORTED
 
     @property
     def rebalances_leaders(self) -> bool:
@@ -71,10 +72,9 @@ class Draft:
     At the end the controller adopts its image and records, or drops it.
     """
 
-    def __init__(self, image: Image, config: ControllerConfig, known: Known | None = None) -> None:
+    def __init__(self, image: Image, config: ControllerConfig) -> None:
         self.image = image
         self.config = config
-        self.state = HeldState(known or {})
         self.records: list[Record] = []
         self.leftovers = Leftovers()
 
@@ -107,7 +107,7 @@ class Draft:
 
     def check_features(self, before: Image, topics: Iterable[str]) -> None:
         """Raise INVALID_CONFIG if the changes since `before` give one of these topics a feature that it cannot have."""
-        check_features(before, self.image, topics, self.config.broker_defaults, self.state)
+        check_features(before, self.image, topics, self.config.broker_defaults)
 
     # --- reading
 
@@ -149,19 +149,6 @@ class Draft:
     def moving_partitions(self) -> Iterator[tuple[str, PartitionState]]:
         """Iterate like `partitions`, but only over those with a reassignment in progress. The others cost nothing."""
         return _states(self.image, self.image.replica_index.in_motion())
-
-    @property
-    def changes_at_once_max(self) -> int | None:
-        """The maximum number of partition changes in one part of a failover, or None for no limit.
-
-        There is no limit at low levels: the next controller may run a version that would not complete a partial decision.
-        """
-        return self.config.changes_at_once_max if self.image.level >= SERVICES else None
-
-    @property
-    def visits_at_once_max(self) -> int | None:
-        """The maximum number of partitions that one part of a search of the whole cluster looks at, or None for no limit."""
-        return None if self.changes_at_once_max is None else self.config.visits_at_once_max
 
     def min_isr(self, topic: str, state: PartitionState) -> int:
         """Return the partition's effective `min.insync.replicas`, which is at most its number of replicas.

@@ -34,7 +34,6 @@ from .configs.setting import INT_MAX
 from .configs.topic import effective_min_isr
 from .draft import Draft
 from .image import NO_LEADER, PartitionState
-from .levels import DRAINS_IN_PARTS, UNCLEAN_EPOCHS
 from .links.broken import Links
 from .records import PartitionChange
 from .requests import ElectionResult, ElectLeaders, ElectLeadersReply
@@ -179,7 +178,7 @@ def _settlement(
     is_unclean = elected.leader not in (NO_LEADER, *new.isr, *new.elr) or has_torn_tail(new, elected.leader)
     # An election can make the new leader the only member of the ISR, which can complete the reassignment.
     new = with_reassignment_completed(elected, draft.image.links)
-    return change_between(old, new, is_unclean=is_unclean and draft.image.level >= UNCLEAN_EPOCHS)
+    return change_between(old, new, is_unclean=is_unclean)
 
 
 def change_partitions(draft: Draft, partitions: Partitions, step: Step) -> None:
@@ -197,9 +196,9 @@ def change_partitions_up_to_limit(draft: Draft, partitions: Partitions, step: St
 
 def add_up_to_limit(draft: Draft, changes: Iterable[PartitionChange]) -> bool:
     """Add changes to the draft until it has reached its limit. Return True if it has, so that some may be left."""
-    taken = list(islice(changes, draft.changes_at_once_max))
+    taken = list(islice(changes, draft.config.changes_at_once_max))
     draft.add_all(taken)
-    return len(taken) == draft.changes_at_once_max
+    return len(taken) == draft.config.changes_at_once_max
 
 
 def _settlements(draft: Draft, partitions: Partitions, step: Step) -> Iterator[PartitionChange]:
@@ -360,9 +359,7 @@ def move_leaders_off_drained(draft: Draft) -> None:
     """Move leadership from drained nodes to other in-sync replicas, where that is possible."""
     drained = drained_nodes(draft.image)
     led = ((topic, state) for topic, state in draft.partitions_on(*drained) if state.leader in drained)
-    if draft.image.level < DRAINS_IN_PARTS:
-        change_partitions(draft, led, _unchanged)
-    elif change_partitions_up_to_limit(draft, led, _unchanged):
+    if change_partitions_up_to_limit(draft, led, _unchanged):
         draft.leftovers.failing |= drained
 
 
@@ -370,7 +367,7 @@ def restore_preferred_leaders(draft: Draft, node_ids: Collection[NodeId]) -> Non
     """Make nodes that are no longer drained the leaders of the partitions whose preferred replicas they are, if they can lead."""
     changes = returns_to_preferred(draft, draft.partitions_on(*node_ids), node_ids)
     # A new controller does not know whose drain has ended. Only its regular rebalance returns what the last one has left.
-    if draft.image.level < DRAINS_IN_PARTS or not draft.config.rebalances_leaders:
+    if not draft.config.rebalances_leaders:
         draft.add_all(list(changes))
     elif add_up_to_limit(draft, changes):
         draft.leftovers.returning.update(node_ids)

@@ -6,7 +6,6 @@ from .configs.mirror import ENDED, EXISTING, PAUSED, mirror_config, state_of
 from .configs.setting import split_list
 from .image import Image
 from .internal_topics import SCHEMAS_TOPIC
-from .levels import PAIRS
 
 
 class Fences:
@@ -21,7 +20,7 @@ class Fences:
     def holds_for(self, image: Image) -> bool:
         """Return whether another image has the same fences."""
         old = self._image
-        return image.standbys is old.standbys and image.mirror_configs is old.mirror_configs and image.level == old.level
+        return image.standbys is old.standbys and image.mirror_configs is old.mirror_configs
 
     def __bool__(self) -> bool:
         return bool(self._of_cluster or self._awaited)
@@ -45,7 +44,7 @@ def awaited_topics(image: Image) -> Mapping[str, str]:
     return {
         topic: mirror
         for mirror, settings in sorted(image.mirror_configs.items())
-        if image.level >= PAIRS and EXISTING in settings
+        if EXISTING in settings
         for topic in mirror_config(settings).select_topics(split_list(settings[EXISTING]))
         if state_of(image, mirror, topic) != ENDED
     }

@@ -17,8 +17,9 @@ from .access.records import records_that_make_access
 from .codec import decode_batch, record_messages, records_of
 from .dataclass_protobuf import parse
 from .image import FIRST_BROKER_EPOCH, Image
-from .levels import DISASTER_RECOVERY, INCARNATIONS, PSEUDONYMS, SUPPORTED, Levels
+from .levels import SUPPORTED, Levels
 from .links.broken import LinksRecord
+from .old_levels import DISASTER_RECOVERY, INCARNATIONS, PSEUDONYMS
 from .persistent import PersistentMap
 from .receipts import Receipts
 from .records import (
@@ -49,12 +50,11 @@ OnImage = Callable[[Image, tuple[Record, ...] | None], None]
 
 
 class UnsupportedLevel(CorruptRecord):
-    """The cluster uses formats that this version cannot read, or does not write any more."""
+    """The cluster uses newer formats than this version can read."""
 
     def __init__(self, level: int, supported: Levels) -> None:
-        newer = "a newer" if level > supported.most else "an older"
         super().__init__(
-            f"the cluster has level {level}, and this version supports {supported}: start {newer} version of quorumlog"
+            f"the cluster has level {level}, and this version supports {supported}: start a newer version of quorumlog"
         )
 
 
@@ -74,8 +74,9 @@ class MetadataMachine:
         assert index > self.image.index, (index, self.image.index, term)
         records, time_ms = decode_batch(command)
         image = replay_all(self.image, records, index, time_ms)
-        if image.level not in self._supported:
+        if image.level > self._supported.most:
             raise UnsupportedLevel(image.level, self._supported)
+        # Derived state begins with the level that introduced it, so that all versions get the same image from a stored log.
         if self.image.level < DISASTER_RECOVERY <= image.level and image.bucket is not None:
             image = replace(image, notes_from=index)
         if image.level >= PSEUDONYMS and image.access.tenants and not image.pseudonym_key:
@@ -152,7 +153,7 @@ def _loading(data: bytes, supported: Levels, records_at_once_max: int) -> Steps[
     try:
         own_fields, parts = yield from split_snapshot(data, records_at_once_max)
         snapshot = parse(metadata_pb2.Snapshot, own_fields)
-        if snapshot.format not in supported:  # before its records, which can be of unknown kinds
+        if snapshot.format > supported.most:  # before its records, which can be of unknown kinds
             raise UnsupportedLevel(snapshot.format, supported)
         receipts = Receipts(complete_from=snapshot.receipts_complete_from)
         image = Image(cluster_id=snapshot.cluster_id, index=snapshot.index, level=snapshot.format, receipts=receipts)

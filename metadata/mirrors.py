@@ -30,7 +30,6 @@ from .features.conflicts import needed_settings
 from .features.mirror import MIRRORS
 from .features.state_kind import CopyMethod, CopyOutcome
 from .image import Image, Mirrored, MirrorStop
-from .levels import DISASTER_RECOVERY, INHERITED_SETTINGS, STANDBYS
 from .mirrored_settings import remove_inherited
 from .records import ConfigRecord, CopiedRecord, LineageRecord, MirroredRecord, ResourceKind
 from .requests import (
@@ -117,11 +116,11 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
     topic_id = draft.image.topics[name].topic_id
     mirrored = draft.image.mirrored[name]
     added = range(len(before.topics[name].partitions) if name in before.topics else 0, request.partitions)
-    if added and draft.image.level >= DISASTER_RECOVERY:
+    if added:
         draft.add(MirroredRecord(topic_id, replace(mirrored, beginning=(*mirrored.beginning, *added))))
-    if request.deferred != mirrored.deferred and draft.image.level >= STANDBYS:
+    if request.deferred != mirrored.deferred:
         draft.add(MirroredRecord(topic_id, replace(draft.image.mirrored[name], deferred=request.deferred)))
-    if request.inherited != mirrored.inherited and draft.image.level >= INHERITED_SETTINGS:
+    if request.inherited != mirrored.inherited:
         draft.add(MirroredRecord(topic_id, replace(draft.image.mirrored[name], inherited=request.inherited)))
     if (lineage := _lineage(draft.image, request)) != draft.image.lineages.get(name, ()):
         draft.add(LineageRecord(topic_id, lineage))
@@ -133,8 +132,6 @@ def _lineage(image: Image, request: MirrorTopic) -> tuple[Fork, ...]:
 
     The topic keeps its own ancestors if the source names none. It also keeps its truncations, which the source cannot know.
     """
-    if image.level < DISASTER_RECOVERY:
-        return ()
     source_id = image.mirrored[request.name].source_id
     own_id = image.topics[request.name].topic_id
     own_forks = image.lineages.get(request.name, ())
@@ -188,8 +185,6 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
         if report.partition in states and states[report.partition].leader_epoch == report.leader_epoch
     ]
     new = _with_progress(old, reports, len(states))
-    if draft.image.level < DISASTER_RECOVERY:
-        new = replace(new, source_epochs=())
     if state_of(draft.image, old.mirror, name) == ENDED:
         ended = {report.partition: report for report in reports if report.has_ended and report.partition not in old.ended}
         new = replace(new, ended=tuple(sorted({*old.ended, *ended})))
@@ -246,7 +241,7 @@ def _with_progress(old: Mirrored, reports: Sequence[MirrorReport], partitions: i
 def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> None:
     """Record in the topic's lineage the offsets at which the reported partitions stopped copying their source.
 
-    A topic has no open fork if its mirror has not run since the cluster reached the level for lineages.
+    A topic has no open fork if its mirror has not run since an upgrade from version 0.3, which had no lineages.
     """
     forks = old_forks = draft.image.lineages.get(topic, ())
     for report in reports:
@@ -258,8 +253,8 @@ def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> N
 
 def note_copied(draft: Draft, request: NoteCopied) -> Done:
     """Record which items, such as ACLs, a mirror has created or deleted. Raises ClusterError."""
-    if state_of(draft.image, request.mirror) != RUNNING or draft.image.level < DISASTER_RECOVERY:
-        raise _refused(f"mirror {request.mirror} is not running at level {DISASTER_RECOVERY}")
+    if state_of(draft.image, request.mirror) != RUNNING:
+        raise _refused(f"mirror {request.mirror} is not running")
     copied = draft.image.copied
     draft.add_all([CopiedRecord(key, request.mirror) for key in request.added if is_unclaimed(draft.image, key)])
     draft.add_all([CopiedRecord(key, None) for key in request.removed if copied.get(key) == request.mirror])
@@ -269,13 +264,13 @@ def note_copied(draft: Draft, request: NoteCopied) -> Done:
 def is_unclaimed(image: Image, key: str) -> bool:
     """Return whether a mirror may claim the item with this key: it belongs to no mirror, or to one that has ended."""
     owner = image.copied.get(key)
-    return owner is None or (image.level >= STANDBYS and state_of(image, owner) == ENDED)
+    return owner is None or state_of(image, owner) == ENDED
 
 
 def pin_source(draft: Draft, request: PinSource) -> Done:
     """Store the identity of a mirror's source, unless another cluster was pinned meanwhile. Raises ClusterError."""
-    if state_of(draft.image, request.mirror) != RUNNING or draft.image.level < STANDBYS:
-        raise _refused(f"mirror {request.mirror} is not running at level {STANDBYS}")
+    if state_of(draft.image, request.mirror) != RUNNING:
+        raise _refused(f"mirror {request.mirror} is not running")
     text = normalize_value(MIRROR_SETTINGS[IDENTITY], request.identity)
     try:
         reason = why_another_cluster(pinned_identity(draft.image, request.mirror), parse_identity(text))

@@ -19,9 +19,7 @@ from quorumlog.wire.pairs import FENCE, Standby, StandbyState, Surplus
 
 from .configs.mirror import ENDED, MIRRORS_MAX, NAME, mirror_config, stored_identity
 from .draft import Draft
-from .features.mirror import FENCES
 from .image import Image
-from .levels import PAIRS
 from .records import ConfigRecord, ResourceKind, StandbyRecord
 from .requests import AnnounceStandby, Done, Unpair
 
@@ -56,7 +54,7 @@ def is_superseded(image: Image, mirror: str) -> bool:
 
 def _roles_of_mirrors(image: Image) -> Iterator[tuple[str, Standby]]:
     """Yield the incarnation of its source and the role of each standby mirror."""
-    for mirror, settings in sorted(image.mirror_configs.items()) if image.level >= PAIRS else ():
+    for mirror, settings in sorted(image.mirror_configs.items()):
         config = mirror_config(settings)
         source = stored_identity(image, mirror)
         if config.standby and source is not None and source.incarnation:
@@ -69,7 +67,6 @@ def on_announcement(draft: Draft, request: AnnounceStandby) -> Done:
     """Store the role that a standby announces, unless it is outdated or must not count. Raises ClusterError."""
     image = draft.image
     announced = request.standby
-    FENCES.check_level(image, ErrorCode.unsupported_version)
     _check_form(announced)
     stored = image.standbys.get(announced.standby_id)
     if stored is not None and announced.index < stored.index:

@@ -16,7 +16,6 @@ from quorumlog.wire.ids import NodeId
 from .draft import Draft
 from .elections import change_partitions_up_to_limit, without_isr_member
 from .image import Evidence, Image, PartitionState, Symptom
-from .levels import PROBATIONS
 from .records import ProbationRecord
 from .requests import BrokerHeartbeat, Done, ReportSlowNode
 
@@ -85,7 +84,7 @@ class Probations:
         node_id = request.node_id
         reporter = draft.require_broker(request.evidence.reporter, request.broker_epoch)
         is_credible = reporter.probation is None or reporter.node_id == node_id  # a slow link looks alike from both ends
-        if draft.image.level < PROBATIONS or not is_credible or reporter.fenced or not draft.is_active_broker(node_id):
+        if not is_credible or reporter.fenced or not draft.is_active_broker(node_id):
             return Done()
         if request.lacks_cpu and not self._majority_has_cpu(draft.image, node_id, now):
             return Done()

@@ -14,7 +14,7 @@ from quorumlog.wire.ids import LeaderEpoch
 from .configs.topic import TOPIC_SETTINGS, TopicConfig, effective_topic_config, topic_value
 from .draft import Draft
 from .features.compaction import CLEANUP_POLICY
-from .features.tiering import REMOTE_ENABLE, REMOTE_SYSTEM_ENABLE, TIERS
+from .features.tiering import REMOTE_ENABLE, REMOTE_SYSTEM_ENABLE
 from .image import Image, RemoteLog
 from .internal_topics import TRANSACTIONS_TOPIC
 from .records import BucketRecord, PartitionChange, RemoteRecord
@@ -25,7 +25,6 @@ AS_TOTAL = -2  # a local retention of -2 means the same as the total retention
 
 def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Done:
     """Record the cluster's claim to a bucket, or extend or trim a partition's log in the object store. Raises ClusterError."""
-    TIERS.check_level(draft.image, ErrorCode.unsupported_version)
     if isinstance(request, ClaimBucket):
         old_bucket = draft.image.bucket
         new_bucket = request.bucket

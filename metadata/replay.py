@@ -4,7 +4,7 @@ Replaying cannot fail: the controller replays each decision onto its own image b
 does not fit means that the log or the code is wrong, and raises CorruptRecord, on which the node stops.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from dataclasses import fields, replace
 from functools import lru_cache, reduce
 from itertools import groupby
@@ -13,28 +13,14 @@ from typing import assert_never, cast
 from uuid import UUID
 
 from quorumlog.wire.ids import BrokerEpoch, NodeId
-from quorumlog.wire.pairs import FENCE
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord, replay_access
-from .features.mirror import STANDBY_SETTINGS
-from .features.tiering import TIERS
 from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic, collision_key
-from .levels import (
-    DISASTER_RECOVERY,
-    FIRST,
-    HOSTS,
-    INCARNATIONS,
-    INHERITED_SETTINGS,
-    LINKS,
-    PAIRS,
-    PROBATIONS,
-    RECEIPTS,
-    STANDBYS,
-    UNCLEAN_EPOCHS,
-)
-from .links.broken import Links, LinksRecord
+from .levels import FIRST
+from .links.broken import LinksRecord
+from .old_levels import with_level
 from .persistent import PersistentMap
-from .receipts import ReceiptRecord, Receipts
+from .receipts import ReceiptRecord
 from .records import (
     BrokerChange,
     BrokerRecord,
@@ -108,7 +94,7 @@ def replay(image: Image, record: Record) -> Image:
             return replace(image, next_producer_id=next_producer_id)
         case LevelRecord(level=level):
             _demand(level >= FIRST, record, "no such level")
-            return _with_level(image, level)
+            return with_level(image, level)
         case BucketRecord(bucket=bucket):
             return replace(image, bucket=bucket)
         case RemoteRecord():
@@ -187,64 +173,6 @@ def _demand(condition: bool, subject: object, message: str) -> None:
     """Raise CorruptRecord with this message and object unless the condition holds."""
     if not condition:
         raise CorruptRecord(f"{message}: {subject}")
-
-
-def _with_level(image: Image, level: int) -> Image:
-    """Return the image at another level, without the data that the level cannot express and a snapshot must not contain."""
-    brokers = dict(sorted(image.brokers.items()))
-    if level < HOSTS:
-        brokers = {node: replace(broker, host=None) for node, broker in brokers.items()}
-    if level < PROBATIONS:
-        brokers = {node: replace(broker, probation=None) for node, broker in brokers.items()}
-    if level < DISASTER_RECOVERY:
-        mirrored = {name: replace(state, source_epochs=(), beginning=()) for name, state in sorted(image.mirrored.items())}
-        image = replace(
-            image,
-            lineages=PersistentMap(),
-            copied=PersistentMap(),
-            mirrored=PersistentMap(mirrored),
-            notes_from=0,
-            pseudonym_key=b"",
-        )
-    if level < RECEIPTS:
-        image = replace(image, receipts=Receipts())
-    if level < LINKS:
-        image = replace(image, links=Links())
-    if level < INHERITED_SETTINGS <= image.level:
-        mirrored = {name: replace(state, inherited=()) for name, state in sorted(image.mirrored.items())}
-        image = replace(image, mirrored=PersistentMap(mirrored))
-    if level < PAIRS <= image.level:
-        image = replace(_without_mirror_settings(image, [FENCE]), standbys=PersistentMap(), truncations=PersistentMap())
-    if level < INCARNATIONS:
-        image = replace(image, incarnation="")
-    if level < STANDBYS <= image.level:
-        image = _without_standbys(image)
-    if level < UNCLEAN_EPOCHS <= image.level:
-        image = _without_unclean_epochs(image)
-    return replace(image, level=level, brokers=PersistentMap(brokers), bucket=image.bucket if level >= TIERS.level else None)
-
-
-def _without_standbys(image: Image) -> Image:
-    """Return the image with ordinary mirrors in place of standbys, and without pinned identities and reports."""
-    mirrored = {name: replace(state, deferred=()) for name, state in sorted(image.mirrored.items())}
-    return replace(_without_mirror_settings(image, STANDBY_SETTINGS), mirrored=PersistentMap(mirrored))
-
-
-def _without_mirror_settings(image: Image, keys: Container[str]) -> Image:
-    configs = {
-        name: PersistentMap({key: value for key, value in sorted(settings.items()) if key not in keys})
-        for name, settings in sorted(image.mirror_configs.items())
-    }
-    return replace(image, mirror_configs=PersistentMap(configs))
-
-
-def _without_unclean_epochs(image: Image) -> Image:
-    topics = image.topics
-    for name, topic in sorted(image.topics.items()):
-        cleared = {index: replace(state, unclean_epoch=0) for index, state in topic.partitions.items() if state.unclean_epoch}
-        if cleared:
-            topics = topics.set(name, Topic(name, topic.topic_id, topic.partitions.update(cleared)))
-    return replace(image, topics=topics)
 
 
 # --- brokers

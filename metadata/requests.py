@@ -4,7 +4,7 @@ If a request names several things, each has a result of its own with Kafka's err
 is refused as a whole, a `ClusterError` is raised. `proto/controller.proto` has a message of the same name for each.
 """
 
-from enum import IntEnum, StrEnum
+from enum import IntEnum
 from uuid import UUID
 
 from quorumlog.wire.errors import ErrorCode
@@ -24,7 +24,7 @@ from .access.requests import (
     PutToken,
 )
 from .image import Bucket, DeferredSetting, Endpoint, Evidence, Listener, PartitionState, RemoteLog, TornTail
-from .levels import Levels
+from .levels import SUPPORTED, Levels
 from .links.broken import BrokenLink, ReportLinks
 from .records import ResourceKind
 from .replicas.requests import DescribeBalance, DescribeBalanceReply, ReportLoads
@@ -49,7 +49,7 @@ class RegisterBroker(Value, frozen=True):
     rack: str | None = None
     listeners: tuple[Listener, ...] = ()
     host: str | None = None
-    levels: Levels | None = None
+    levels: Levels = SUPPORTED
 
 
 class RegisterBrokerReply(Value, frozen=True):
@@ -61,7 +61,7 @@ class BrokerHeartbeat(Value, frozen=True):
     broker_epoch: BrokerEpoch
     caught_up: bool  # has applied the metadata log at least up to its own registration
     want_shutdown: bool = False
-    levels: Levels | None = None  # repeated here, because a new controller does not know them
+    levels: Levels = SUPPORTED  # repeated here, because a new controller does not know them
     is_busy: bool = False  # it has copied many records since its last heartbeat
     has_cpu: bool = False  # it has hardly waited for a CPU recently; False also if it does not measure that
     broken_links: tuple[BrokenLink, ...] = ()  # from this broker to all that it cannot reach
@@ -72,19 +72,11 @@ class BrokerHeartbeatReply(Value, frozen=True):
     may_shut_down: bool
 
 
-class Direction(StrEnum):
-    """The kind of a change of the cluster's level: an upgrade, or a safe or unsafe downgrade (KIP-778)."""
-
-    UPGRADE = "upgrade"
-    SAFE_DOWNGRADE = "safe downgrade"  # refused if metadata would be lost
-    UNSAFE_DOWNGRADE = "unsafe downgrade"
-
-
 class UpdateLevel(Value, frozen=True):
-    """A request to change the level of the formats that all nodes use. See levels.py."""
+    """A request to raise the level of the formats that all nodes use. See levels.py."""
 
     level: int
-    direction: Direction = Direction.UPGRADE
+    direction: str = "upgrade"  # not read any more, but a controller of version 0.6 needs it
     validate_only: bool = False
 
 

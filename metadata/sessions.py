@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from quorumlog.wire.ids import NodeId
 
-from .levels import OF_UNSTATED, Levels
+from .levels import Levels
 
 
 class Sessions:
@@ -31,11 +31,6 @@ class Sessions:
         if slept_s > self._timeout_s / 2:
             latest = now + self._timeout_s
             self._deadlines = {node: min(latest, deadline + slept_s) for node, deadline in self._deadlines.items()}
-
-    def note_levels(self, node_id: NodeId, levels: Levels | None) -> Levels:
-        """Store and return the levels that a broker supports. A broker that states none supports only the first level."""
-        self.levels[node_id] = OF_UNSTATED if levels is None else levels
-        return self.levels[node_id]
 
     def refresh(self, node_id: NodeId, now: float) -> None:
         """Give the broker a full session timeout from `now`."""

@@ -51,7 +51,7 @@ class Sweep:
         record_count = len(draft.records)
 
         def has_room() -> bool:
-            return draft.changes_at_once_max is None or len(draft.records) == record_count
+            return len(draft.records) == record_count
 
         if self._failover is not None:
             add_up_to_limit(draft, failovers(draft, self._failover.next_partitions(draft.image, None)))
@@ -59,7 +59,7 @@ class Sweep:
                 self._failover = None
                 self._failing = frozenset()
         if self._review is not None and has_room():
-            add_up_to_limit(draft, failovers(draft, self._review.next_partitions(draft.image, draft.visits_at_once_max)))
+            add_up_to_limit(draft, failovers(draft, self._review.next_partitions(draft.image, draft.config.visits_at_once_max)))
             if self._review.is_done:
                 self._review = None
         if self._return is not None and has_room():

@@ -37,7 +37,7 @@ from .features.conflicts import conflicts_of
 from .features.declaration import TopicView
 from .features.delays import DELAY_ENABLE, DELAY_MAX
 from .features.schemas import RECORD_NAME
-from .features.tenants import GROUPS_MAX, LATER_LIMITS, OF_STREAMS, REPLICAS_MIN, STREAMS_EXEMPTION, TENANT_LIMITS, TENANTS
+from .features.tenants import GROUPS_MAX, OF_STREAMS, REPLICAS_MIN
 from .image import Image, collision_key
 from .persistent import PersistentMap
 from .records import ConfigRecord, ResourceKind
@@ -68,10 +68,8 @@ def on_tenant_settings(draft: Draft, before: Image, name: str) -> None:
         _check_prefix(draft, tenant, others.values())
     elif tenant.prefix != old.prefix:
         raise _invalid(tenant, f"its {PREFIX} is {old.prefix!r}, and cannot be changed")
-    if not tenant.numbers.keys().isdisjoint(LATER_LIMITS):
-        TENANT_LIMITS.check_level(draft.image)
     _check_users(tenant, others.values())
-    _check_defaults(tenant, draft.image.level)
+    _check_defaults(tenant)
     topics = sorted(topic for topic in draft.image.topics if topic.startswith(tenant.prefix))
     _check_partitions(tenant, sum(len(draft.image.topics[topic].partitions) for topic in topics))
     if old is None or _retention_of(old) != _retention_of(tenant):
@@ -80,7 +78,6 @@ def on_tenant_settings(draft: Draft, before: Image, name: str) -> None:
 
 
 def _check_new(draft: Draft, tenant: TenantConfig, other_count: int) -> None:
-    TENANTS.check_level(draft.image)
     if not draft.config.broker_defaults.get("authorizer.class.name"):
         remedy = "set authorization=acl, and name the administrators in super_users"
         raise _invalid(tenant, f"the nodes check no permissions, so nothing would separate tenants: {remedy}")
@@ -121,15 +118,13 @@ def _check_users(tenant: TenantConfig, others: Iterable[TenantConfig]) -> None:
             raise _invalid(tenant, f"the user {min(shared)!r} belongs to tenant {other.name!r}")
 
 
-def _check_defaults(tenant: TenantConfig, level: int) -> None:
+def _check_defaults(tenant: TenantConfig) -> None:
     for lower, upper in ((DEFAULT_PARTITIONS, PARTITIONS_MAX), *combinations((REPLICAS_MIN, DEFAULT_REPLICAS, REPLICAS_MAX), 2)):
         if upper in tenant.numbers and tenant.numbers.get(lower, 0) > tenant.numbers[upper]:
             raise _invalid(tenant, f"{lower} is {tenant.numbers[lower]}, but {upper} is {tenant.numbers[upper]}")
-    if (problem := _problem(tenant, tenant.topic_defaults, level)) is not None:
+    if (problem := _problem(tenant, tenant.topic_defaults)) is not None:
         raise _invalid(tenant, TOPIC_DEFAULT + problem)
-    with_defaults = Image(
-        cluster_id="", level=level, topic_configs=PersistentMap({tenant.prefix: PersistentMap(tenant.topic_defaults)})
-    )
+    with_defaults = Image(cluster_id="", topic_configs=PersistentMap({tenant.prefix: PersistentMap(tenant.topic_defaults)}))
     if conflicts := conflicts_of(TopicView(with_defaults, tenant.prefix, {})):
         raise _invalid(tenant, f"by its defaults, a topic would have both {conflicts[0]}")
 
@@ -277,29 +272,29 @@ def _within_retention(image: Image, tenant: TenantConfig, topic: str, broker_def
     if (most := tenant.numbers.get(RETENTION_MAX)) is None:
         return {}
     values = {CLEANUP_POLICY: effective(CLEANUP_POLICY)}
-    for key in _bounded_times(tenant, topic, image.level) if RETENTION in _own(image, topic) else (RETENTION, *PROLONGING):
+    for key in _bounded_times(tenant, topic) if RETENTION in _own(image, topic) else (RETENTION, *PROLONGING):
         if key != DELAY_MAX or effective(DELAY_ENABLE) == "True":
             value = int(effective(key))
             values[key] = str(value if 0 <= value <= most else most)
     return values
 
 
-def _bounded_times(tenant: TenantConfig, topic: str, level: int) -> tuple[str, ...]:
+def _bounded_times(tenant: TenantConfig, topic: str) -> tuple[str, ...]:
     """Return the names of the topic's time settings that the tenant's retention limit applies to.
 
     `retention.ms` is exempt for a topic with a Kafka Streams name, if the tenant may keep compacted topics forever. Such a tenant
     gains nothing by misusing these names.
     """
-    is_exempt = tenant.keeps_compacted and topic.endswith(OF_STREAMS) and level >= STREAMS_EXEMPTION.level
+    is_exempt = tenant.keeps_compacted and topic.endswith(OF_STREAMS)
     return PROLONGING if is_exempt else (RETENTION, *PROLONGING)
 
 
 def _check_topic(draft: Draft, tenant: TenantConfig, topic: str, values: Mapping[str, str]) -> None:
-    if (problem := _problem(tenant, values, draft.image.level, topic)) is not None:
+    if (problem := _problem(tenant, values, topic)) is not None:
         raise _exceeded(tenant, f"topic {topic}: {problem}")
 
 
-def _problem(tenant: TenantConfig, values: Mapping[str, str], level: int, topic: str = "") -> str | None:
+def _problem(tenant: TenantConfig, values: Mapping[str, str], topic: str = "") -> str | None:
     """Return why a topic of the tenant may not have these settings, or None if it may."""
     for key in STRATEGIES:
         if values.get(key) == RECORD_NAME:  # the refusals of records would describe the schemas of others
@@ -314,10 +309,10 @@ def _problem(tenant: TenantConfig, values: Mapping[str, str], level: int, topic:
             return f"{key} is {values[key]}; the most for a tenant is {ceiling}"
     if most is None:
         return None
-    for key in _bounded_times(tenant, topic, level):
+    for key in _bounded_times(tenant, topic):
         if not 0 <= int(values.get(key, 0)) <= most:
             is_of_streams = key == RETENTION and topic.endswith(OF_STREAMS)
-            advice = f". Kafka Streams needs {KEEPS_COMPACTED}, and level {STREAMS_EXEMPTION.level}" if is_of_streams else ""
+            advice = f". Kafka Streams needs {KEEPS_COMPACTED}" if is_of_streams else ""
             return f"{key} is {values[key]}; {RETENTION_MAX} is {most}{advice}"
     policy = values.get(CLEANUP_POLICY, "delete")
     if "delete" not in policy and not (tenant.keeps_compacted and "compact" in policy):

@@ -18,7 +18,7 @@ from .configs.setting import setting_named
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .features.compaction import CLEANUP_POLICY
-from .features.delays import CANCEL_BY_KEY, CANCELLATIONS_BY_KEY, DELAY_ENABLE
+from .features.delays import CANCEL_BY_KEY, DELAY_ENABLE
 from .image import Image, PartitionState, Topic, collision_key
 from .records import ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
 from .remote_logs import on_topic_settings
@@ -356,7 +356,7 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         partitions.count(new.name, len(assignments))
         _check_assignments(draft, assignments, replication_factor=replication_factor, first=current_count)
     may_have_delays = DELAY_ENABLE in draft.image.topic_configs.get(new.name, {})  # records can also wait if it is false
-    if may_have_delays and draft.image.level >= CANCELLATIONS_BY_KEY.level:
+    if may_have_delays:
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, CANCEL_BY_KEY, "true"))
     partitions.add(topic.topic_id, current_count, assignments)
 

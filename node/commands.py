@@ -10,7 +10,6 @@ import click
 from quorumlog.host.cgroups import read_memory_limit
 from quorumlog.host.limits import allow_all_open_files
 from quorumlog.metadata.features import page as combinations_page
-from quorumlog.raft.identity import FIRST_GENERATION
 
 from .config import ConfigError, load, parse_settings
 from .config import page as settings_page
@@ -49,8 +48,7 @@ def run_command(
     """Run a node until SIGTERM or SIGINT."""
     limits = ProcessLimits(read_memory_limit(), allow_all_open_files())
     try:
-        # `run_node` checks the risks again, when it knows the generation of the data directory.
-        loaded = load(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION, limits=limits)
+        loaded = load(file=config_file, overrides=parse_settings(settings), limits=limits)
     except ConfigError as error:
         refuse("\n".join([str(error), *describe_unknown(os.environ)]))  # a missing setting may be misspelled
     if print_config:

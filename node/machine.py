@@ -31,7 +31,7 @@ class Host:
     make_driver: Callable[..., QuorumDriver]  # with the arguments of QuorumDriver
     make_cleaner: Callable[[], Cleaner] | None = None  # None: the node compacts on its own loop
     volume: Callable[[], Volume] = Volume  # measures the file system of the data directory
-    levels: Levels = SUPPORTED  # the simulator passes fewer to imitate an older node
+    levels: Levels = SUPPORTED  # tests pass others to imitate another version
     object_store: ObjectStore | None = None  # that of `remote_storage_url`
     dial: Dial = dial_tcp  # to the sources of mirrors
     cpu_waited_s: Callable[[], float | None] = lambda: None  # by the event loop, so far; None if the machine does not count it

@@ -16,12 +16,11 @@ from uuid import UUID
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.broker import broker_value
 from quorumlog.metadata.controller import ControllerConfig
-from quorumlog.metadata.image import Image, PartitionState
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import MetadataMachine
 from quorumlog.metadata.records import Record
 from quorumlog.partitions.journal.replay import replay_journal
 from quorumlog.partitions.log.failed_sync import copy_unsynced
-from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.raft.identity import StorageIdentity, read_identity
 from quorumlog.raft.journal import has_raft_log
 from quorumlog.raft.quorum import Quorum
@@ -47,7 +46,6 @@ from .controller.cluster_view import ClusterView
 from .controller.expired_tokens import remove_expired_tokens
 from .controller.failure_detector import FailureDetector
 from .controller.first_users import first_users
-from .controller.held_state import StateRequests
 from .controller.image_spread import ImageSpread
 from .controller.metadata_stream import MetadataObserver, MetadataPublisher
 from .controller.producer_ids import ProducerIdSupply
@@ -85,7 +83,6 @@ from .links.monitor import LinkMonitor
 from .links.watched_peers import WatchedPeers
 from .log_levels import LogLevels
 from .machine import Host
-from .peers.levelled import LevelledPeers
 from .refresh_hints.sender import HintSender
 from .repair.damage_reports import DamageReports
 from .repair.digest_server import DigestServer
@@ -154,12 +151,10 @@ class Node:
         self._incarnation_id = host.new_uuid()
         self.log_levels = LogLevels(config.log_level)
         self.cluster = ClusterView(config.cluster_id)
-        levelled_peers = LevelledPeers(host.peers, lambda: self.cluster.image.level)
-        self.peers = WatchedPeers(config.node_id, levelled_peers, host.clock.now, patience_s=config.session_timeout_ms / 1000)
+        self.peers = WatchedPeers(config.node_id, host.peers, host.clock.now, patience_s=config.session_timeout_ms / 1000)
         self.failure_detector = FailureDetector(self.cluster, self.peers)
         self.machine = MetadataMachine(config.cluster_id, on_image=self._on_image, supported=host.levels)
         self.addresses = VoterAddresses(config.node_id, config.peer_address, config.voter_addresses, self.peers, host.store)
-        self._states = StateRequests(config.node_id, self.cluster, self.peers, self._features_in)
         self.has_quorum = config.is_voter or config.quorum_learner or has_raft_log(host.store)
         self.controller = self._make_quorum() if self.has_quorum else None
         voters = sorted(config.voter_addresses)
@@ -264,7 +259,6 @@ class Node:
             self._controller_config(),
             new_uuid=host.new_uuid,
             first_users=first_users(host.store),
-            states=self._states,
             quorum_heartbeat_s=config.raft_heartbeat_ms / 1000,
             is_restarting=lambda: not self.replicas.is_registered,
         )
@@ -282,6 +276,7 @@ class Node:
             partitions_max=config.partitions_max,
             changes_at_once_max=config.partitions_handled_at_once_max,
             broker_defaults=config.broker_defaults,
+            levels=self.host.levels,
         )
 
     def _make_replicas(self) -> Replicas:
@@ -338,14 +333,12 @@ class Node:
         config, host, replicas = self.config, self.host, self.replicas
         parts = replicas.journal, host.disk, host.store, self.space, host.make_worker("write-back"), self._tasks
         journal_bytes = config.journal_bytes if config.flush_policy == "fsync" else 0
-        write_back = WriteBack(
+        return WriteBack(
             *parts,
             journal_bytes=journal_bytes,
             wait_for_round_end=replicas.effects.flusher.wait_for_round_end,
             settle_logs=replicas.effects.settling.settle_all,
         )
-        self.cluster.subscribe(write_back.on_image)
-        return write_back
 
     def _make_clock_comparer(self) -> ClockComparer:
         return ClockComparer(
@@ -533,7 +526,6 @@ class Node:
                 log_levels_reporter(self.log_levels),
                 address_reporter(self.addresses),
                 variables_reporter(host.unknown_variables),
-                cuts.reporter(),
                 final_ends_reporter(self.leading, transactions, self._is_fresh),
                 *self.features.reporters(),
             ],
@@ -754,14 +746,6 @@ class Node:
         self.features.on_disconnected(client)
         self.services.last_fetches.forget(client)
 
-    def _features_in(self, state: PartitionState) -> list[str] | None:
-        """Return the names of the features that have data in a partition; None unless this node leads it and has loaded it."""
-        partition = self.replicas.find((state.topic_id, state.partition))
-        if partition is None or partition.role is not ReplicaRole.LEADER:
-            return None
-        of_groups = self._groups.features_in(partition)
-        return None if of_groups is None else self.features.names_with_state_in(partition) + of_groups
-
     def _on_image(self, image: Image, records: tuple[Record, ...] | None) -> None:
         """Publish a new metadata image on the event loop. Called on the quorum's thread, or on the loop of an observer."""
         if self.has_quorum:
@@ -771,8 +755,6 @@ class Node:
 
     def _publish(self, image: Image, records: tuple[Record, ...] | None) -> None:
         try:
-            if self.has_quorum and image.level < self.cluster.image.level:
-                self.quorum.snapshot_soon()  # after a downgrade, an older version can read a snapshot, but not the entries
             self.cluster.publish(image, records)
         except Exception as error:  # a node that cannot follow the metadata must not serve by an older image
             logger.exception("the metadata image %d cannot be applied", image.index)

@@ -35,7 +35,7 @@ from quorumlog.raft.thread import QuorumThread
 
 from .compaction.process_cleaner import ProcessCleaner
 from .config import ConfigError, NodeConfig, parse_address
-from .config.risks import check_risks
+from .config.risks import unusable_values
 from .config.variables import describe_unknown, unknown_variables
 from .controller.ignored_rules import IgnoredRules
 from .controller.second_node import SecondNodeCheck
@@ -48,6 +48,7 @@ from .machine import Host
 from .measures.decisions import Decisions
 from .measures.starvation import Starvation
 from .node import Node
+from .peers.last_release import ClusterTooOld
 from .storage.opening import EXIT_REFUSED, open_storage, rebuild_advice
 from .storage.remains import refuse_lost_identity
 from .tasks import Tasks, background_task
@@ -64,7 +65,7 @@ def run_node(config: NodeConfig, warnings: Sequence[str] = ()) -> int:
     """Run a node until SIGTERM or SIGINT, and return the exit status. It first logs the `warnings` about its settings."""
     started = time.monotonic()
     set_up_logging(config)
-    for warning in (*warnings, *describe_unknown(os.environ)):
+    for warning in (*warnings, *unusable_values(config), *describe_unknown(os.environ)):
         logger.warning("%s", warning)
     _warn_without_bytecode()
     tune_malloc(config.memory_bytes)
@@ -101,8 +102,6 @@ async def _run(config: NodeConfig, started: float) -> int:
             disk.check_syncs()
             refuse_lost_identity(disk, store, config.data_dir)
             identity = _check_identity(store, config)
-            for warning in check_risks(config, identity.generation):
-                logger.warning("%s", warning)
             check_listeners(config)
             certificates = Certificates(config)
             if config.http_users_file:
@@ -142,7 +141,7 @@ async def _serve(
         node = Node(config, _make_host(disk, store, peers, objects), on_fatal=_stop_at_once)
         node.log_levels.subscribe(apply_log_levels)
         second_node.serve(peers, node.cluster)
-        ignored_rules = IgnoredRules(config, store, identity.generation)
+        ignored_rules = IgnoredRules(config, store)
         ignored_rules.serve(node.peers)
         is_open = asyncio.Event()
         node.cluster.subscribe(ignored_rules.on_image)
@@ -315,6 +314,8 @@ def _stop_at_once(error: BaseException) -> None:
 
     A node on an older copy of its disk starts again in the same process, as a node with another disk.
     """
+    if isinstance(error, ClusterTooOld):
+        _exit_refused(error)
     if isinstance(error, DiskRolledBack):
         logger.warning("%s; starting again", error)
         logging.shutdown()

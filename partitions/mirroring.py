@@ -74,7 +74,6 @@ class PartitionMirror:
         self.withheld = WithheldBatches()
         # The source's log start before the last cut. A service may since have deleted input that a failover would need again.
         self.start_before_cut: Offset = 0
-        self.takes_entries = False  # whether entries of delayed records are copied; otherwise they become fillers
         self.is_beginning = False  # the copy has never caught up, so it may skip records that the source deletes
         self.is_suspect = False  # the copy may have missed a tombstone or a marker; only comparing the logs can show that
         self.commits: list[BatchHeader] = []  # the commit markers of the last append
@@ -162,7 +161,7 @@ class PartitionMirror:
         if self._may_skip and self.source_start > self.end_offset:
             self.start_before_cut = self.source_start
             self.withheld.drop()  # the source has deleted them too
-        batches, held = convert_delay_entries(self._held, batches) if self.takes_entries else (_without_entries(batches), None)
+        batches, held = convert_delay_entries(self._held, batches)
         run = list(self._new_batches(batches, now, wall_ms))
         if not run and self._may_skip and start == end > self.end_offset:
             run = self._skipping(end, wall_ms)
@@ -389,11 +388,6 @@ def convert_delay_entries(
 def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -> HeaderAndBatch:
     batch = as_copied(entry, header) if is_completed(header, following) else filler(header.base_offset, header.next_offset, -1)
     return read_header(batch), batch
-
-
-def _without_entries(batches: list[HeaderAndBatch]) -> list[HeaderAndBatch]:
-    """Replace each control batch about delayed records with an empty batch for its offset."""
-    return [next(_fillers(batch[0].base_offset, batch[0].next_offset)) if is_entry(batch[0]) else batch for batch in batches]
 
 
 def _fillers(start: Offset, end: Offset) -> Iterator[HeaderAndBatch]:

@@ -198,7 +198,7 @@ class FollowerPosition(Value, frozen=True):
     lacks_producers: bool = False  # records were deleted before its empty log, and it knows no producer
     last_committed: CommittedRecord | None = None  # the last record of its log that it knows to be committed
     epoch_starts: tuple[tuple[LeaderEpoch, Offset], ...] = ()  # after its restart: its newest epochs, with their first offsets
-    uncompared_epoch: LeaderEpoch | None = None  # `Log.uncompared_epoch`; None if it runs version 0.5 or older
+    uncompared_epoch: LeaderEpoch = 0  # `Log.uncompared_epoch`
     copy_of: CopySource | None = None  # set if the whole log was copied after a `Purged`
     event_ids_end: Offset | None = None  # of an empty log with deduplication: it knows no event id from there on
 

@@ -65,29 +65,6 @@ class MetadataUpdate(_message.Message):
     voters: VoterAddresses
     def __init__(self, index: _Optional[int] = ..., snapshot: _Optional[bytes] = ..., records: _Optional[bytes] = ..., voters: _Optional[_Union[VoterAddresses, _Mapping]] = ...) -> None: ...
 
-class StateQuestion(_message.Message):
-    __slots__ = ("index", "topics")
-    INDEX_FIELD_NUMBER: _ClassVar[int]
-    TOPICS_FIELD_NUMBER: _ClassVar[int]
-    index: int
-    topics: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, index: _Optional[int] = ..., topics: _Optional[_Iterable[str]] = ...) -> None: ...
-
-class HeldStates(_message.Message):
-    __slots__ = ("partitions",)
-    class Held(_message.Message):
-        __slots__ = ("topic", "partition", "features")
-        TOPIC_FIELD_NUMBER: _ClassVar[int]
-        PARTITION_FIELD_NUMBER: _ClassVar[int]
-        FEATURES_FIELD_NUMBER: _ClassVar[int]
-        topic: str
-        partition: int
-        features: _containers.RepeatedScalarFieldContainer[str]
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
-    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
-    partitions: _containers.RepeatedCompositeFieldContainer[HeldStates.Held]
-    def __init__(self, partitions: _Optional[_Iterable[_Union[HeldStates.Held, _Mapping]]] = ...) -> None: ...
-
 class Identity(_message.Message):
     __slots__ = ("process", "registered")
     PROCESS_FIELD_NUMBER: _ClassVar[int]

@@ -123,10 +123,6 @@ class QuorumDriver(ABC):
     def transfer_leadership(self, successor: int | None = None) -> bool:
         return self.post(lambda: self._quorum.transfer_leadership(successor))
 
-    def snapshot_soon(self) -> bool:
-        """Queue a request for a snapshot at the next tick. Return False if it cannot be queued."""
-        return self.post(self._quorum.snapshot_soon)
-
     def _receive_if_routine(self, sender: NodeId, frame: bytes) -> bool:
         """Handle a heartbeat or its reply without a round, and return whether the frame was one. An error is left to a round."""
         try:

@@ -22,8 +22,7 @@ IDENTITY_KEY = b"raft/identity"
 RESTORE_KEY = b"restore/id"  # `quorumlog recover` has begun here; it writes the identity last
 _NEEDS_JOURNAL = b"the journal has records: start and stop the newer version of quorumlog once, then this one. "
 
-# The generation says which version formatted a directory, and never changes: 1 is version 0.1, 2 is version 0.2. A version that
-# refuses settings which the last one accepted begins a new generation (node/config/risks.py).
+# The generation says which version formatted a directory, and never changes: 1 is version 0.1, 2 is 0.2, and 3 is any later one.
 FIRST_GENERATION = 1
 GENERATION = 3
 

@@ -5,7 +5,6 @@ switches on copies, becomes the owner, and the owner's permissions are checked w
 """
 
 from quorumlog.metadata.configs.share import DEAD_LETTER_OWNER, DEAD_LETTER_TOPIC
-from quorumlog.metadata.levels import OWNED_DEAD_LETTERS
 from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges
 from quorumlog.wire.acls import Operation, ResourceType
 
@@ -29,7 +28,7 @@ def with_dead_letter_owner(authorizer: Authorizer, client: Client, group: Resour
     if authorizer.allows(client, Operation.ALTER, ResourceType.CLUSTER):
         if DEAD_LETTER_OWNER in keys:
             return group
-    elif chooses_dead_letters(old, new) and image.level >= OWNED_DEAD_LETTERS:
+    elif chooses_dead_letters(old, new):
         owner = owner_of(client, image)
     elif keys == {DEAD_LETTER_OWNER} and new.get(DEAD_LETTER_OWNER, "") != owner:
         authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)

@@ -1,8 +1,6 @@
-"""The state of a node's flush to the bucket, and the report with which clients up to version 0.5 request a flush."""
+"""The state of a node's flush to the bucket."""
 
 from typing import TypedDict
-
-from .reports import ReportName
 
 
 class FlushState(TypedDict):
@@ -14,8 +12,3 @@ class FlushState(TypedDict):
     switched_off: list[str]  # they have records to upload, and remote.log.copy.disable=true
     waiting: dict[str, str]  # with the cause
     error: str | None  # if there is none and nothing waits, the metadata is saved too
-
-
-FLUSH = ReportName[FlushState](
-    "quorumlog.flush", r"\.([0-9a-f]{32})"
-)  # of a broker. A new id begins a flush; the same continues it

@@ -66,7 +66,7 @@ class Pairing:
     works: bool  # it responds, and has a controller
     state: StandbyState | None = None  # that it has stored for this standby
     why_no_fence: str | None = None  # why the standby cannot fence it
-    could_pair: bool = False  # both clusters have the level for it
+    could_pair: bool = False  # the source is quorumlog
     is_replaced: bool = False  # another cluster responds at its address
     follows: bool = False  # it has become a standby of this cluster
 
@@ -99,7 +99,7 @@ class FinalEnds:
     pending: Sequence[str] = ()  # why transactions may still add markers, or offsets of groups
 
 
-PAIRS = ReportName[PairsReport]("quorumlog.pairs")  # of all brokers; from level 6 on
+PAIRS = ReportName[PairsReport]("quorumlog.pairs")  # of all brokers
 FINAL_ENDS = ReportName[FinalEnds]("quorumlog.final.ends")  # of a broker, for the partitions that it leads
 
 # Of a mirror. For all but the first, the node sends requests to the source.

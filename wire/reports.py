@@ -232,7 +232,7 @@ def forks_in(report: Lineage) -> tuple[Fork, ...]:
     return forks
 
 
-LINEAGE = ReportName[Lineage]("quorumlog.lineage")  # also of a subscription, for its topic; none below level 4
+LINEAGE = ReportName[Lineage]("quorumlog.lineage")  # also of a subscription, for its topic
 COMPACTIONS = ReportName[list[Compaction]]("quorumlog.compaction.state")
 CORRUPT_RECORDS = ReportName[list[CorruptRecords]]("quorumlog.corrupt.records")  # a node has a sample of them, too
 VERIFICATIONS = ReportName[list[Verification]]("quorumlog.scrub.state")
@@ -496,7 +496,6 @@ class PasswordVersion:
 
 PASSWORD_VERSIONS = ReportName[list[PasswordVersion]]("quorumlog.password.versions")
 UNKNOWN_END = -1  # in a cut: the partition has no leader, or is itself mirrored
-TRANSACTION_CUT = ReportName[TransactionCut]("quorumlog.transactions.cut")  # only at level 5; then it is an action
 
 
 # --- of a tenant

@@ -10,7 +10,6 @@ from quorumlog.admin.errors import Refused, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import age, size_text
 from quorumlog.admin.wording import amount, counted
-from quorumlog.metadata.features.delays import CANCEL_BY_KEY, CANCELLATIONS_BY_KEY, DELAY_ENABLE
 from quorumlog.wire.ids import TopicPartition
 
 from .groups import read_logs
@@ -86,16 +85,6 @@ def of_deduplication(settings: Values) -> list[str]:
     """Return a warning that added partitions can let duplicates through, if the topic deduplicates."""
     warning = "Each partition deduplicates by itself. A duplicate that goes to another partition is stored."
     return [warning] if _number(settings, "quorumlog.dedup.window.ms") else []
-
-
-def of_cancellations(admin: Admin, settings: Values) -> list[str]:
-    """Return a warning if added partitions could make cancellations miss their delayed records. Raises AdminError."""
-    if settings.get(DELAY_ENABLE) != "true" or admin.features.level() >= CANCELLATIONS_BY_KEY.level:
-        return []
-    return [
-        "A cancellation will miss a delayed record if its key has moved to another partition. "
-        f"Upgrade to level {CANCELLATIONS_BY_KEY.level} first, or set {CANCEL_BY_KEY}=true on the topic after that upgrade."
-    ]
 
 
 def _safety_warnings(replicas: int, settings: Values) -> Iterator[str]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.diagnosis.consequences import of_cancellations, of_deduplication
+from quorumlog.admin.diagnosis.consequences import of_deduplication
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
 from quorumlog.admin.records.placement import ODDS, SHARE_MIN
@@ -58,7 +58,7 @@ def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool =
     if not is_begun:
         admin.topics.check_partitions(topic, count)
     partitioner, partitioner_warnings = _partitioner(admin, topic, steps, may_be_unknown=any_partitioner or is_begun)
-    warnings = [*partitioner_warnings, *_setting_warnings(admin, admin.configs.of_topic(topic)), *ALWAYS]
+    warnings = [*partitioner_warnings, *_setting_warnings(admin.configs.of_topic(topic)), *ALWAYS]
     return Plan(topic, step.before, count, is_begun, partitioner, PRODUCERS, waiting_groups(admin, topic, steps), warnings)
 
 
@@ -96,8 +96,8 @@ def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) ->
         return {(key, message.partition() or 0) for message in reader.read(wanted) if (key := message.key())}
 
 
-def _setting_warnings(admin: Admin, settings: Mapping[str, str]) -> Iterator[str]:
+def _setting_warnings(settings: Mapping[str, str]) -> Iterator[str]:
     """Yield warnings about features of the topic that a growth affects: deduplication and delayed records."""
-    yield from of_deduplication(settings) + of_cancellations(admin, settings)
+    yield from of_deduplication(settings)
     if settings.get("quorumlog.delay.enable", "").lower() == "true":
         yield "Delayed records that wait now will appear in their old partitions, in no order with those of the new ones."

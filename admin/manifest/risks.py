@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from quorumlog.admin.acls import WILDCARD, Acl, PatternType, Permission
 from quorumlog.admin.client import Admin
-from quorumlog.admin.diagnosis.consequences import Values, of_cancellations, of_more_partitions, of_settings
+from quorumlog.admin.diagnosis.consequences import Values, of_more_partitions, of_settings
 from quorumlog.admin.errors import partly
 from quorumlog.admin.wording import amount
 from quorumlog.metadata.access.acls import applies_to
@@ -33,7 +33,7 @@ def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
             in_order = f"quorumlog topics grow {step.name} {count} --keep-order"
             is_multiple = count % len(topic.metadata.partitions) == 0
             remedy = [f"To keep the order of each key, run `{in_order}` instead."] if is_multiple else []
-            return [*of_more_partitions(topic.values), *of_cancellations(admin, topic.values), *remedy]
+            return [*of_more_partitions(topic.values), *remedy]
         case DeleteTopic():
             return [f"The topic is deleted with {_records_text(admin, topic)}."]
         case DeleteQueue():

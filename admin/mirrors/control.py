@@ -126,7 +126,7 @@ def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = No
         "topics.pattern": wanted.topics_pattern,
         "groups.pattern": wanted.groups_pattern,
         "acls": wanted.acls,
-        "rules": "" if wanted.rules is False else wanted.rules,  # a cluster below level 4 refuses even false
+        "rules": "" if wanted.rules is False else wanted.rules,
         "schemas": wanted.schemas,
         "throttle.bytes.per.second": wanted.throttle_bytes_per_s,
     }
@@ -136,13 +136,8 @@ def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = No
         identity = read_identity(source)
         if not wanted.accepts_new_source:
             check_same_source(admin, name, identity)
-        elif (pin := pin_of(admin, identity)) is not None:
-            changes[IDENTITY] = pin.as_text()
         else:
-            raise InvalidInput(
-                "this cluster's level cannot store a new source: run `quorumlog features upgrade`, "
-                "or delete the mirror's topics here, by which it knows the old source"
-            )
+            changes[IDENTITY] = pin_of(identity).as_text()
     elif wanted.accepts_new_source:
         raise InvalidInput("to accept a new source, give its addresses and credentials")
     admin.configs.alter(resource, changes)

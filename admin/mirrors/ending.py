@@ -14,7 +14,6 @@ from quorumlog.admin.subscriptions.stored import visible_subscriptions
 from quorumlog.admin.waiting import STALLED_S, Stalled, Standstill
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import REPORT, TOPICS_ENDED
-from quorumlog.metadata.levels import PAIRS, STANDBYS
 from quorumlog.wire.pairs import FENCE
 from quorumlog.wire.reports import TransactionPart
 
@@ -182,10 +181,9 @@ def _will_fence(admin: Admin, status: MirrorStatus, fences: bool | None) -> bool
 
     A primary that works may have the real clients, as in a rehearsal. Raises InvalidInput if the choice is impossible.
     """
-    can_fence = status.is_standby and admin.features.level() >= PAIRS
-    if fences and not can_fence:
-        raise InvalidInput(f"only a standby at level {PAIRS} can fence its source, and mirror {status.name!r} is none")
-    if not can_fence or fences is not None:
+    if fences and not status.is_standby:
+        raise InvalidInput(f"only a standby can fence its source, and mirror {status.name!r} is none")
+    if not status.is_standby or fences is not None:
         return bool(fences)
     if status.state == ENDED or wants_fence(admin, status.name):  # also after an interrupted promotion
         return wants_fence(admin, status.name)
@@ -234,8 +232,8 @@ def fail_over(
 ) -> FinalMirrorReport:
     """End the mirror now, with what it has. It is paused first, so that nothing is copied after the report. Raises AdminError.
 
-    `on_report` gets the report before the mirror ends, because a cluster below level 5 cannot store it. `fences` says whether a
-    standby fences its primary; by default it does unless that works. A repeated call can change it.
+    `on_report` gets the report before the mirror ends. `fences` says whether a standby fences its primary; by default it does
+    unless that works. A repeated call can change it.
     """
     is_fencing = _will_fence(admin, read_status(admin, name), fences)
     requested_s = time.monotonic()
@@ -297,7 +295,6 @@ def _end(admin: Admin, topics: Sequence[str], report: FinalMirrorReport) -> None
     changes = _end_of(topics)
     if not topics:
         changes.append(Change(FENCE, Operation.SET, "true") if report.fences_source else Change(FENCE, Operation.DELETE, None))
-    if not topics and admin.features.level() >= STANDBYS:
         changes.append(Change(REPORT, Operation.SET, encode_report(report)))
     admin.configs.alter(resource_of(report.name), changes)
 

@@ -9,7 +9,6 @@ from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.observer import Observer
 from quorumlog.admin.wording import about_partitions, join_limited
 from quorumlog.metadata.configs.mirror import STATE
-from quorumlog.metadata.levels import PAIRS
 from quorumlog.wire.pairs import FENCE, SOURCE_ENDS, SOURCE_MEMBERS, SOURCE_PAIRING, FinalEnds, Pairing, StandbyState
 
 from .pairs import ask_source
@@ -30,7 +29,7 @@ def no_guard(_status: MirrorStatus) -> list[str]:
 
 def pairing_of(admin: Admin, status: MirrorStatus) -> Pairing | None:
     """Ask a standby's primary now whether it works and can be fenced. Return None if this mirror cannot have a pair."""
-    if not status.is_standby or admin.features.level() < PAIRS:
+    if not status.is_standby:
         return None
     try:
         return ask_source(admin, status.name, SOURCE_PAIRING, Pairing)

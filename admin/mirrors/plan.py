@@ -30,7 +30,6 @@ from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import IDENTITY
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
-from quorumlog.metadata.levels import CUTS, DISASTER_RECOVERY, PAIRS, STANDBYS
 from quorumlog.metadata.mirror_omissions import omitted_topics
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.identity import ClusterIdentity, updated_pin, why_another_cluster
@@ -106,7 +105,7 @@ class MirrorPlan:
     spec: MirrorSpec
     topics: Sequence[PlannedTopic]
     omissions: Sequence[str] = ()  # sentences about what stays behind at the source
-    identity: ClusterIdentity | None = None  # of the source, if this cluster's level can store it
+    identity: ClusterIdentity | None = None  # of the source
     warnings: Sequence[str] = ()  # sentences about what the mirror cannot guarantee
 
     @property
@@ -148,8 +147,6 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
         refuse_same_cluster(here, there)
         chosen = _selected_topics(there, spec)
         watermarks = examine(source, chosen)
-        if min(admin.features.level(), source.features.level() or DISASTER_RECOVERY) < DISASTER_RECOVERY:
-            _refuse_delays(source, chosen)
         if spec.rules:
             source.acls.describe()
             source.quotas.describe()
@@ -163,28 +160,26 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
     omissions += omitted_groups(source, spec.groups_pattern)
     omissions += left_behind(source, CopyMethod.MIRROR, names)
     topics = [plan_topic(admin, source, topic, here.topics.get(topic.name), watermarks, observer) for topic in chosen]
-    plan = MirrorPlan(name, spec, topics, omissions, pin_of(admin, identity), warnings_of(admin, source, spec, identity))
+    plan = MirrorPlan(name, spec, topics, omissions, pin_of(identity), warnings_of(source, spec, identity))
     check_plan(admin, source, plan)
     return plan
 
 
-def pin_of(admin: Admin, identity: ClusterIdentity) -> ClusterIdentity | None:
-    """Return what a new mirror stores of its source's identity, or None if this cluster's level is too low."""
-    return updated_pin(ClusterIdentity(), identity) if admin.features.level() >= STANDBYS else None
+def pin_of(identity: ClusterIdentity) -> ClusterIdentity:
+    """Return what a new mirror stores of its source's identity."""
+    return updated_pin(ClusterIdentity(), identity)
 
 
-def warnings_of(admin: Admin, source: Admin, spec: MirrorSpec, identity: ClusterIdentity) -> list[str]:
+def warnings_of(source: Admin, spec: MirrorSpec, identity: ClusterIdentity) -> list[str]:
     """Return a sentence for each guarantee that a mirror of this source cannot give."""
-    reason = _why_no_cuts(admin, source) if spec.groups_pattern else None
+    reason = _why_no_cuts(source) if spec.groups_pattern else None
     return [*([REPEATED_WORK.format(reason=reason)] if reason else []), *([] if identity.is_distinctive else [WEAK_IDENTITY])]
 
 
-def _why_no_cuts(admin: Admin, source: Admin) -> str | None:
+def _why_no_cuts(source: Admin) -> str | None:
     """Return why a mirror could not copy transactions together with their offsets, or None if it could."""
     if not if_offered(source.features.is_quorumlog):
         return "the source is not quorumlog"
-    if min(admin.features.level(), source.features.level()) < CUTS:
-        return f"both clusters need level {CUTS} (`quorumlog features upgrade`)"
     if if_permitted(lambda: source.configs.describe(ALL_BROKERS)) is None:
         return "the user at the source lacks DESCRIBE_CONFIGS on the cluster"
     if any(mirror.topics for mirror in visible_mirrors(source)):
@@ -271,17 +266,6 @@ def examine(source: Admin, topics: Sequence[Topic]) -> dict[TopicPartition, Wate
     )
     check_formats(source, watermarks)
     return watermarks
-
-
-def _refuse_delays(source: Admin, topics: Sequence[Topic]) -> None:
-    """Raise InvalidInput if a topic of the source uses delayed records. Records may wait although the setting is off."""
-    for topic, settings in source.configs.describe_all([Resource.topic(topic.name) for topic in topics], [DELAYS]).items():
-        if DELAYS in settings and (
-            settings[DELAYS].value == "true" or any(count.waiting for count in source.delays.counts(topic.name))
-        ):
-            raise InvalidInput(
-                f"{topic} has delayed records ({DELAYS}), whose mirror needs level {DISASTER_RECOVERY} in both clusters"
-            )
 
 
 def refuse_same_cluster(here: Metadata, there: Metadata) -> None:
@@ -389,7 +373,7 @@ def _can_truncate(admin: Admin, topic: str) -> bool:
     settings = if_permitted(lambda: admin.configs.of_topic(topic))
     if settings is None:
         return False
-    return admin.features.level() >= PAIRS and "compact" not in settings["cleanup.policy"] and settings[REMOTE_ENABLE] != "true"
+    return "compact" not in settings["cleanup.policy"] and settings[REMOTE_ENABLE] != "true"
 
 
 def replan_existing(admin: Admin, source: Admin, plan: MirrorPlan) -> list[PlannedTopic]:

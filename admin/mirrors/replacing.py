@@ -9,7 +9,6 @@ from quorumlog.metadata.configs.broker import AUDIT_TOPIC
 from quorumlog.metadata.configs.protection import holds_state
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.topic import ALLOW_UNSAFE
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.wire.acls import Operation, is_unauthorized
 from quorumlog.wire.codes import ApiKey
 
@@ -17,7 +16,7 @@ from quorumlog.wire.codes import ApiKey
 def check_replaceable(admin: Admin, topics: Sequence[str], unprotected: Sequence[str] = ()) -> None:
     """Raise AdminError if these topics cannot be deleted and then mirrored. The caller lifts the protection of `unprotected`."""
     guarded = [topic for topic in topics if topic not in unprotected]
-    if topics and (reasons := [*_forbidden(admin, topics), *_protected(admin, guarded), *_with_dead_letters(admin, topics)]):
+    if topics and (reasons := [*_forbidden(admin, topics), *_protected(admin, guarded)]):
         raise InvalidInput("topics of this cluster cannot be replaced; nothing was changed").with_details(reasons)
 
 
@@ -37,13 +36,6 @@ def _protected(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
     for topic in topics:
         if (holds_state(topic) or topic == audit_topic) and admin.configs.of_topic(topic).get(ALLOW_UNSAFE) != "true":
             yield f"topic {topic} is protected. To discard its records, set {ALLOW_UNSAFE}=true on it"
-
-
-def _with_dead_letters(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
-    """Yield a sentence for each dead-letter topic that cannot be mirrored at the cluster's level."""
-    for group, topic in dead_letter_topics(admin).items() if admin.features.level() < DISASTER_RECOVERY else ():
-        if topic in topics:
-            yield f"topic {topic} cannot be mirrored while it is the {DEAD_LETTER_TOPIC} of group {group}"
 
 
 def dead_letter_topics(admin: Admin) -> dict[str, str]:

@@ -21,7 +21,6 @@ from quorumlog.admin.retry import poll
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import counted, join_limited
 from quorumlog.metadata.configs.mirror import EXISTING, STATE
-from quorumlog.metadata.levels import PAIRS
 from quorumlog.wire.actions import REPLACE_TOPIC, TRUNCATE_TOPIC, TopicEnds, TopicSize
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -45,10 +44,9 @@ def hold_topics(
 ) -> None:
     """Store a mirror's settings, paused, so that these topics become read-only. Wait until their ends are final.
 
-    `copies` are mirrored already, and may have open transactions of the source. Below level 6 nothing happens, and the topics
-    accept records until the mirror copies them. Raises AdminError.
+    `copies` are mirrored already, and may have open transactions of the source. Raises AdminError.
     """
-    if not topics or admin.features.level() < PAIRS:
+    if not topics:
         return
     admin.configs.alter(resource_of(mirror), {**settings, STATE: PAUSED, EXISTING: ",".join(topics)})
     written = [topic for topic in admin.metadata(topics).topics.values() if topic.name not in copies]
@@ -103,12 +101,8 @@ def describe_saved(saved: SavedTail) -> str:
 
 
 def remove_tails(admin: Admin, source: Admin, plan: MirrorPlan, observer: Observer) -> list[str]:
-    """Truncate or replace the held topics as planned, and return those that are empty now.
-
-    Below level 6, a replaced topic is deleted instead.
-    """
-    if not plan.changed or admin.features.level() < PAIRS:
-        in_parallel(admin.topics.delete, plan.changed)
+    """Truncate or replace the held topics as planned, and return those that are empty now."""
+    if not plan.changed:
         return []
     planned = {planned.topic: planned for planned in plan.topics}
     topics = list(admin.metadata(plan.changed).topics.values())

@@ -26,7 +26,6 @@ from quorumlog.metadata.configs.topic import ALLOW_UNSAFE
 from quorumlog.metadata.features.core import STORAGE_SETTINGS
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
-from quorumlog.metadata.levels import STANDBYS
 from quorumlog.metadata.mirror_omissions import omitted_topics
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.lineage import Ancestry
@@ -109,7 +108,7 @@ def plan_standby(
     )
     topics: list[PlannedTopic] = []
     omissions = list(omitted_topics(there.topics.keys() - source_topics.keys(), EVERYTHING))
-    warnings = planning.warnings_of(admin, source, spec, identity)
+    warnings = planning.warnings_of(source, spec, identity)
     warnings += [
         f"another standby than the source keeps this cluster fenced: run `quorumlog mirror unpair {standby.mirror}`"
         for standby in fencing_standbys(admin)
@@ -134,7 +133,7 @@ def plan_standby(
             warnings.append(STRAGGLER.format(group=group))
     if discards_takeover:
         topics = [replace(planned, saves_tail=False) for planned in topics]
-    mirror = MirrorPlan(name, spec, topics, omissions, planning.pin_of(admin, identity), warnings)
+    mirror = MirrorPlan(name, spec, topics, omissions, planning.pin_of(identity), warnings)
     plan = StandbyPlan(
         mirror, sorted(local_topics.keys() - source_topics.keys()), dropped_offsets, dropped_rules, (), discards_takeover
     )
@@ -273,12 +272,9 @@ def _other_mirrors(admin: Admin, source: Admin, name: str, topics: Collection[st
 
 def _local_obstacles(admin: Admin, source: Admin, plan: StandbyPlan) -> list[str]:
     """Return the reasons why this cluster would refuse a step of the plan."""
-    obstacles = []
-    if admin.features.level() < STANDBYS:
-        obstacles.append(f"a standby needs level {STANDBYS}: run `quorumlog features upgrade`")
-    else:
-        with _noting_refusal(obstacles):
-            admin.configs.alter(resource_of(plan.mirror.name), _settings(source, plan.mirror), validate_only=True)
+    obstacles: list[str] = []
+    with _noting_refusal(obstacles):
+        admin.configs.alter(resource_of(plan.mirror.name), _settings(source, plan.mirror), validate_only=True)
     with _noting_refusal(obstacles):
         check_replaceable(admin, plan.deleted_topics, unprotected=[SCHEMAS])
     with _noting_refusal(obstacles):

@@ -12,13 +12,11 @@ from uuid import UUID
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted
-from quorumlog.admin.queue_creation import WAITING_RECORDS, is_queue
+from quorumlog.admin.queue_creation import is_queue
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, copy_header, read_origins, webhook_id
 from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
 from quorumlog.admin.wording import counted
-from quorumlog.metadata.configs.share import WAITING_MAX
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record
@@ -102,7 +100,7 @@ class Router:
         self._target = target
         self._refused = 0
         self._first_reason = ""
-        self._level = cache(admin.features.level)
+        self._is_quorumlog = cache(admin.features.is_quorumlog)
         self._settings = cache(lambda group: admin.shares.settings([group]).get(group, {}) if group else {})
         self._starts = cache(lambda group: admin.shares.starts([group])[group] if group else {})
         self._endangered = 0
@@ -119,7 +117,7 @@ class Router:
         """
         routes = Routes(defaultdict(dict), [])
         shared = [letter for letter in letters if self._is_for_share_group(letter)]
-        sources = existing(self._admin, shared) if shared and self._level() >= QUEUES else {}
+        sources = existing(self._admin, shared) if shared and self._is_quorumlog() else {}
         for letter in letters:
             source = sources.get(letter.place)
             is_endangered = source is not None and self._may_be_deleted_soon(letter)
@@ -212,13 +210,11 @@ class Router:
             subscription.name == letter.group for subscription in self._subscriptions()
         ):
             return False
-        settings = self._settings(letter.group)
-        # Before a downgrade, a queue loses the settings that distinguish it, except this one.
-        return is_queue(settings) if self._level() >= QUEUES else settings.get(WAITING_MAX) == WAITING_RECORDS
+        return self._is_quorumlog() and is_queue(self._settings(letter.group))
 
     def _reason(self, letter: Letter, *, exists: bool) -> str:
-        if self._level() < QUEUES:
-            why = f"that needs a quorumlog cluster at feature level {QUEUES}"
+        if not self._is_quorumlog():
+            why = "that needs a quorumlog cluster"
         elif exists:
             why = f"share group {letter.group!r} does not read {letter.causes[TOPIC]} any more"
         else:

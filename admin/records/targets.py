@@ -20,7 +20,6 @@ from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.features.deduplication import BY_CONTENT, DEDUPLICATION
 from quorumlog.metadata.features.delays import DELAYS
-from quorumlog.metadata.features.growth import ORDERED_GROWTH
 from quorumlog.metadata.features.schemas import VALIDATION
 from quorumlog.metadata.growth import GROWTH
 from quorumlog.wire.codec import Struct
@@ -228,7 +227,7 @@ def without_growth(settings: Mapping[str, str]) -> dict[str, str]:
 def growth_refusal(admin: Admin, target: NewTarget) -> str | None:
     """Return a note for the user if the new topic cannot have the ordered-growth setting of its origin, otherwise None."""
     is_compacted = "compact" in {**target.effective, **target.settings}.get("cleanup.policy", "")
-    if is_compacted or (if_offered(lambda: admin.features.describe().level) or 0) < ORDERED_GROWTH.level:
+    if is_compacted or not if_offered(admin.features.is_quorumlog):
         return f"without {GROWTH}, which the cluster refuses: groups that are behind may read the newer records of a key first"
     return None
 

@@ -18,10 +18,8 @@ from quorumlog.admin.queue_creation import check_group_settings
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
-from quorumlog.admin.wording import counted
 from quorumlog.host.waiting import attempts
 from quorumlog.metadata.configs.subscription import OLD_SECRETS_MAX, lost_position
-from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
 from quorumlog.wire.codes import ErrorCode
 
 from .stored import (
@@ -191,11 +189,10 @@ def rotate(
             raise InvalidInput(f"subscription {name!r} has this secret already")
         earlier = [(end_ms, old) for end_ms, old in stored[name].overlaps_at(now_s) if old != secret]
         overlaps = [(round(now_s * 1000) + overlap_ms, stored[name].current), *earlier]
-    level = admin.features.level()
-    if len(overlaps) > (most := OLD_SECRETS_MAX if level >= SUBSCRIPTION_ADDITIONS.level else 1):
-        warn(f"subscription {name!r}: the oldest secret stops signing, because level {level} keeps {counted(most, 'old secret')}")
+    if len(overlaps) > OLD_SECRETS_MAX:
+        warn(f"subscription {name!r}: the oldest secret stops signing, because it keeps {OLD_SECRETS_MAX} old secrets")
     until_ms, newest = overlaps[0] if overlaps else (None, None)
-    older = " ".join(f"{end_ms}:{old}" for end_ms, old in overlaps[1:most])
+    older = " ".join(f"{end_ms}:{old}" for end_ms, old in overlaps[1:OLD_SECRETS_MAX])
     changes = {"topic": topic, SECRET: secret, OLD_SECRET: newest, OLD_UNTIL: until_ms, OLDER_SECRETS: older or None}
     admin.configs.alter(resource_of(name), changes, validate_only=validate_only)
     return secret

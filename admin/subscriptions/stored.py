@@ -177,7 +177,7 @@ def report_failure(admin: Admin, subscription: StoredSubscription, reason: str, 
 def report_outage(admin: Admin, subscription: StoredSubscription, outage: Outage | None) -> None:
     """Store an outage of the receiver in the subscription, or end it with None.
 
-    It is refused below level 4, and in the same cases as `report_failure`.
+    It is refused in the same cases as `report_failure`.
     """
     _report(admin, subscription, {OUTAGE: None if outage is None else f"{outage.since_ms} {outage.of}"})
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from quorumlog.node.config import ConfigError, LoadedConfig, load_for_start
+from quorumlog.node.config import ConfigError, LoadedConfig, load
 from quorumlog.node.config.kafka.images import PROPERTIES_FILES, Machine
 from quorumlog.node.config.kafka.quorum import VotersUnknown
 from quorumlog.node.config.kafka.survey import broker_variables, describes_broker
@@ -67,14 +67,14 @@ def _require_ids(variables: Mapping[str, str]) -> None:
 def _load(file: str | None) -> LoadedConfig:
     """Load the node's settings. Brokers that share a ZooKeeper agree on their voters there."""
     try:
-        return load_for_start(file=file)
+        return load(file=file)
     except VotersUnknown as broker:
         from .zookeeper import voters_of  # kazoo is needed only here
 
         require_writable(broker.data_dir)
         os.environ["QUORUMLOG_VOTERS"] = voters_of(broker)
     click.echo(f"the voters are {os.environ['QUORUMLOG_VOTERS']!r}", err=True)
-    return load_for_start(file=file)
+    return load(file=file)
 
 
 def _run_configured(file: str | None, format_for: str) -> int:

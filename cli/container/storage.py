@@ -11,7 +11,7 @@ from uuid import uuid4
 
 import click
 
-from quorumlog.node.config import ConfigError, load_for_start
+from quorumlog.node.config import ConfigError, load
 
 
 @click.group()
@@ -41,7 +41,7 @@ def format_storage(cluster_id: str, file: str | None, users: Sequence[str]) -> N
     from quorumlog.node.storage.commands import format_directory
 
     try:
-        loaded = load_for_start(file=file if file and os.path.exists(file) else None)
+        loaded = load(file=file if file and os.path.exists(file) else None)
     except ConfigError as error:
         raise click.ClickException(str(error)) from error
     config = loaded.config

@@ -81,12 +81,12 @@ def grow(
 
 def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, output: str) -> None:
     """Preview, confirm and add partitions to a topic, without keeping the order of keys."""
-    from quorumlog.admin.diagnosis.consequences import of_cancellations, of_more_partitions
+    from quorumlog.admin.diagnosis.consequences import of_more_partitions
 
     before = len(admin.topics.describe(name).partitions)
     admin.topics.check_partitions(name, count)
     settings = admin.configs.of_topic(name)
-    warnings = of_more_partitions(settings) + of_cancellations(admin, settings)
+    warnings = of_more_partitions(settings)
     if _is_confirmed([f"{name}: {before} -> {counted(count, 'partition')}", *warnings], dry_run=dry_run, yes=yes, output=output):
         admin.topics.add_partitions(name, count)
     _conclude({"topic": name, "before": before, "after": count, "warnings": warnings}, is_done=not dry_run, output=output)

@@ -29,7 +29,6 @@ class Backlogs:
         self.by_key: dict[bytes, KeyBacklog] = {}
         self.due: dict[bytes, KeyBacklog] = {}  # those whose key has no head, so that their next records can be delivered
         self.changed: dict[bytes, KeyBacklog] = {}  # since the last write to the coordinator
-        self.room = BACKLOGS_MAX  # the maximum number of backlogs; 0 at a cluster level that cannot store them
 
     @property
     def size(self) -> int:

@@ -14,7 +14,7 @@ from itertools import chain, starmap
 
 from quorumlog.wire.ids import Offset
 
-from .backlogs import Backlogs
+from .backlogs import BACKLOGS_MAX, Backlogs
 from .ranges import Span
 
 KEY_BYTES_MAX, DIGEST_BYTES = 80, 16
@@ -61,7 +61,7 @@ class KeyOrder:
                     queues[key], self._keys_of_heads[offset] = [offset], key
                     free.append(offset)
                     continue
-                if len(queue) <= queue_max or len(backlogs) >= self._backlogs.room:
+                if len(queue) <= queue_max or len(backlogs) >= BACKLOGS_MAX:
                     queue.append(offset)
                     self.size += 1
                     continue

@@ -134,26 +134,6 @@ def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
     return _assembled(progress, end_offset, states, backlogs, replays)
 
 
-def without_backlogs(progress: pb.Progress) -> pb.Progress:
-    """Return the progress with its backlogs replaced by deliverable offsets, for versions that cannot read backlogs.
-
-    No record is lost, but the finished records from the start of the first backlog on are delivered again.
-    """
-    if not progress.backlogs:
-        return progress
-    first = min(backlog.first for backlog in progress.backlogs)
-    states = states_in(progress, ClockReading(0.0, progress.stored_at_ms))
-    later = states.take(first, INFINITY)
-    end_offset = max([end for _, end, state in later if state != 0], default=first)
-    if end_offset > first:
-        states.add(first, end_offset, 0)
-    for low, high, state in later:
-        if state != 0:
-            states.take(low, high)
-            states.add(low, high, state)
-    return _assembled(progress, end_offset, states, (), progress.replays)
-
-
 def _assembled(
     totals: pb.Progress, end_offset: Offset, states: RangeMap[State], backlogs: Iterable[pb.Backlog], replays: pb.Ranges
 ) -> pb.Progress:

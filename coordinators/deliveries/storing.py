@@ -21,14 +21,13 @@ class StoredVersions:
     It is owned by one share partition.
     """
 
-    def __init__(self, *, has_level: bool) -> None:
+    def __init__(self) -> None:
         self.sent_version = self.stored_version = 0
-        self.has_level = has_level  # the cluster's level allows storing changes and locks
         self._changes_left = self._bytes_left = 0  # the budget for changes until the next full snapshot
 
     def fill(self, request: pb.PositionRequests.Request, deliveries: DeliveryState, moment: ClockReading) -> None:
         """Put the current version of the deliveries into a request, with a change or a full snapshot if it is not stored yet."""
-        with_locks = self.has_level and deliveries.config.keeps_locks
+        with_locks = deliveries.config.keeps_locks
         if deliveries.version > self.stored_version:
             if (change := self._change(deliveries, request.leader_epoch, moment, with_locks)) is not None:
                 request.change.CopyFrom(change)
@@ -45,7 +44,7 @@ class StoredVersions:
     ) -> pb.Change | None:
         """Return the change since the stored version, or None if a full snapshot must be sent."""
         is_confirmed = self.sent_version == self.stored_version  # otherwise the last request got no response
-        if not self.has_level or not is_confirmed or deliveries.steps is None or _is_small(deliveries, with_locks):
+        if not is_confirmed or deliveries.steps is None or _is_small(deliveries, with_locks):
             return None
         change = change_of(deliveries, leader_epoch, moment, with_locks=with_locks)
         change.previous_version = self.stored_version

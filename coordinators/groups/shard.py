@@ -278,10 +278,6 @@ class GroupShard:
         """Return the StreamsGroupDescribe entry for a streams group."""
         return self._streams.describe(group_id)
 
-    @property
-    def has_streams_members(self) -> bool:
-        return self._streams.has_members
-
     # --- groups
 
     @property
@@ -340,9 +336,6 @@ class GroupShard:
         if deleted:
             self._offsets.drop_topics(deleted)
             self._positions.drop_deleted_topics()
-        if image.level < old_image.level:
-            self._positions.downgrade_to_level()
-            self._streams.downgrade_to_level()
         if self._children.init_new_partitions(old_image):
             self._classic.on_growth(now)
 

@@ -7,7 +7,7 @@ import grpc
 import grpc.aio
 
 from quorumlog.host.peer_identity import Hello, PeerCredentials, node_name
-from quorumlog.host.ports import MESSAGE_BYTES_MAX, PeerGone, UnknownMethod
+from quorumlog.host.ports import MESSAGE_BYTES_MAX, PeerGone
 from quorumlog.wire.ids import NodeId
 
 CONNECT_TIMEOUT_S = 1.0  # at least
@@ -56,8 +56,7 @@ class Calls:
         except grpc.aio.AioRpcError as error:
             if error.code() in MAY_HAVE_MOVED and self._channels.get(node_id) is channel:
                 await self._channels.pop(node_id).close()  # the next call connects at once, to the node's current address
-            kind = UnknownMethod if error.code() is grpc.StatusCode.UNIMPLEMENTED else PeerGone
-            raise kind(f"{error.code().name}: {error.details()}") from error
+            raise PeerGone(f"{error.code().name}: {error.details()}") from error
         except asyncio.CancelledError as error:
             task = asyncio.current_task()
             if task is not None and task.cancelling():

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NoReturn
 
-from quorumlog.host.ports import Buffer, PeerGone
+from quorumlog.host.ports import Buffer, PeerGone, UnknownMethod
 from quorumlog.wire.ids import NodeId
 
 from .fields import Fields
@@ -41,6 +41,7 @@ class RpcStream(ABC):
         self._is_sent = True  # False while a part of the last message waits for a flow-control window
         self._changed = asyncio.Event()
         self._end_reason: str | None = None
+        self._is_unknown = False  # the other node does not serve this method
         link.receivers[stream_id] = self
 
     async def send(self, buffers: Sequence[Buffer]) -> None:
@@ -99,6 +100,7 @@ class RpcStream(ABC):
     def on_headers(self, fields: Fields) -> None:
         failure = failure_in(fields)
         if failure is not None:
+            self._is_unknown = fields.get("grpc-status") == str(GrpcStatus.UNIMPLEMENTED.value)
             self._end(failure)
         elif self._headers is None:
             self._headers = fields
@@ -150,7 +152,8 @@ class RpcStream(ABC):
 
     def _check_open(self) -> None:
         if self._end_reason is not None:
-            raise PeerGone(f"the stream with node {self.node_id} ended: {self._end_reason}")
+            kind = UnknownMethod if self._is_unknown else PeerGone
+            raise kind(f"the stream with node {self.node_id} ended: {self._end_reason}")
 
 
 class OpenedStream(RpcStream):

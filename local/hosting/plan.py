@@ -30,7 +30,6 @@ from quorumlog.local.layout import (
 )
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.node.config.budgets import MEMORY_BYTES_MIN
-from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 
 AUTO = "auto"
 VOTING_HOSTS = 3  # also of five hosts or more, so that a longer list does not change the voters
@@ -206,10 +205,8 @@ def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[Hoste
     memory: dict[str, Any] = {"memory_bytes": max(MEMORY_BYTES_MIN, resources.memory_bytes // len(indexed_nodes))}
     for index, node_id in indexed_nodes:
         settings = _settings_of(file, index, node_id) | memory | file.settings | file.node.get(str(node_id), {})
-        # Only the node can read the generation of a directory that exists. It checks the risks when it starts.
-        generation = FIRST_GENERATION if Path(expand_path(str(settings["data_dir"]))).exists() else GENERATION
         try:
-            config = load_config(environment={}, overrides=settings, generation=generation)
+            config = load_config(environment={}, overrides=settings)
         except ConfigError as error:
             raise LocalClusterError(f"node {node_id}: {error}") from error
         settings["data_dir"] = config.data_dir  # `format` gets the same directory as the node
@@ -312,7 +309,7 @@ def check_certificates(nodes: Sequence[HostedNode]) -> None:
 
     for node in nodes:
         try:
-            check_existing_certificates(load_config(environment={}, overrides=node.settings, generation=FIRST_GENERATION))
+            check_existing_certificates(load_config(environment={}, overrides=node.settings))
         except ConfigError as error:
             raise LocalClusterError(f"node {node.node_id}: {error}") from error
 

@@ -14,16 +14,12 @@ from quorumlog.wire.pairs import FENCE
 
 from ..draft import Draft
 from ..elections import change_between, elect_missing_leaders
-from ..features.assignment_intervals import ASSIGNMENT_INTERVALS
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
 from ..features.declaration import TopicView
 from ..features.deduplication import BY_CONTENT, WINDOW
 from ..features.delays import CANCEL_BY_KEY
-from ..features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
-from ..features.streams import STREAMS_GROUPS
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
-from ..levels import FEATURE, OWNED_DEAD_LETTERS, PAIRS
 from ..pairs import end_reversed_pairs
 from ..records import ConfigRecord, CopiedRecord, MirroredRecord, ResourceKind
 from ..remote_logs import on_topic_settings
@@ -34,7 +30,7 @@ from ..tenants import check_configured_groups, check_dead_letter_owner, enforce_
 from .broker import BROKER_SETTINGS
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .dead_letters import check_dead_letter_topics, dead_letter_topic
-from .group import ASSIGNMENT_INTERVAL_SETTINGS, GROUP_SETTINGS, check_group_config
+from .group import GROUP_SETTINGS, check_group_config
 from .growth import check_growth
 from .maintenance import NODE_LISTS
 from .mirror import (
@@ -52,8 +48,7 @@ from .mirror import (
 )
 from .protection import check_settings_are_safe
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
-from .share import DEAD_LETTER_OWNER, PAUSE_SETTINGS, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
-from .streams import STREAMS_GROUP_SETTINGS
+from .share import DEAD_LETTER_OWNER
 from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
@@ -122,7 +117,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         enforce_tenant_policy(draft, before, resource.name)
     draft.check_features(before, _topics_concerned(draft.image, resource, keys))
     _on_changed(draft, before, resource)
-    _check_group_features(draft, before, resource)
+    _check_dead_letters(draft, before, resource)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
 
@@ -170,7 +165,7 @@ def _on_changed(draft: Draft, before: Image, resource: ResourceChanges) -> None:
         case ResourceKind.MIRROR:
             _drop_outdated_notes(draft, before, resource.name, set_keys)
             check_mirror_config(before, draft.image, resource.name, set_keys)
-            may_replace_topics = draft.image.level >= PAIRS and state_of(draft.image, resource.name) == PAUSED
+            may_replace_topics = state_of(draft.image, resource.name) == PAUSED
             if EXISTING in set_keys and not may_replace_topics:
                 _check_takeover(draft, resource.name)
             _clear_stops(draft, before, resource.name)
@@ -221,7 +216,7 @@ def _check_takeover(draft: Draft, mirror: str) -> None:
     topics = split_list(image.mirror_configs[mirror][EXISTING])
     for topic in topics:
         mirrored = mirrored.set(topic, Mirrored(mirror, NO_TOPIC_ID))
-    check_features(image, replace(image, mirrored=mirrored), topics, draft.config.broker_defaults, draft.state)
+    check_features(image, replace(image, mirrored=mirrored), topics, draft.config.broker_defaults)
 
 
 def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
@@ -232,22 +227,10 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
                 draft.add(MirroredRecord(before.topics[topic].topic_id, replace(mirrored, stops=(), caught_up_ms=())))
 
 
-def _check_group_features(draft: Draft, before: Image, resource: ResourceChanges) -> None:
-    """Check that the cluster's level allows a group's settings, and that dead-letter topics stay usable."""
+def _check_dead_letters(draft: Draft, before: Image, resource: ResourceChanges) -> None:
+    """Check that the dead-letter topics of groups stay usable after a change of the resource's settings."""
     image = draft.image
     is_group = resource.kind is ResourceKind.GROUP
-    for settings, feature in (
-        (ASSIGNMENT_INTERVAL_SETTINGS, ASSIGNMENT_INTERVALS),
-        (PAUSE_SETTINGS, PAUSES_AND_PURGES),
-        (QUEUE_SETTINGS, JOB_QUEUES),
-        (SHARE_GROUP_SETTINGS, SHARE_GROUPS),
-        (STREAMS_GROUP_SETTINGS, STREAMS_GROUPS),
-    ):
-        if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
-            feature.check_level(image)
-    if is_group and image.level < OWNED_DEAD_LETTERS and DEAD_LETTER_OWNER in image.group_configs.get(resource.name, ()):
-        lack = f"needs level {OWNED_DEAD_LETTERS} of {FEATURE}, and the cluster has level {image.level}"
-        raise ClusterError(ErrorCode.invalid_config, f"{DEAD_LETTER_OWNER} {lack}: run `quorumlog features upgrade`")
     check_dead_letter_topics(before, image, [resource.name] if is_group else image.group_configs, draft.config.broker_defaults)
 
 

@@ -13,7 +13,6 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ..image import Image
-from ..levels import QUEUES
 from ..persistent import PersistentMap
 from .setting import (
     INT_MAX,
@@ -208,7 +207,7 @@ def coordinator_value(name: str, broker_defaults: Mapping[str, str]) -> Value:
 
 def effective_group_config(image: Image, group_id: str, broker_defaults: Mapping[str, str]) -> GroupConfig:
     """Return the effective settings of a group that this broker coordinates. Cheap enough to call for each request."""
-    is_pushed = image.level >= QUEUES and group_id in image.subscription_configs
+    is_pushed = group_id in image.subscription_configs
     return _group_config(frozenset(broker_defaults.items()), image.group_configs.get(group_id), is_pushed)
 
 

@@ -17,10 +17,8 @@ from quorumlog.wire.pairs import FENCE
 from quorumlog.wire.regex import compiled
 
 from ..access.entries import Acl
-from ..features.mirror import FENCES, LATER_SETTINGS, MIRRORED_RULES, MIRRORS, STANDBY_SETTINGS
 from ..image import Image
 from ..internal_topics import SCHEMAS_TOPIC, is_internal
-from ..levels import STANDBYS
 from ..persistent import PersistentMap
 from .setting import (
     ConfigDescription,
@@ -38,8 +36,8 @@ RUNNING, PAUSED, ENDED = "running", "paused", "ended"
 STATE, SERVERS, PASSWORD, KEY = "state", "bootstrap.servers", "sasl.password", "ssl.key.pem"
 EXISTING = "topics.existing"
 ACLS = "acls"
-RULES, TOPICS_ENDED = LATER_SETTINGS
-STANDBY, IDENTITY, REPORT = STANDBY_SETTINGS
+RULES, TOPICS_ENDED = "rules", "topics.ended"
+STANDBY, IDENTITY, REPORT = "standby", "source.identity", "final.report"
 RULES_TYPES = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)  # of the ACLs that `rules` copies
 SECRETS = (PASSWORD, KEY)
 HIDDEN_GROUPS = "groups that the user at the source may not describe: only with DESCRIBE on the cluster are all of them listed"
@@ -268,16 +266,13 @@ def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[s
         if topics := topics_of(image, name):
             raise _invalid(name, f"it still has topics, such as {topics[0]}: promote it, fail over, or delete them")
         return
-    MIRRORS.check_level(image)
-    if any(key in image.mirror_configs[name] for key in LATER_SETTINGS):
-        MIRRORED_RULES.check_level(image)
     if not NAME.fullmatch(name):
         raise _invalid(name, "the name must have 1 to 100 of a-z A-Z 0-9 . _ -")
     if len(image.mirror_configs) > MIRRORS_MAX:
         raise _invalid(name, f"a cluster can have at most {MIRRORS_MAX} mirrors")
     config = mirror_config(image.mirror_configs[name])
     _check_source(name, config)
-    _check_standby_settings(image, name)
+    _check_identity(image, name)
     compiled(config.topics_pattern, "topics.pattern", ErrorCode.invalid_config)
     compiled(config.groups_pattern, "groups.pattern", ErrorCode.invalid_config)
     if internal_topics := [topic for topic in config.named_topics if is_internal(topic)]:
@@ -289,13 +284,8 @@ def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[s
             raise _invalid(name, f"its topic {topic} is ending, which is final")
 
 
-def _check_standby_settings(image: Image, name: str) -> None:
-    """Check that the cluster's level allows the settings of a standby, and that the identity can be read."""
-    if FENCE in image.mirror_configs[name]:
-        FENCES.check_level(image)
-    for key in STANDBY_SETTINGS:
-        if key in image.mirror_configs[name] and image.level < STANDBYS:
-            raise _invalid(name, f"{key} needs level {STANDBYS}: run `quorumlog features upgrade`")
+def _check_identity(image: Image, name: str) -> None:
+    """Check that the stored identity of a mirror's source can be read."""
     try:
         stored_identity(image, name)
     except ValueError as error:

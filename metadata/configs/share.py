@@ -159,10 +159,6 @@ QUEUE_SETTINGS = table_of(
     ]
 )
 
-PAUSE_SETTINGS = table_of(
-    [flag_setting(DELIVERY_PAUSED, False, "Whether the members get no records. They can still acknowledge those that they hold.")]
-)
-
 SHARE_GROUP_SETTINGS = table_of(
     [
         *(replace(setting, broker_name=f"group.{setting.name}") for setting, _, _ in _BOUNDED),
@@ -233,6 +229,8 @@ SHARE_GROUP_SETTINGS = table_of(
             form="PRINCIPAL ADDRESS",
         ),
         *QUEUE_SETTINGS.values(),
-        *PAUSE_SETTINGS.values(),
+        flag_setting(
+            DELIVERY_PAUSED, False, "Whether the members get no records. They can still acknowledge those that they hold."
+        ),
     ]
 )

@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-from ..features.shares import AUTHORIZATION_REQUIRED, LATER_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS, SUBSCRIPTIONS
+from ..features.shares import AUTHORIZATION_REQUIRED
 from ..image import Image
 from ..internal_topics import is_internal
 from ..persistent import PersistentMap
@@ -98,9 +98,6 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
     """Validate a new or changed push subscription. `keys` are the settings that the request sets. Raises INVALID_CONFIG."""
     if (given := image.subscription_configs.get(name)) is None:
         return
-    SUBSCRIPTIONS.check_level(image)
-    if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given):
-        SUBSCRIPTION_ADDITIONS.check_level(image)
     if not NAME.fullmatch(name):
         raise _invalid(name, "the name must have 1 to 200 of a-z A-Z 0-9 . _ -")
     if name not in before.subscription_configs:

@@ -1,24 +1,22 @@
-"""The declarations of the features, one in each file: settings, level and conflicts (docs/architecture/features.md).
+"""The declarations of the features, one in each file: settings, conflicts and kinds of state (docs/architecture/features.md).
 
 Change here: add a declaration to the list.
 """
 
-from .assignment_intervals import ASSIGNMENT_INTERVALS
 from .compaction import COMPACTION
 from .deduplication import CONTENT_COMPARISON, DEDUPLICATION
 from .delays import CANCELLATIONS_BY_KEY, DELAYS
 from .growth import ORDERED_GROWTH
 from .internal import INTERNAL
-from .mirror import FENCES, MIRRORED_RULES, MIRRORS
+from .mirror import FENCES, MIRRORS
 from .restore import LOST_REPLICAS
 from .schemas import VALIDATION
-from .shares import DEAD_LETTERS, JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS, SUBSCRIPTION_ADDITIONS, SUBSCRIPTIONS
+from .shares import DEAD_LETTERS, SHARE_GROUPS, SUBSCRIPTIONS
 from .streams import STREAMS_GROUPS
-from .tenants import STREAMS_EXEMPTION, TENANT_LIMITS, TENANTS
+from .tenants import TENANTS
 from .tiering import TIERS
 
 FEATURES = (
-    ASSIGNMENT_INTERVALS,
     COMPACTION,
     DEAD_LETTERS,
     DEDUPLICATION,
@@ -28,18 +26,12 @@ FEATURES = (
     INTERNAL,
     LOST_REPLICAS,
     MIRRORS,
-    MIRRORED_RULES,
     ORDERED_GROWTH,
-    SUBSCRIPTIONS,  # before share groups: a refused downgrade names the first user, and a subscription has such a group
-    PAUSES_AND_PURGES,
-    JOB_QUEUES,
-    SUBSCRIPTION_ADDITIONS,
+    SUBSCRIPTIONS,
     SHARE_GROUPS,
-    CONTENT_COMPARISON,  # after job queues, which use it
+    CONTENT_COMPARISON,
     STREAMS_GROUPS,
     TENANTS,
-    TENANT_LIMITS,
-    STREAMS_EXEMPTION,
     TIERS,
     VALIDATION,
 )

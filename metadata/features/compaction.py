@@ -1,7 +1,6 @@
 """Declares compaction: a topic keeps the last record of each key."""
 
 from ..configs.setting import LONG_MAX, SettingDefinition, SettingType, long_setting
-from ..levels import FIRST
 from .core import TOPICS
 from .declaration import Declaration, Switch
 from .state_kind import CARRIED, INCLUDED, OWN, StateKind
@@ -81,13 +80,10 @@ COMPACTION_REQUESTS = StateKind(
 
 COMPACTION = Declaration(
     name="compaction",
-    level=FIRST,
     settings=SETTINGS,
     switch=Switch(
         f"{CLEANUP_POLICY} has compact", lambda topic: "compact" in str(topic.value(POLICY)), {CLEANUP_POLICY: "delete"}
     ),
-    state=None,
     conflicts={},
-    downgrade=None,
     state_kinds=(COMPACTION_SETTINGS, COMPACTION_REQUESTS),
 )

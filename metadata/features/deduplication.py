@@ -1,9 +1,8 @@
 """Declares deduplication: a partition drops a record whose event id it has seen."""
 
 from ..configs.setting import flag_setting, int_setting, long_setting
-from ..levels import FIRST
 from .core import TOPICS
-from .declaration import Declaration, Downgrade, Switch, topics_with
+from .declaration import Declaration, Switch
 from .state_kind import CopyOutcome, Handling, StateKind
 
 WINDOW = long_setting(
@@ -48,22 +47,16 @@ EVENT_IDS = StateKind(
 
 DEDUPLICATION = Declaration(
     name="deduplication",
-    level=FIRST,
     settings=SETTINGS,
     switch=Switch(f"{WINDOW.name} above 0", lambda topic: bool(topic.value(WINDOW)), {WINDOW.name: "0"}),
-    state=None,
     conflicts={},
-    downgrade=None,
     state_kinds=(EVENT_IDS,),
 )
 
 CONTENT_COMPARISON = Declaration(
     name="deduplication by content",
-    level=6,
     settings=(BY_CONTENT,),
     switch=Switch(f"{BY_CONTENT.name}=true", lambda topic: bool(topic.value(BY_CONTENT)), {}),
-    state=None,
     conflicts={},
-    downgrade=Downgrade(topics_with(BY_CONTENT), f"to compare only event ids, remove {BY_CONTENT.name} from the topics"),
     state_kinds=(EVENT_IDS,),
 )

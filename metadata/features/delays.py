@@ -1,13 +1,10 @@
 """Declares delayed records: consumers get a record only when it is due."""
 
 from ..configs.setting import flag_setting, int_setting, long_setting
-from ..levels import DISASTER_RECOVERY
 from .core import TOPICS
-from .declaration import Declaration, Downgrade, Switch, Until, topics_with
+from .declaration import Declaration, Switch
 from .internal import INTERNAL
-from .mirror import MIRRORS
 from .state_kind import INCLUDED, CopyOutcome, Handling, StateKind, not_carried
-from .tiering import TIERS
 
 DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
 CANCEL_BY_KEY = "quorumlog.delay.cancel.by.key"
@@ -53,26 +50,18 @@ WAITING_RECORDS = StateKind(
 
 DELAYS = Declaration(
     name="delayed records",
-    level=3,
     settings=SETTINGS,
     switch=Switch(f"{DELAY_ENABLE}=true", lambda topic: bool(topic.value(ENABLE)), {DELAY_ENABLE: "false"}),
-    state="records that still wait",
     conflicts={
         INTERNAL: "the nodes act on each record of an internal topic as soon as it is written",
-        MIRRORS: Until(DISASTER_RECOVERY, "the mirror would not copy the records that wait"),
-        TIERS: Until(DISASTER_RECOVERY, "the object store would not get the records that wait"),
     },
-    downgrade=Downgrade(topics_with(ENABLE), f"let the records be delivered, and remove {DELAY_ENABLE} from the topics"),
     state_kinds=(WAITING_RECORDS,),
 )
 
 CANCELLATIONS_BY_KEY = Declaration(
     name="cancellations across partitions",
-    level=DISASTER_RECOVERY,
     settings=(BY_KEY,),
     switch=Switch(f"{CANCEL_BY_KEY}=true", lambda topic: bool(topic.value(BY_KEY)), {}),
-    state=None,
     conflicts={},
-    downgrade=Downgrade(topics_with(BY_KEY), f"remove {CANCEL_BY_KEY} from the topics"),
     state_kinds=(WAITING_RECORDS,),
 )

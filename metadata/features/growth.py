@@ -1,10 +1,10 @@
 """Declares growth in order: a group reads a new partition only after the earlier records of its keys (`metadata/growth.py`)."""
 
 from ..configs.setting import SettingDefinition, SettingType, long_setting
-from ..growth import GROWTH, GROWTH_WAIT, PATTERN, WAIT_MS, grown_topics
+from ..growth import GROWTH, GROWTH_WAIT, PATTERN, WAIT_MS
 from .compaction import COMPACTION
 from .core import TOPICS
-from .declaration import Declaration, Downgrade, Switch
+from .declaration import Declaration, Switch
 from .state_kind import CARRIED, INCLUDED, StateKind
 
 STEPS = SettingDefinition(
@@ -42,11 +42,8 @@ GROWTHS = StateKind(
 
 ORDERED_GROWTH = Declaration(
     name="growth in order",
-    level=3,
     settings=SETTINGS,
     switch=Switch(f"{GROWTH} is set", lambda topic: bool(topic.value(STEPS)), {}),
-    state=None,
     conflicts={COMPACTION: "the last value of a key would stay in its old partition for ever"},
-    downgrade=Downgrade(grown_topics, f"remove {GROWTH} from the topics"),
     state_kinds=(GROWTHS,),
 )

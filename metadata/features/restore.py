@@ -2,9 +2,8 @@
 
 from ..configs.setting import int_setting
 from ..image import Image
-from ..levels import DISASTER_RECOVERY
 from .core import STORAGE_SETTINGS
-from .declaration import Declaration, Downgrade, Switch, TopicView, topics_with
+from .declaration import Declaration, Switch, TopicView
 
 ORIGINAL_REPLICAS = int_setting(
     "quorumlog.original.replicas",
@@ -15,12 +14,9 @@ ORIGINAL_REPLICAS = int_setting(
 
 LOST_REPLICAS = Declaration(
     name="warnings about lost replicas",
-    level=DISASTER_RECOVERY,
     settings=(ORIGINAL_REPLICAS,),
     switch=Switch(f"{ORIGINAL_REPLICAS.name} is set", lambda topic: bool(topic.value(ORIGINAL_REPLICAS)), {}),
-    state=None,
     conflicts={},
-    downgrade=Downgrade(topics_with(ORIGINAL_REPLICAS), f"remove {ORIGINAL_REPLICAS.name} from the topics"),
     state_kinds=(STORAGE_SETTINGS,),
 )
 

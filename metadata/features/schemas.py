@@ -1,7 +1,6 @@
 """Declares schema validation: a topic refuses records that do not use its schemas."""
 
 from ..configs.setting import SettingDefinition, SettingType, flag_setting
-from ..levels import FIRST
 from .core import TOPICS
 from .declaration import Declaration, Switch
 from .state_kind import INCLUDED, CopyOutcome, Handling, StateKind
@@ -70,15 +69,12 @@ SCHEMAS = StateKind(
 
 VALIDATION = Declaration(
     name="schema validation",
-    level=FIRST,
     settings=SETTINGS,
     switch=Switch(
         f"{MODE.name}, {KEYS[0].name} or {VALUES[0].name}",
         lambda topic: topic.value(MODE) != "none" or bool(topic.value(KEYS[0]) or topic.value(VALUES[0])),
         {setting.name: setting.default for setting in (MODE, KEYS[0], VALUES[0])},
     ),
-    state=None,
     conflicts={},
-    downgrade=None,
     state_kinds=(SCHEMAS,),
 )

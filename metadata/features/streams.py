@@ -1,8 +1,6 @@
 """Declares streams groups (KIP-1071). `configs/streams.py` has their settings."""
 
-from ..configs.streams import STREAMS_GROUP_SETTINGS
-from ..levels import STREAMS_PROTOCOL
-from .declaration import Declaration, Downgrade
+from .declaration import Declaration
 from .state_kind import CopyOutcome, Handling, StateKind
 
 _SENT_AGAIN = Handling(CopyOutcome.OWN, "the application sends its topology again")
@@ -23,15 +21,8 @@ STREAMS_TASKS = StateKind(
 
 STREAMS_GROUPS = Declaration(
     name="streams groups",
-    level=STREAMS_PROTOCOL,
     settings=(),
     switch=None,
-    state="members of streams groups",
     conflicts={},
-    downgrade=Downgrade(
-        lambda image: (name for name, given in image.group_configs.items() if STREAMS_GROUP_SETTINGS.keys() & given.keys()),
-        "delete the streams.* settings of all groups, and stop the applications until `quorumlog groups list` shows their "
-        "groups as empty. Settings or members remain in",
-    ),
     state_kinds=(STREAMS_TASKS,),
 )

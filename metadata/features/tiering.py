@@ -3,7 +3,7 @@
 from ..configs.setting import flag_setting, long_setting
 from .compaction import COMPACTION
 from .core import TOPICS
-from .declaration import Declaration, Downgrade, Switch, topics_with
+from .declaration import Declaration, Switch
 from .state_kind import CARRIED, CopyOutcome, Handling, StateKind, not_carried
 
 REMOTE_ENABLE = "remote.storage.enable"
@@ -59,11 +59,8 @@ TIERING = StateKind(
 
 TIERS = Declaration(
     name="tiered storage",
-    level=3,
     settings=SETTINGS,
     switch=Switch(f"{REMOTE_ENABLE}=true", lambda topic: bool(topic.value(ENABLE)), {REMOTE_ENABLE: "false"}),
-    state=None,
     conflicts={COMPACTION: "records in the object store cannot be compacted"},
-    downgrade=Downgrade(topics_with(ENABLE), "switch it off for the topics"),
     state_kinds=(TIERING,),
 )

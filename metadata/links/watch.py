@@ -16,7 +16,6 @@ from quorumlog.wire.ids import NodeId
 
 from ..draft import Draft
 from ..image import Image
-from ..levels import LINKS
 from .broken import BrokenLink, Links, LinksRecord, ReportLinks
 from .groups import Arrangement, Demand, QuorumMembers, arrange
 from .leaders import lead_around_broken_links
@@ -56,7 +55,7 @@ class LinkWatch:
         self._gap_max_s = max(session_timeout_s, GAP_S)
         self._reported = {(link.source, link.target): _Reported(link, now, now, is_confirmed=True) for link in image.links.broken}
         self._heard = {node: _Heard(now, now) for ends in self._reported for node in ends}
-        self._links = image.links  # as of the last review; a downgrade removes them from the image
+        self._links = image.links  # as of the last review
         self._arranged_for: object = None  # the inputs of `_arrangement`
         self._arrangement = Arrangement()
         self.has_more_to_move = False  # the last decision reached the limit of changes
@@ -81,7 +80,7 @@ class LinkWatch:
     def report(self, image: Image, request: ReportLinks, now: float) -> None:
         """Replace the links that one node has reported as broken, and note that it runs."""
         source = request.node_id
-        if source not in image.brokers or image.level < LINKS:
+        if source not in image.brokers:
             return
         self._note_running(source, now)
         earlier = {ends: self._reported.pop(ends) for ends in list(self._reported) if ends[0] == source}
@@ -129,7 +128,7 @@ class LinkWatch:
             (source, target): reported
             for (source, target), reported in self._reported.items()
             if now - reported.last_at < self._valid_s and self._runs(target, now)
-            if source in image.brokers and target in image.brokers and image.level >= LINKS
+            if source in image.brokers and target in image.brokers
         }
 
     def _rearrange(self, draft: Draft, broken: tuple[BrokenLink, ...], quorum: QuorumMembers) -> None:

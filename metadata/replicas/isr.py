@@ -10,7 +10,6 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 from ..draft import Draft
 from ..elections import change_partition, change_partitions, with_isr, without_disk
 from ..image import PartitionState
-from ..levels import KEPT_TAILS
 from ..records import PartitionChange
 from ..requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from ..torn_tails import with_repeated_torn_tail, with_torn_tail
@@ -137,8 +136,7 @@ def report_damage(draft: Draft, request: ReportDamage) -> ReportDamageReply:
     complete = {*state.isr, *state.elr}
     if request.torn_tail is not None:
         torn_tail = replace(request.torn_tail, node_id=node_id)
-        # Nodes of earlier levels do not save the records that they truncate after such an election.
-        has_waited = torn_tail in state.torn_tails and draft.image.level >= KEPT_TAILS
+        has_waited = torn_tail in state.torn_tails
         reported = with_repeated_torn_tail(state, torn_tail) if has_waited else with_torn_tail(state, torn_tail)
         change_partition(draft, topic, state, reported)
         after = _find(draft, state.topic_id, state.partition)[1]

@@ -5,7 +5,7 @@ Change here: a setting with which a node starts.
 
 from .address import Address, ConfigError, parse_address, parse_voters
 from .listeners import ListenerConfig, SecurityProtocol
-from .loading import ENVIRONMENT_PREFIX, LoadedConfig, load, load_config, load_for_start, parse_settings, sends_passwords_openly
+from .loading import ENVIRONMENT_PREFIX, LoadedConfig, load, load_config, parse_settings, sends_passwords_openly
 from .node_config import LEADER_SELECTOR, RACK_AWARE_SELECTOR, NodeConfig
 
 __all__ = [
@@ -20,7 +20,6 @@ __all__ = [
     "SecurityProtocol",
     "load",
     "load_config",
-    "load_for_start",
     "parse_address",
     "parse_settings",
     "parse_voters",

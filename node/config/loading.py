@@ -18,7 +18,6 @@ from quorumlog.host.text import TextError, expand_path, parse_toml, prefix_with_
 from quorumlog.metadata.configs.group import check_coordinator_config
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.topics import check_name
-from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 from quorumlog.security.tokens import SECRET_LENGTH_MIN
 from quorumlog.wire.errors import ClusterError
@@ -33,7 +32,7 @@ from .kafka.table import setting_for
 from .kafka.translation import translate, without_image_defaults
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
-from .risks import check_risks
+from .risks import refuse_risks
 from .unknown import unknown_setting
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
@@ -76,16 +75,10 @@ def load_config(
     file: str | None = None,
     environment: Mapping[str, str] | None = None,
     overrides: Mapping[str, str] | None = None,
-    generation: int = GENERATION,
     limits: ProcessLimits | None = None,
 ) -> NodeConfig:
     """Return only the configuration that `load` finds."""
-    return load(file=file, environment=environment, overrides=overrides, generation=generation, limits=limits).config
-
-
-def load_for_start(*, file: str | None) -> LoadedConfig:
-    """Load the settings of a node that is about to start. It checks the risks itself, when it knows its data directory."""
-    return load(file=file, generation=FIRST_GENERATION)
+    return load(file=file, environment=environment, overrides=overrides, limits=limits).config
 
 
 def load(
@@ -93,7 +86,6 @@ def load(
     file: str | None = None,
     environment: Mapping[str, str] | None = None,
     overrides: Mapping[str, str] | None = None,
-    generation: int = GENERATION,
     limits: ProcessLimits | None = None,
     machine: Machine | None = None,
 ) -> LoadedConfig:
@@ -101,8 +93,7 @@ def load(
 
     Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
 
-    `generation` is that of the data directory, and decides which risks are refused (risks.py). The defaults are
-    fitted to the `limits` of the process (budgets.py).
+    The defaults are fitted to the `limits` of the process (budgets.py).
     """
     variables = environment if environment is not None else os.environ
     machine = machine or Machine(is_image=IN_IMAGE in variables)
@@ -126,7 +117,7 @@ def load(
 
     given = (translation.settings if translation else {}) | values
     try:
-        return LoadedConfig(_checked(given, generation, limits or ProcessLimits()), given, translation, messages)
+        return LoadedConfig(_checked(given, limits or ProcessLimits()), given, translation, messages)
     except ConfigError as error:
         # The message begins with the name of the setting.
         message = str(error).removeprefix("unknown setting '")
@@ -171,7 +162,7 @@ def parse_settings(settings: Sequence[str]) -> dict[str, str]:
     return parsed
 
 
-def _checked(values: Mapping[str, Any], generation: int, limits: ProcessLimits) -> NodeConfig:
+def _checked(values: Mapping[str, Any], limits: ProcessLimits) -> NodeConfig:
     """Convert raw values into a `NodeConfig`, and run all checks on it. Raises ConfigError."""
     specs = {spec.name: spec for spec in fields(NodeConfig)}
     for name in values:
@@ -185,7 +176,7 @@ def _checked(values: Mapping[str, Any], generation: int, limits: ProcessLimits) 
         raise ConfigError(f"memory_bytes is {config.memory_bytes}; a node needs at least {MEMORY_BYTES_MIN}")
     config = with_shares(config, limits, chosen=values)
     _check_together(config)
-    check_risks(config, generation)
+    refuse_risks(config)
     return config
 
 

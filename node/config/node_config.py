@@ -140,8 +140,8 @@ class NodeConfig(StreamsSettings):
         choices=("fsync", "os"),
     )
     journal_bytes: int = setting(
-        "Size of the journal, a file that makes the small batches of all partitions durable with one fsync (from feature "
-        "level 4 on). 0: each segment is synced by itself. Other sizes below 64 KiB count as 64 KiB.",
+        "Size of the journal, a file that makes the small batches of all partitions durable with one fsync. "
+        "0: each segment is synced by itself. Other sizes below 64 KiB count as 64 KiB.",
         16 << 20,
         minimum=0,
     )

@@ -30,7 +30,6 @@ from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import UNKNOWN_QUORUM, Controller, ControllerConfig, ControllerResult
-from quorumlog.metadata.features.conflicts import Known, StateNeeded
 from quorumlog.metadata.links.groups import QuorumMembers
 from quorumlog.metadata.receipts import Origin
 from quorumlog.metadata.recent_changes import StaleRequest
@@ -45,7 +44,6 @@ from quorumlog.wire.ids import NodeId, Term
 
 from .answers import CommittedReply
 from .cluster_view import ClusterView
-from .held_state import StateRequests
 from .quorum_events import COMMAND_BYTES_MAX
 from .shared_work import SharedWork
 
@@ -72,7 +70,6 @@ class ActiveController:
         config: ControllerConfig,
         *,
         new_uuid: Callable[[], UUID],
-        states: StateRequests,
         first_users: AlterCredentials = NO_USERS,
         quorum_heartbeat_s: float = NEVER,
         is_restarting: Callable[[], bool] = lambda: False,
@@ -84,7 +81,6 @@ class ActiveController:
         self._config = config
         self._new_uuid = new_uuid
         self._first_users = first_users
-        self._states = states
         self._is_restarting = is_restarting  # this node's own broker has yet to register
         self._punctual_s = config.session_timeout_s / 4 - quorum_heartbeat_s
         self._heartbeat_at: dict[NodeId, float] = {}  # the arrival of each broker's last heartbeat
@@ -128,20 +124,15 @@ class ActiveController:
         """
         if isinstance(request, DescribeBalance):
             return await self._describe_balance()
-        features_by_topic: dict[str, set[str] | ClusterError] = {}
-        while True:
-            controller = self._require_controller()
-            before = controller.image
-            try:
-                decision = self._decide_once(controller, request, origin, features_by_topic)
-            except StateNeeded as needed:
-                features_by_topic |= await self._states.read(needed.topics)
-            except StaleRequest as stale:
-                stale.index = (await self._commit(ControllerResult((), Done()))).index
-                raise
-            else:
-                touches = frozenset(touched_by_records(before, controller.image, decision.records))
-                return await self._commit(decision, touches, is_urgent=not self._note_heartbeat(request))
+        controller = self._require_controller()
+        before = controller.image
+        try:
+            decision = self._decide_once(controller, request, origin)
+        except StaleRequest as stale:
+            stale.index = (await self._commit(ControllerResult((), Done()))).index
+            raise
+        touches = frozenset(touched_by_records(before, controller.image, decision.records))
+        return await self._commit(decision, touches, is_urgent=not self._note_heartbeat(request))
 
     async def _describe_balance(self) -> CommittedReply:
         """Compute the plan of the balancer with pauses. Raises NOT_CONTROLLER.
@@ -159,7 +150,7 @@ class ActiveController:
             raise ClusterError(ErrorCode.not_controller, "the controller changed while it planned")
         return await self._commit(ControllerResult((), reply))
 
-    def _decide_once(self, controller: Controller, request: Request, origin: Origin | None, known: Known) -> ControllerResult:
+    def _decide_once(self, controller: Controller, request: Request, origin: Origin | None) -> ControllerResult:
         """Return the earlier reply if the request has taken effect, and otherwise decide on it. Raises StaleRequest."""
         if origin is not None:
             if (reply := controller.earlier_reply(origin)) is not None:
@@ -170,7 +161,7 @@ class ActiveController:
                 may_overwrite=origin.may_overwrite,
                 uncommitted=self._in_flight.values(),
             )
-        return controller.decide(request, self._clock.now(), known, origin)
+        return controller.decide(request, self._clock.now(), origin)
 
     async def on_process_gone(self, node_id: NodeId) -> None:
         """Fence a broker whose process has ended, and elect new leaders for its partitions."""

@@ -44,7 +44,7 @@ def request_id_of(request: bytes) -> int:
 
 
 def with_origin(request: bytes, origin: Origin) -> bytes:
-    """Add its origin to an encoded request. It needs level 6."""
+    """Add its origin to an encoded request."""
     fields = ControllerRequest(request_id=origin.request_id, seen_index=origin.seen_index, may_overwrite=origin.may_overwrite)
     return request + fields.SerializeToString()
 

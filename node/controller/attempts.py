@@ -3,8 +3,8 @@
 A node repeats a request if the controller is slow, or if the connection breaks. A second decision would be wrong: it would report
 that a new topic exists already, or undo a change that another client has made in between.
 
-This memory serves one controller, from level 5 on. The receipts of `metadata/receipts.py` also serve its successors, but only
-requests that have changed something get one.
+This memory serves one controller. The receipts of `metadata/receipts.py` also serve its successors, but only requests
+that have changed something get one.
 """
 
 import asyncio

@@ -14,7 +14,7 @@ from quorumlog.host.ports import Clock, PeerGone, Peers, PeerStream
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.codec import encode_request
 from quorumlog.metadata.image import Endpoint, Listener
-from quorumlog.metadata.levels import SUPPORTED, Levels
+from quorumlog.metadata.levels import SUPPORTED, Levels, why_too_old
 from quorumlog.metadata.links.broken import BrokenLink
 from quorumlog.metadata.requests import (
     NOT_YET,
@@ -28,6 +28,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..config import NodeConfig
+from ..peers.last_release import ClusterTooOld
 from ..retry import retry_on_errors
 from ..tasks import Tasks, background_task, cancel_and_wait, wait_at_most
 from .answers import SESSION, CommittedReply, NotController, read_answer
@@ -90,7 +91,6 @@ class BrokerSession:
         self._was_answered = False  # a controller has answered since the last session ended
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._registered_level = -1  # the cluster's level at the last registration
         self._outdated_until = float("-inf")
         self._answered_index = 0  # of the controller's image at the last heartbeat
         self.broker_epoch: BrokerEpoch = -1  # of this process's registration; -1 while it has none
@@ -166,9 +166,18 @@ class BrokerSession:
             self._controller.on_wrong_target(target)
             raise
         except ClusterError as error:
+            if error.code is ErrorCode.unsupported_version:
+                self._refuse_old_cluster()
             logger.warning("the controller refused this broker: %s", error)
             await sleep(self._interval_s)
             raise
+
+    def _refuse_old_cluster(self) -> None:
+        """Raise ClusterTooOld if the controller has refused this broker because the cluster's level was never raised."""
+        image = self._cluster.image
+        has_level = bool(image.brokers)  # a controller of the last release sets it with the first registration
+        if has_level and (reason := why_too_old("the cluster", image.level, self._registration.levels)):
+            raise ClusterTooOld(reason)
 
     async def _hold_session_with(self, target: int) -> None:
         self.controller = target
@@ -194,14 +203,13 @@ class BrokerSession:
     async def _serve(self, send: Send) -> None:
         """Register when necessary, and send heartbeats, until `send` raises an error."""
         while True:
-            if self.broker_epoch < 0 or self._registered_level != self._cluster.image.level:
+            if self.broker_epoch < 0:
                 await self._register(send)
             due_at = self._clock.now() + self._interval_s
             await self._heartbeat(send)
             await self._pause(due_at)
 
     async def _register(self, send: Send) -> None:
-        self._registered_level = self._cluster.image.level  # another one can express more, or less, of the registration
         while (reply := (await send(self._registration)).reply) == RegisterBrokerReply(NOT_YET):
             await sleep(RETRY_PAUSE_S)
         assert isinstance(reply, RegisterBrokerReply)

@@ -21,7 +21,7 @@ class NotLeader(Exception):
     """Raised if the node that received a request does not lead the quorum. Another node may."""
 
 
-def encode_change(change: VoterChange, timeout_s: float, seen_index: int | None = None) -> bytes:
+def encode_change(change: VoterChange, timeout_s: float, seen_index: int) -> bytes:
     message = pb.VoterChange(
         node_id=change.node_id, timeout_ms=round(timeout_s * 1000), storage_id=change.storage, seen_index=seen_index
     )
@@ -45,10 +45,9 @@ def read_change(data: bytes) -> tuple[VoterChange, float]:
     ), message.timeout_ms / 1000
 
 
-def seen_index_of(data: bytes) -> int | None:
-    """Return the metadata index to which a request to change the voters refers. Below level 6 it has none."""
-    message = parsed(pb.VoterChange, data)
-    return message.seen_index if message.HasField("seen_index") else None
+def seen_index_of(data: bytes) -> int:
+    """Return the metadata index to which a request to change the voters refers."""
+    return parsed(pb.VoterChange, data).seen_index
 
 
 def encode_outcome(outcome: ChangeOutcome, reason: str) -> bytes:

@@ -8,10 +8,9 @@ from uuid import UUID
 
 from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.metadata.codec import encode_request
-from quorumlog.metadata.levels import RECEIPTS, REQUEST_IDS
 from quorumlog.metadata.receipts import Origin
 from quorumlog.metadata.recent_changes import StaleRequest
-from quorumlog.metadata.requests import DeleteTopics, Reply, Request
+from quorumlog.metadata.requests import Reply, Request
 from quorumlog.metadata.subjects import touched_by_request
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
@@ -26,7 +25,6 @@ from .voter_addresses import voter_after
 RETRY_PAUSE_S = 0.05
 CALL_TIMEOUT_S = 5.0
 PROMPT_S = 2.0  # a request that is older counts as delayed: its client may have given up, and continued at another node
-BARRIER = DeleteTopics(())  # changes nothing, and controllers of all versions answer it with their metadata index
 
 
 class ControllerClient:
@@ -102,8 +100,7 @@ class ControllerClient:
                 f"the metadata change has {len(data)} bytes; at most {COMMAND_BYTES_MAX} are allowed",
             )
         request_id = next(self._request_ids)
-        if self._cluster.image.level >= REQUEST_IDS:
-            data = with_request_id(data, request_id)
+        data = with_request_id(data, request_id)
         origin = None if touched_by_request(request) is None else Origin(self._node_id, request_id, self._cluster.image.index)
         loop = asyncio.get_running_loop()
         delayed_at = loop.time() + PROMPT_S
@@ -117,27 +114,15 @@ class ControllerClient:
                     # No attempt has taken effect, or still can. The other change was concurrent, or this node lags.
                     origin = Origin(self._node_id, request_id, stale.index, may_overwrite=True)
         retry = retry_on_errors((NotController, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
-        answer: CommittedReply = await retry(self._send_again, request, data, origin)
+        answer: CommittedReply = await retry(self._send_to_target, request, data, origin)
         return answer
-
-    async def _send_again(self, request: Request, data: bytes, origin: Origin | None) -> CommittedReply:
-        """Repeat a request whose outcome is unknown.
-
-        Below level 6, the controller does not get the origin. This node then catches up, and checks the request itself.
-        """
-        if origin is not None and self._cluster.image.level < RECEIPTS and touched_by_request(request):
-            barrier = await self._send_to_target(BARRIER, encode_request(BARRIER), None)
-            if not await self._cluster.wait_until(lambda image: image.index >= barrier.index, PROMPT_S):
-                raise PeerGone("the controller's metadata has not arrived")
-            self.check_not_stale(request, origin.seen_index)
-        return await self._send_to_target(request, data, origin)
 
     async def _send_to_target(self, request: Request, data: bytes, origin: Origin | None) -> CommittedReply:
         target = self.target()
         try:
             if target == self._node_id:
                 return await self.submit_local(request, origin)
-            if origin is not None and self._cluster.image.level >= RECEIPTS:
+            if origin is not None:
                 data = with_origin(data, origin)
             return read_answer(await self._peers.call(target, METHOD, data, CALL_TIMEOUT_S))
         except NotController as error:

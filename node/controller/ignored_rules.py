@@ -7,11 +7,6 @@ Any client of an open cluster can create a user, and that must not keep the clus
 open in the same way at its last start, unless another node is secured. A node with a new disk follows the other nodes.
 
     b"access/started-open" -> b"yes" or b"no"
-
-An earlier version allowed every such node. One that ran that way gets a warning, and one that was secured is refused. That
-version did not record which it was, so the first start concludes it from what is there, and keeps the result:
-
-    b"access/ran-open" -> b"yes" or b"no"    only on a data directory of an earlier version
 """
 
 import asyncio
@@ -19,23 +14,20 @@ import logging
 from collections.abc import Sequence
 
 from quorumlog.host.ports import KVStore, PeerGone, Peers, WriteBatch
-from quorumlog.metadata.image import Broker, Image
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import Record
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.ids import NodeId
 
 from ..config import NodeConfig, SecurityProtocol
 from ..peers.parsing import parsed
-from .first_users import first_users
 
 logger = logging.getLogger(__name__)
 
-KEY = b"access/ran-open"
 LAST_START_KEY = b"access/started-open"
 METHOD = "DescribeOpenness"
 TIMEOUT_S = 3.0
 YES, NO = b"yes", b"no"
-REFUSED_SINCE = 3  # the generation of data directories (raft/identity.py)
 PROBLEM = "the cluster has users or ACLs, but no listener of this node authenticates its clients, so anybody could do everything"
 NO_USERS = (
     "no client can log in at this node, because the cluster has no users: see docs/reference/security.md#if-you-are-locked-out"
@@ -52,19 +44,15 @@ class IgnoredRules:
     The node's process owns it, gives it each image, and calls `check` once.
     """
 
-    def __init__(self, config: NodeConfig, store: KVStore, generation: int) -> None:
+    def __init__(self, config: NodeConfig, store: KVStore) -> None:
         self._config = config
         self._store = store
-        self._is_old = generation < REFUSED_SINCE
         self._would_ignore = config.is_open_by_default
         self._is_secured = config.authenticates_clients or config.access_policy.is_enforced
-        self._registrations: list[Broker] = []  # the last two processes of this node
         self._is_checked = False
         self.warning: str | None = None  # for /readyz
-        if self._is_old and self._is_secured:
-            self._remember(KEY, NO)
         if not self._would_ignore:
-            self._remember(LAST_START_KEY, NO)
+            self._remember_start(NO)
 
     def serve(self, peers: Peers) -> None:
         """Respond to the checks of other nodes."""
@@ -77,7 +65,7 @@ class IgnoredRules:
     async def request_openness(self, peers: Peers, image: Image) -> list[pb.Openness]:
         """Return whether each other node is open or secured, if `check` needs that.
 
-        A silent or older node counts as secured if it has registered a listener whose name this node does not know to be open.
+        A silent node counts as secured if it has registered a listener whose name this node does not know to be open.
         """
         open_names = {SecurityProtocol.PLAINTEXT, *(listener.name for listener in self._config.listeners)}
 
@@ -95,24 +83,15 @@ class IgnoredRules:
     def on_image(self, _old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if self._is_checked:
             self._warn(image)
-        elif (own_registration := image.broker(self._config.node_id)) is not None:
-            earlier = [
-                registration
-                for registration in self._registrations
-                if registration.incarnation_id != own_registration.incarnation_id
-            ]
-            self._registrations = [*earlier[-1:], own_registration]
 
     def check(self, image: Image, others: Sequence[pb.Openness] = ()) -> str | None:
         """Return the reason why the node must not serve clients, or None. `image` is the first one that is current."""
-        if self._is_old and self._store.get(KEY) is None:
-            self._remember(KEY, YES if not _has_rules(image) or self._ran_open() else NO)
         if self._would_ignore:
-            if _has_rules(image) and self._store.get(KEY) != YES and not self._is_cluster_open(others):
+            if _has_rules(image) and not self._is_cluster_open(others):
                 if any(other.is_secured for other in others):  # the next start may not reach that node
-                    self._remember(LAST_START_KEY, NO)
+                    self._remember_start(NO)
                 return f"{PROBLEM}: {REMEDY}"
-            self._remember(LAST_START_KEY, YES)
+            self._remember_start(YES)
         if self._config.needs_passwords and not image.access.credentials:
             logger.warning(NO_USERS)
         self._is_checked = True
@@ -126,21 +105,6 @@ class IgnoredRules:
         last_start = self._store.get(LAST_START_KEY)
         return any(other.is_open for other in others) if last_start is None else last_start == YES
 
-    def _ran_open(self) -> bool:
-        """Infer whether this node ran without authentication under the earlier version.
-
-        The registration of the previous process has the names of its listeners, which are usually their protocols. If they are
-        not, a first user shows that the cluster was formatted to be a secured one.
-        """
-        if len(self._registrations) > 1:
-            names = {listener.name for listener in self._registrations[0].listeners}
-            present = {listener.name for listener in self._config.listeners}
-            if any(name.startswith("SASL") or name == SecurityProtocol.SSL for name in names - present):
-                return False
-            if names <= {SecurityProtocol.PLAINTEXT}:
-                return True
-        return not first_users(self._store).changes
-
     def _warn(self, image: Image) -> None:
         if not (self._would_ignore and _has_rules(image)):
             self.warning = None
@@ -148,10 +112,10 @@ class IgnoredRules:
             self.warning = f"{PROBLEM}: {REMEDY}"
             logger.warning("UNSAFE SETTING: %s", self.warning)
 
-    def _remember(self, key: bytes, value: bytes) -> None:
-        if self._store.get(key) != value:
+    def _remember_start(self, was_open: bytes) -> None:
+        if self._store.get(LAST_START_KEY) != was_open:
             batch = WriteBatch()
-            batch.put(key, value)
+            batch.put(LAST_START_KEY, was_open)
             self._store.write(batch)
             self._store.sync()
 

@@ -9,21 +9,22 @@ Both sides handle a snapshot in parts, so that their event loops go on. The chan
 import asyncio
 import logging
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import islice
 
 from quorumlog.host.ports import PeerGone, Peers, PeerStream
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import ONLY_CHANGES
 from quorumlog.metadata.machine import RECORDS_AT_ONCE_MAX, MetadataMachine, pieces_of
 from quorumlog.metadata.records import Record
 from quorumlog.metadata.steps import Steps
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.ids import NodeId
 
+from ..peers.last_release import OLD_METADATA_STREAM, old_metadata_update
 from ..peers.parsing import parsed
 from ..retry import retry_while_peer_gone
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
@@ -98,10 +99,11 @@ class MetadataPublisher:
         self._addresses.on_logged = self._on_voters
         self._peers.serve_stream(SERVICE, self._serve)
         self._peers.serve_stream(RESUME, self._resume)
+        self._peers.serve_stream(OLD_METADATA_STREAM, partial(self._serve, convert=old_metadata_update))
 
     def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         is_awaited = self._snapshot is not None and not self._snapshot.is_done and bool(self._queues)
-        if not is_awaited or image.level != old.level:
+        if not is_awaited:
             self._snapshot = None
         if records is None:
             self._recent = deque()
@@ -156,7 +158,7 @@ class MetadataPublisher:
         with suppress(PeerGone):
             await self._serve(stream, parsed(pb.MetadataIndex, await stream.receive()).index)
 
-    async def _serve(self, stream: PeerStream, observer_index: int = NO_IMAGE) -> None:
+    async def _serve(self, stream: PeerStream, observer_index: int = NO_IMAGE, convert: Callable[[bytes], bytes] = bytes) -> None:
         """Send metadata updates to one observer until it disconnects or is too far behind. The observer then connects again."""
         queue = deque(self._updates_after(observer_index))
         if self._addresses.logged:
@@ -167,7 +169,8 @@ class MetadataPublisher:
             while id(queue) in self._queues:
                 if queue:
                     update = queue.popleft()
-                    await stream.send([update if isinstance(update, bytes) else await update.result()])
+                    message = update if isinstance(update, bytes) else await update.result()
+                    await stream.send([convert(message)])
                     continue
                 wake.clear()
                 await wait_at_most(wake, PING_S)
@@ -235,8 +238,7 @@ class MetadataObserver:
         """Connect to another voter at each attempt. Returns the stream, and whether it resumes. Raises PeerGone."""
         self._attempt += 1
         voters = self._addresses.voters
-        # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
-        resumes = self._machine.image.level >= ONLY_CHANGES and self._attempt - self._answered_attempt <= len(voters)
+        resumes = self._machine.image.index > 0
         self._voter = voter_after(self._voter, voters) if self._preferred is None else self._preferred
         self._preferred = None
         return await self._peers.connect(self._voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes

@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from uuid import UUID
 
 from quorumlog.host.ports import PeerGone, Peers
-from quorumlog.metadata.levels import ADDRESSES, FEATURE, RECEIPTS
 from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.subjects import voter_touch
 from quorumlog.proto import peers_pb2 as pb
@@ -31,7 +30,6 @@ CHANGE_METHOD = "ChangeVoters"
 CALL_TIMEOUT_S = 2.0
 RETRY_PAUSE_S = 0.05
 NO_STORAGE = UUID(int=0)
-NO_ADDRESSES = f"nodes of older versions would forget it: raise {FEATURE} to {ADDRESSES} first (quorumlog features upgrade)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,9 +125,7 @@ class QuorumView:
         return answer
 
     async def register(self, address: Address) -> None:
-        """Have this voter's address written into the metadata log. Raises ClusterError: UNSUPPORTED_VERSION before level 2."""
-        if self._cluster.image.level < ADDRESSES:  # a leader of version 0.1 does not know the request
-            raise ClusterError(ErrorCode.unsupported_version, NO_ADDRESSES)
+        """Have this voter's address written into the metadata log. Raises ClusterError."""
         await self.change(UpdateVoter(self._node_id, address=str(address)), timeout_s=CALL_TIMEOUT_S)
 
     async def _request_change(self, change: VoterChange, timeout_s: float, seen_index: int) -> tuple[ChangeOutcome, str]:
@@ -141,7 +137,7 @@ class QuorumView:
         try:
             if target == self._node_id:
                 return read_outcome(await self._change_here(change, timeout_s, seen_index))
-            request = encode_change(change, timeout_s, seen_index if self._cluster.image.level >= RECEIPTS else None)
+            request = encode_change(change, timeout_s, seen_index)
             return read_outcome(await self._peers.call(target, CHANGE_METHOD, request, timeout_s + CALL_TIMEOUT_S))
         except NotLeader:
             self._controller.on_wrong_target(target)
@@ -153,25 +149,23 @@ class QuorumView:
     async def _on_change(self, _source: int, request: bytes) -> bytes:
         return await self._change_here(*read_change(request), seen_index_of(request))
 
-    async def _change_here(self, change: VoterChange, timeout_s: float, seen_index: int | None) -> bytes:
+    async def _change_here(self, change: VoterChange, timeout_s: float, seen_index: int) -> bytes:
         """Change the voters through this node's quorum, and return the encoded outcome.
 
         Return empty bytes if this node does not lead.
         """
         if self._driver is None or not self._driver.status().active:
             return b""
-        has_addresses = self._cluster.image.level >= ADDRESSES
-        if isinstance(change, AddVoter) and has_addresses and (address := self.addresses.of(change.node_id)) is not None:
+        if isinstance(change, AddVoter) and (address := self.addresses.of(change.node_id)) is not None:
             change = replace(change, address=str(address))
         if isinstance(change, UpdateVoter):
-            refusal = await self.addresses.probe(change.node_id, change.address) if has_addresses else NO_ADDRESSES
+            refusal = await self.addresses.probe(change.node_id, change.address)
             if refusal is not None:
                 return encode_outcome(ChangeOutcome.REFUSED, refusal)
-        if seen_index is not None:
-            try:
-                self._cluster.changes.check([voter_touch(change.node_id, is_removed=isinstance(change, RemoveVoter))], seen_index)
-            except StaleRequest as stale:
-                return encode_outcome(ChangeOutcome.TIMED_OUT, stale.message)
+        try:
+            self._cluster.changes.check([voter_touch(change.node_id, is_removed=isinstance(change, RemoveVoter))], seen_index)
+        except StaleRequest as stale:
+            return encode_outcome(ChangeOutcome.TIMED_OUT, stale.message)
         answered: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
         def done(outcome: ChangeOutcome, reason: str) -> None:

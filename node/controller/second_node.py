@@ -4,7 +4,8 @@ Before a node takes part in the cluster, it requests the registered address of i
 address. If another process responds there with the same id, this one ends. It leaves a file in its data directory and does not
 start while the file exists. Otherwise a service manager would restart it until it gets the id during a restart of the other node.
 
-A node that replaces a lost disk finds nobody at the address.
+A node that replaces a lost disk finds nobody at the address. The check also ends a node whose voters run too old a version,
+before it can become their controller and raise the level.
 """
 
 import asyncio
@@ -23,6 +24,7 @@ from quorumlog.wire.ids import NodeId
 
 from ..config import NodeConfig
 from ..config.address import Address
+from ..peers.last_release import refuse_older_node
 from ..peers.parsing import parsed
 from ..tasks import background_task
 from .cluster_view import ClusterView
@@ -30,7 +32,6 @@ from .cluster_view import ClusterView
 FILE = "SECOND_NODE"
 TIMEOUT_S = 1.0
 CHECK_S = 0.5
-OLDER_REFUSAL = "has no peer with the id"  # how a node of version 0.2 or older responds to its own id
 
 
 class SecondNodeCheck:
@@ -96,22 +97,25 @@ class SecondNodeCheck:
         return None
 
     async def _address_at(self, voter: NodeId, address: Address) -> Address | None:
+        """Request this node's registered address from a voter. Raises ClusterTooOld."""
+        self._peers.set_address(voter, address.host, address.port)
         try:
-            registered = (await self._request(voter, address)).registered
+            await refuse_older_node(self._peers, voter, TIMEOUT_S)
+            registered = (await self._request(voter)).registered
         except PeerGone:
             return None
         return Address(registered.host, registered.port) if registered.host else None
 
     async def _is_taken(self, address: Address) -> bool:
         """Return whether another process responds at `address` with this node's id."""
+        self._peers.set_address(self._config.node_id, address.host, address.port)
         try:
-            return (await self._request(self._config.node_id, address)).process != self._process
-        except PeerGone as error:
-            return OLDER_REFUSAL in str(error)
+            return (await self._request(self._config.node_id)).process != self._process
+        except PeerGone:
+            return False
 
-    async def _request(self, node_id: NodeId, address: Address) -> pb.Identity:
-        """Connect to the node at `address`, and return the identity that it sends. Raises PeerGone."""
-        self._peers.set_address(node_id, address.host, address.port)
+    async def _request(self, node_id: NodeId) -> pb.Identity:
+        """Connect to a node, and return the identity that it sends. Raises PeerGone."""
         stream = await self._peers.connect(node_id, IDENTITY, TIMEOUT_S)
         try:
             async with asyncio.timeout(TIMEOUT_S):

@@ -39,7 +39,7 @@ SEARCH_EVERY_S = 0.5
 REFUSALS_MAX = 20  # of this node's address; on a busy machine, the leader's check of it can time out
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")
 KEPT_KEY = b"node/voter-addresses"
-MOVED_KEY = b"node/has-moved"  # it exists if the node has changed its address; older versions ignore it
+MOVED_KEY = b"node/has-moved"  # it exists if the node has changed its address
 
 
 def _read_legacy_addresses(store: KVStore) -> dict[NodeId, Address]:
@@ -304,13 +304,12 @@ class VoterAddresses:
             self._is_settled = True
             self.problem = ""
         except ClusterError as error:
-            is_too_early = error.code is ErrorCode.unsupported_version
-            if not is_too_early and error.code is not ErrorCode.request_timed_out:
+            if error.code is not ErrorCode.request_timed_out:
                 self._refusal_count += 1
                 self.problem = f"the quorum has refused its peer_advertised, {self._own}: {error.message}"
             self._is_known_elsewhere = self._refusal_count < REFUSALS_MAX  # the next round tries again
             logger.log(
-                logging.DEBUG if is_too_early or self._refusal_count > 1 else logging.WARNING,
+                logging.DEBUG if self._refusal_count > 1 else logging.WARNING,
                 "the address of this voter (peer_advertised), %s, is not in the metadata log: %s",
                 self._own,
                 error.message,

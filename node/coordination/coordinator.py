@@ -134,8 +134,8 @@ class Coordinator[LedT: LedShard[Any]](ABC):
         return led
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        """Notify the shards if topics, their settings, or the cluster's level or fence have changed."""
-        has_changed = image.topics is not old.topics or image.topic_configs is not old.topic_configs or image.level != old.level
+        """Notify the shards if topics, their settings, or the cluster's fence have changed."""
+        has_changed = image.topics is not old.topics or image.topic_configs is not old.topic_configs
         if self._led and (has_changed or image.standbys is not old.standbys):
             deleted = _deleted_topics(old, image, records)
             for led in self.led_shards():

@@ -17,19 +17,16 @@ from uuid import UUID
 from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import ACTIONS, CUTS
-from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.actions import TAKE_CUT
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
-from quorumlog.wire.reports import TRANSACTION_CUT, UNKNOWN_END, CutOffset, CutTopic, TransactionCut
+from quorumlog.wire.reports import UNKNOWN_END, CutOffset, CutTopic, TransactionCut
 
 from ..leading.actions import Caller, Performer
 from ..leading.leading import Leading
-from ..leading.reports import Reporter, ReportRequest
 from ..peers.parsing import parsed
 from .groups import GroupCoordinator
 from .marker_tasks import PAUSE_S_MAX
@@ -66,25 +63,12 @@ class TransactionCuts:
     def performer(self) -> Performer:
         return Performer(TAKE_CUT, Operation.DESCRIBE_CONFIGS, lambda caller, _: self._take(caller))
 
-    def reporter(self) -> Reporter:
-        return Reporter(TRANSACTION_CUT, ResourceKind.BROKER, self._report)
-
-    async def _report(self, request: ReportRequest) -> TransactionCut:
-        """Take a cut for a mirror of version 0.5, as long as this cluster can return to that version. Raises ClusterError."""
-        if self._cluster.image.level >= ACTIONS:
-            raise ClusterError(
-                ErrorCode.unsupported_version, f"a source at level {ACTIONS} takes cuts only for version 0.6 and later"
-            )
-        return await self._take(Caller(request.client, request.authorizer))
-
     async def _take(self, caller: Caller) -> TransactionCut:
         """Take a cut, and return its part for the topics and groups that the client may describe. Raises ClusterError."""
 
         def may_describe(resource_type: ResourceType, name: str) -> bool:
             return caller.authorizer.allows(caller.client, Operation.DESCRIBE, resource_type, name)
 
-        if self._cluster.image.level < CUTS:
-            raise ClusterError(ErrorCode.unsupported_version, f"a cut needs level {CUTS}")
         if not self._is_fresh():
             raise ClusterError(ErrorCode.broker_not_available, f"node {self._node_id} has lost touch with the controller")
         readings = await self._read_during_pause()

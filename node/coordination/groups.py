@@ -11,7 +11,6 @@ from quorumlog.coordinators.results import ShardResult, TransactionalWriter, Wai
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import GroupConfig, effective_group_config
 from quorumlog.metadata.configs.tenant import tenants_of
-from quorumlog.metadata.features.streams import STREAMS_GROUPS
 from quorumlog.metadata.features.tenants import GROUPS_MAX
 from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
@@ -71,15 +70,6 @@ class GroupCoordinator(Coordinator[LedGroups]):
 
     def _config_of(self, group_id: str) -> GroupConfig:
         return effective_group_config(self._cluster.image, group_id, self._config.broker_defaults)
-
-    def features_in(self, partition: Partition) -> list[str] | None:
-        """Return the features whose use by the groups of a partition prevents a downgrade, or None until they are loaded."""
-        if partition.tp.topic != OFFSETS_TOPIC or self._cluster.image.level < STREAMS_GROUPS.level:
-            return []
-        led = self._led.get(partition)
-        if led is None or led.state is not ShardState.SERVING:
-            return None
-        return [STREAMS_GROUPS.name] if led.require_loaded().has_streams_members else []
 
     # --- operations
 

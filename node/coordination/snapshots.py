@@ -17,7 +17,6 @@ from quorumlog.coordinators.snapshot import LiveRecords, Origin, Snapshot, decod
 from quorumlog.host.ports import Disk, StorageError, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import SHARD_SNAPSHOTS
 from quorumlog.partitions.log.residence import PrefetchedRanges
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.replication.purges import has_overtaken
@@ -100,10 +99,9 @@ class ShardSnapshots(PartitionListener):
         """Renew the snapshots that are due, one after the other."""
         while True:
             await sleep(CHECK_S)
-            if self._leading.cluster.image.level >= SHARD_SNAPSHOTS:
-                for partition, growth in list(self._growths.items()):
-                    if self._is_due(partition, growth):
-                        await self._try_renew(partition, growth)
+            for partition, growth in list(self._growths.items()):
+                if self._is_due(partition, growth):
+                    await self._try_renew(partition, growth)
 
     # --- changes of the partitions
 

@@ -25,7 +25,6 @@ from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features.tenants import TRANSACTIONAL_IDS_MAX
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.remote_logs import is_uploaded
 from quorumlog.metadata.requests import NewTopic
 from quorumlog.partitions.partition import Partition
@@ -266,7 +265,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     def _note(self, led: LedTransactions, transaction: TransactionMetadata, decision: int) -> bytes:
         """Encode the note in a commit marker that a restore from the bucket needs. It is empty if no partition is uploaded."""
         image = self._cluster.image
-        if image.bucket is None or image.level < DISASTER_RECOVERY or not transaction.is_commit:
+        if image.bucket is None or not transaction.is_commit:
             return b""
         uploaded = frozenset(
             (image.topics[topic].topic_id, partition)

@@ -5,7 +5,6 @@ Change here: add a feature to the list.
 
 from collections.abc import Iterator
 
-from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
 
 from ..leading.actions import Performer
@@ -49,10 +48,6 @@ class NodeFeatures:
 
     def performers(self) -> list[Performer]:
         return [performer for feature in self for performer in feature.performers()]
-
-    def names_with_state_in(self, partition: Partition) -> list[str]:
-        """Return the names of the features that have data, or can still get some, in a partition that this node leads."""
-        return [declaration.name for feature in self for declaration in feature.state_in(partition)]
 
     def needs_connection(self, client: Client) -> bool:
         """Return whether any feature needs the client's connection to stay open although it is idle."""

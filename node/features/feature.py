@@ -5,8 +5,6 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from quorumlog.host.ports import Peers
-from quorumlog.metadata.features.declaration import Declaration
-from quorumlog.partitions.partition import Partition
 from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client
 
@@ -70,13 +68,6 @@ class NodeFeature:
 
     def performers(self) -> Iterable[Performer]:
         """Return the performers of the feature's actions in PerformAction."""
-        return ()
-
-    def state_in(self, partition: Partition) -> Iterable[Declaration]:
-        """Return the feature's declaration if this led partition has, or can still get, the feature's data; else nothing.
-
-        An example of such data is delayed records that still wait. The declaration names the data.
-        """
         return ()
 
     def needs_connection(self, client: Client) -> bool:

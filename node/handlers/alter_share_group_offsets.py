@@ -5,10 +5,8 @@ from collections.abc import Awaitable
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import ShardResult, Waiter
-from quorumlog.metadata.features.shares import SHARE_GROUPS
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
-from quorumlog.wire.errors import ErrorCode
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import READ, READ_GROUP, TOPIC, RequiredPermission
@@ -20,7 +18,6 @@ def handle_alter_share_group_offsets(
     services: CoordinatorServices, call: Call[requests.AlterShareGroupOffsets]
 ) -> responses.AlterShareGroupOffsets | Awaitable[responses.AlterShareGroupOffsets]:
     def alter(shard: GroupShard, waiter: Waiter) -> ShardResult:
-        SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         check_group_id(call.message.group_id)
         return shard.alter_positions(request_of(call, waiter))
 

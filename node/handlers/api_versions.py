@@ -3,8 +3,6 @@
 # v5: the cluster and the node that the client expects (KIP-1242)
 """Returns the APIs and versions that this node offers, which are those in the table, and the cluster's features."""
 
-from quorumlog.metadata.features.shares import SHARE_GROUPS
-from quorumlog.metadata.features.streams import STREAMS_GROUPS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import FEATURE, SUPPORTED
 from quorumlog.wire import requests
@@ -21,6 +19,8 @@ FIXED = (
     VersionedFeature("group.version", 0, 1, 1),  # KIP-848: informs clients that the new group protocol is offered
     VersionedFeature("kraft.version", 0, 1, 1),  # KIP-853: voters can change
     VersionedFeature("metadata.version", 7, 25, 25),  # 3.3-IV3 to 4.0-IV3: the versions that tools assume
+    VersionedFeature("share.version", 0, 2, 2),  # KIP-932; 2 adds dead-letter topics
+    VersionedFeature("streams.version", 0, 1, 1),  # KIP-1071
     VersionedFeature("transaction.version", 0, 2, 2),  # KIP-890: each transaction has an epoch of its own
 )
 
@@ -31,11 +31,7 @@ Offered = tuple[ErrorCode, Apis] | tuple[ErrorCode, Apis, tuple[VersionedFeature
 def features_of(image: Image) -> tuple[VersionedFeature, ...]:
     """Return the cluster's features with their supported ranges and current levels, sorted by name."""
     own = VersionedFeature(FEATURE, SUPPORTED.least, SUPPORTED.most, image.level)
-    share = VersionedFeature(
-        "share.version", 0, 2, 2 if image.level >= SHARE_GROUPS.level else 0
-    )  # KIP-932; 2 adds dead-letter topics
-    streams = VersionedFeature("streams.version", 0, 1, 1 if image.level >= STREAMS_GROUPS.level else 0)  # KIP-1071
-    return tuple(sorted((*FIXED, own, share, streams), key=lambda feature: feature.name))
+    return tuple(sorted((*FIXED, own), key=lambda feature: feature.name))
 
 
 def handle_api_versions(services: ConnectionServices, call: Call[requests.ApiVersions | None]) -> Offered:

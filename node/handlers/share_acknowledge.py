@@ -5,7 +5,6 @@
 from collections.abc import Awaitable
 
 from quorumlog.coordinators.deliveries.acknowledgments import acknowledgments_in
-from quorumlog.metadata.features.shares import JOB_QUEUES, PAUSES_AND_PURGES, SHARE_GROUPS
 from quorumlog.wire import requests
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -32,7 +31,6 @@ def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareA
     message = call.message
     sessions = services.shares.sessions
     try:
-        SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         if message.share_session_epoch == INITIAL_EPOCH:
             raise ClusterError(ErrorCode.invalid_share_session_epoch, "only ShareFetch opens a share session")
         if message.share_session_epoch == FINAL_EPOCH and message.group_id and message.member_id:
@@ -50,11 +48,7 @@ def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareA
 
 def _intervene(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, number: int | None) -> Outcomes:
     """Apply an operator's request to end locks, to purge, or, with a number, to replay. Return each partition's outcome."""
-    if number:
-        JOB_QUEUES.check_level(services.image, ErrorCode.unsupported_version)
     is_purge = call.message.member_id == PURGER
-    if is_purge:
-        PAUSES_AND_PURGES.check_level(services.image, ErrorCode.unsupported_version)
     forwarder = services.shares.acknowledgment_forwarder
     outcomes: Outcomes = {}
     for partition_id, batches in batches_in(call).items():

@@ -14,8 +14,6 @@ from quorumlog.coordinators.deliveries.acquiring import AcquisitionBudget
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE
 from quorumlog.metadata.configs.share import ShareConfig
-from quorumlog.metadata.features.shares import SHARE_GROUPS
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.partitions.log.residence import PrefetchedRanges
 from quorumlog.partitions.results import CacheMiss
 from quorumlog.wire import requests
@@ -47,7 +45,6 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
     message = call.message
     shares = services.shares
     try:
-        SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         _check(message)
         if message.share_session_epoch == WATCH_EPOCH and message.watched_groups:
             return _watch(services, call)
@@ -308,8 +305,6 @@ class ShareFetch:
             return max(SHORT_WAIT_S, (self._services.clock.now() - self._session.served_at) / 10)
         if not self._session.fetches_one_node_at_a_time or len(image.brokers) == 1:
             return WAIT_MAX_S
-        if image.level < QUEUES:  # without summons, the member gets one record of a key per round over the nodes
-            return SHORT_WAIT_S if self._config.share_ordering == "key" else WAIT_MAX_S
         is_new = self._call.message.share_session_epoch == INITIAL_EPOCH  # a node can summon only a member with a session there
         return SHORT_WAIT_S if is_new and self._config.share_assignor == "all" else WAIT_MAX_S
 

@@ -5,12 +5,10 @@ from collections.abc import Awaitable
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import ShardResult, Waiter
-from quorumlog.metadata.features.shares import SHARE_GROUPS
 from quorumlog.security.authorizer import not_permitted
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
-from quorumlog.wire.errors import ErrorCode
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE, READ_GROUP, TOPIC, RequiredPermission
@@ -22,7 +20,6 @@ def handle_share_group_heartbeat(
     services: Services, call: Call[requests.ShareGroupHeartbeat]
 ) -> responses.ShareGroupHeartbeat | Awaitable[responses.ShareGroupHeartbeat]:
     def heartbeat(shard: GroupShard, waiter: Waiter) -> ShardResult:
-        SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         return shard.share_heartbeat(request_of(call, waiter), services.clock.now())
 
     names = call.message.subscribed_topic_names or ()

@@ -1,13 +1,13 @@
 # UpdateFeatures, v0 to v2
 # v1: types of downgrades, validation only    v2: one result for all updates
-"""Changes the level of the formats that nodes use among themselves (KIP-584, KIP-778), through the controller.
+"""Raises the level of the formats that nodes use among themselves (KIP-584, KIP-778), through the controller.
 
 All other features are Kafka's, and cannot be changed here.
 """
 
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import FEATURE
-from quorumlog.metadata.requests import Direction, UpdateLevel
+from quorumlog.metadata.requests import UpdateLevel
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -18,7 +18,7 @@ from ..kafka.services import ControllerServices
 from .api_versions import features_of
 from .shared.timeouts import request_timeout_s
 
-DIRECTIONS = {1: Direction.UPGRADE, 2: Direction.SAFE_DOWNGRADE, 3: Direction.UNSAFE_DOWNGRADE}
+UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
 
 
 async def handle_update_features(services: ControllerServices, call: Call[requests.UpdateFeatures]) -> responses.UpdateFeatures:
@@ -34,7 +34,7 @@ async def handle_update_features(services: ControllerServices, call: Call[reques
                 await services.controller.request(request, timeout_s=request_timeout_s(call))
         await services.spread.wait_until_applied_everywhere()
     except ClusterError as error:
-        code, message = _explained(error)
+        code, message = error.code, error.message
     results: list[responses.UpdateFeaturesResult] = [
         {"feature": name, "error_code": code, "error_message": message} for name in names
     ]
@@ -59,25 +59,12 @@ def _request_of(
             else f"there is no feature {name!r}"
         )
         raise ClusterError(ErrorCode.invalid_update_version, f"{reason}; only {FEATURE} can be changed")
-    if call.version == 0:
-        direction: Direction | None = Direction.SAFE_DOWNGRADE if update.allow_downgrade else Direction.UPGRADE
-    else:
-        direction = DIRECTIONS.get(update.upgrade_type)
-    if direction is None:
-        raise ClusterError(
-            ErrorCode.invalid_request, f"unknown upgrade type {update.upgrade_type}; allowed are {sorted(DIRECTIONS)}"
-        )
-    return UpdateLevel(wanted_level, direction, validate_only=call.version > 0 and call.message.validate_only)
-
-
-def _explained(error: ClusterError) -> tuple[ErrorCode, str]:
-    """Return the code and the message for an error, with a clearer message if the controller is too old to know levels."""
-    if error.code is ErrorCode.invalid_request and "unknown here" in error.message:
-        return (
-            ErrorCode.invalid_update_version,
-            "the active controller runs a version without levels: start the new one there, too",
-        )
-    return error.code, error.message
+    is_downgrade = update.allow_downgrade if call.version == 0 else update.upgrade_type in (SAFE_DOWNGRADE, UNSAFE_DOWNGRADE)
+    if call.version > 0 and not is_downgrade and update.upgrade_type != UPGRADE:
+        raise ClusterError(ErrorCode.invalid_request, f"unknown upgrade type {update.upgrade_type}; allowed are 1, 2 and 3")
+    if is_downgrade and wanted_level > image.level:
+        raise ClusterError(ErrorCode.invalid_update_version, f"a downgrade cannot raise {FEATURE} to level {wanted_level}")
+    return UpdateLevel(wanted_level, validate_only=call.version > 0 and call.message.validate_only)
 
 
 API = Api(

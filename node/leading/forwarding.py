@@ -41,8 +41,8 @@ class Forwarder:
     async def append(self, tp: TopicPartition, batch: bytes, *, topic_id: UUID | None = None) -> Offset:
         """Append a batch at the partition's leader, wait for its commit, and return its base offset.
 
-        The offset is -1 if the leader is another node below level 3. With `topic_id`, a different topic of the same name refuses
-        the batch. Makes one attempt. Raises ClusterError and PeerGone.
+        With `topic_id`, a different topic of the same name refuses the batch. Makes one attempt.
+        Raises ClusterError and PeerGone.
         """
         if self._cluster.image.partition(*tp) is not None:
             await self._cluster.wait_until(lambda image: image.leader_of(*tp) != NO_LEADER, LEADER_TIMEOUT_S)

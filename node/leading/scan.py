@@ -35,8 +35,7 @@ class ScanMode(Enum):
 
     READABLE = auto()  # as a consumer gets them, also from the object store. Deleted records are skipped
     COMMITTED = auto()  # as READABLE, for a consumer of committed transactions
-    STABLE = auto()  # as a consumer of committed transactions gets them, from the local log. Deleted records are an error
-    STABLE_STORED = auto()  # as STABLE, with the entries of delayed records
+    STABLE_STORED = auto()  # as STORED, for a consumer of committed transactions
     STORED = auto()  # as they are in the local log, with the entries of delayed records. Deleted records are an error
 
 
@@ -140,7 +139,6 @@ def _read(
         return reader.read(start, max_bytes=max_bytes, isolation_committed=view is ScanMode.COMMITTED, prefetched=prefetched)
     if offset < partition.tier.local_from:
         raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: offset {offset} was deleted during a scan")
-    if view is not ScanMode.STORED:
-        as_stored = view is ScanMode.STABLE_STORED
-        return reader.read(offset, max_bytes=max_bytes, isolation_committed=True, with_entries=as_stored, prefetched=prefetched)
+    if view is ScanMode.STABLE_STORED:
+        return reader.read(offset, max_bytes=max_bytes, isolation_committed=True, with_entries=True, prefetched=prefetched)
     return reader.read_stored(offset, end=end, max_bytes=max_bytes, prefetched=prefetched)

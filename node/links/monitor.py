@@ -16,7 +16,6 @@ from quorumlog.host.ports import PeerGone, PeerStream
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.codec import REQUEST, encode_request
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import LINKS
 from quorumlog.metadata.links.broken import BrokenLink, ReportLinks
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.proto.controller_pb2 import ControllerRequest
@@ -102,7 +101,7 @@ class LinkMonitor:
     async def _run(self) -> None:
         while True:
             await sleep(ROUND_S)
-            if self._cluster.image.level < LINKS or not self._others:
+            if not self._others:
                 continue
             due = self._schedule.next_round(
                 self._others, fenced=self._fenced, voters=self._voters(), has_controller=self._session.is_fresh
@@ -141,7 +140,7 @@ class LinkMonitor:
         return message
 
     async def _on_message(self, node_id: NodeId, message: pb.LinkProbe) -> None:
-        if message.report.HasField("report_links") and self._session.is_fresh and self._cluster.image.level >= LINKS:
+        if message.report.HasField("report_links") and self._session.is_fresh:
             self._forward(ReportLinks(node_id, REQUEST.from_message(message.report).broken))
         if message.is_receiver_fenced and message.index > self._cluster.image.index:
             await self._session.on_fenced_elsewhere(message.index)

@@ -1,4 +1,4 @@
-"""The services of `proto/peers.proto` as a node uses them, also with nodes of older versions.
+"""What all users of the services in `proto/peers.proto` share: the parser of messages, and the support of the last release.
 
-Change here: only the support of older levels. A new call needs a method in `proto/peers.proto`, and nothing here.
+Change here: `last_release.py`, after each release. A new call needs a method in `proto/peers.proto`, and nothing here.
 """

@@ -10,7 +10,7 @@ from quorumlog.metadata.features.restore import ORIGINAL_REPLICAS, original_repl
 from quorumlog.metadata.growth import GROWTH, steps_of, steps_text, truncated_steps
 from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Bucket, Endpoint, Image, PartitionState
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY, INCARNATIONS
+from quorumlog.metadata.old_levels import DISASTER_RECOVERY, INCARNATIONS
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import BrokerRecord, BucketRecord, ConfigRecord, LineageRecord, Record, RemoteRecord, ResourceKind
 from quorumlog.metadata.remote_logs import AS_TOTAL

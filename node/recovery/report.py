@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import Any
 
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY
+from quorumlog.metadata.old_levels import DISASTER_RECOVERY
 from quorumlog.wire.ids import TopicIdPartition
 from quorumlog.wire.wording import counted, join_limited
 

@@ -13,8 +13,8 @@ from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.machine import load_image
+from quorumlog.metadata.old_levels import DISASTER_RECOVERY
 from quorumlog.partitions.remote.backup import (
     PartitionBackup,
     decode_backup,

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
-from quorumlog.host.ports import PeerGone, Peers, UnknownMethod
+from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.patches import Copy, is_exact, merged, missing_offsets, salvaged, usable_copies
@@ -75,9 +75,9 @@ class RangeSources:
                 continue
             try:
                 copies, search.is_cut_off = await self._fetch(source, partition, segment, corrupt, bytes_max)
-            except PeerGone as error:
+            except PeerGone:
                 silent.add(source)
-                search.remarks.append(_remark_on(source, error))
+                search.remarks.append(_remark_on(source))
                 continue
             if needs_exact:  # the copies of two replicas that are compacted differently are mixed only to give the range up
                 search.is_complete = search.is_usable = is_exact(corrupt, copies)
@@ -101,8 +101,7 @@ class RangeSources:
         """Return whether another replica has just read all that it has from `start` to `end`, and found it valid.
 
         It must also have the `committed` record, and so the same history up to there. Without `accepts_given_up`, it must
-        not have given up a record that this replica still has. A node of an older version cannot tell, and is trusted as that
-        version does. Return None if the node does not answer.
+        not have given up a record that this replica still has. Return None if the node does not answer.
         """
         request = RangeRequest(start_offset=start, end_offset=end, only_checks=True)
         if committed is not None:
@@ -115,8 +114,6 @@ class RangeSources:
                     for empty in () if accepts_given_up else response.empty_batches:
                         if await self._has_own_records(partition, empty.start, empty.end):
                             return False
-        except UnknownMethod:
-            return True
         except PeerGone:
             return None
         return True
@@ -163,9 +160,7 @@ class RangeSources:
             request.start_offset = response.next_offset
 
 
-def _remark_on(source: Source, error: PeerGone) -> str:
-    if isinstance(error, UnknownMethod):
-        return f"node {source.node} runs an older version, and may have them"
+def _remark_on(source: Source) -> str:
     return (
         "the bucket cannot be read, or its object is damaged"
         if source.is_bucket

@@ -19,7 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from uuid import UUID
 
-from quorumlog.host.ports import Clock, PeerGone, Peers, UnknownMethod, Worker
+from quorumlog.host.ports import Clock, PeerGone, Peers, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.host.waiting import pause_after
 from quorumlog.partitions.differences import Bounds, Comparison, ComparisonRecord
@@ -272,8 +272,6 @@ class ReplicaComparer:
                 else:
                     data = await self._peers.call(node, METHOD, request.SerializeToString(), CALL_TIMEOUT_S)
                     response = parsed(DigestResponse, data)
-            except UnknownMethod:
-                return DigestResponse(status=DigestResponse.UNABLE, reason="its node runs an older version")
             except PeerGone:
                 return DigestResponse(status=DigestResponse.OUTDATED, reason="its node does not respond")
             if response.bytes_read != self._bytes_read.get(node):

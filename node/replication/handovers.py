@@ -13,8 +13,8 @@ from itertools import islice
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.requests import Handover, HandoverRequest
 from quorumlog.partitions.partition import Partition, ReplicaRole
-from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..controller.broker_session import BrokerSession
 from ..controller.client import ControllerClient
@@ -35,7 +35,6 @@ class Handovers(PartitionListener):
     def __init__(self, effects: Effects) -> None:
         self._effects = effects
         self._pending: dict[Partition, Handover] = {}  # until the controller has decided, or the leader epoch ends
-        self._unsupported: dict[Partition, LeaderEpoch] = {}  # in this epoch, a controller of an older version has refused
         self._has_pending = asyncio.Event()
         effects.subscribe(self)
 
@@ -53,13 +52,8 @@ class Handovers(PartitionListener):
         )
         self._has_pending.set()
 
-    def is_unsupported(self, partition: Partition) -> bool:
-        """Return whether a controller of an older version has refused to hand this partition over, in the present epoch."""
-        return self._unsupported.get(partition) == partition.leader_epoch
-
     def on_role_changed(self, partition: Partition) -> None:
         self._pending.pop(partition, None)
-        self._unsupported.pop(partition, None)
 
     async def run(self, controller: ControllerClient, session: BrokerSession, cluster: ClusterView) -> None:
         """Request the pending handovers from the controller, until cancelled."""
@@ -84,12 +78,7 @@ class Handovers(PartitionListener):
             answer = await controller.request_with_index(request, timeout_s=REQUEST_TIMEOUT_S)
         except ClusterError as error:
             logger.warning("leadership is not handed over now: %s", error)
-            if error.code is not ErrorCode.invalid_request:
-                return False
-            self._unsupported |= {
-                partition: handover.leader_epoch for partition, handover in requested.items() if partition in self._pending
-            }
-            return True
+            return False
         return cluster.image.index >= answer.index
 
     def _resume_refused(self, requested: dict[Partition, Handover]) -> None:

@@ -48,10 +48,7 @@ class LogComparisons(PartitionListener):
         comparison = partition.comparison
         was_waiting = comparison.wait is not None
         now = self._clock.now()
-        if self._handovers.is_unsupported(partition):
-            verdict = comparison.accept(follower, now, self._is_live)
-        else:
-            verdict = comparison.on_position(follower, position, now, self._is_live)
+        verdict = comparison.on_position(follower, position, now, self._is_live)
         match verdict:
             case Verdict.ACCEPT:
                 if was_waiting:

@@ -82,18 +82,6 @@ def encode_round(outgoing: Round | None, committed: list[FollowerProgress]) -> l
     return encode_leader_message(message, records)
 
 
-def encode_round_as_sections(outgoing: Round | None, committed: list[FollowerProgress]) -> list[Buffer]:
-    """Encode the same for a follower up to version 0.5, which expects at most one section for each partition."""
-    by_partition: dict[FollowerProgress, list[Buffer]] = {progress: [] for progress in committed}
-    for progress, batch in outgoing.batches if outgoing is not None else ():
-        if not progress.is_dropped:  # its watermarks may be those of another epoch by now
-            by_partition.setdefault(progress, []).extend(batch.buffers)
-    message = LeaderMessage()
-    for progress, buffers in by_partition.items():
-        add_section(message, progress, sum(map(len, buffers)))
-    return encode_leader_message(message, [buffer for buffers in by_partition.values() for buffer in buffers])
-
-
 def decode_leader_message(data: bytes) -> tuple[LeaderMessage, list[memoryview]]:
     """Parse a leader's message into its header and the batches of each section, or each append of its round.
 
@@ -162,7 +150,7 @@ def position_in(begin: Begin) -> FollowerPosition:
         begin.lacks_producers,
         CommittedRecord(begin.committed_epoch, begin.high_watermark - 1) if begin.high_watermark > 0 else None,
         tuple((start.epoch, start.offset) for start in begin.epoch_starts),
-        begin.uncompared_epoch if begin.HasField("uncompared_epoch") else None,
+        begin.uncompared_epoch,
         CopySource(begin.copy_of.leader_epoch, begin.copy_of.purge_count) if begin.HasField("copy_of") else None,
         begin.event_ids_end if begin.HasField("event_ids_end") else None,
     )

@@ -102,7 +102,7 @@ class ReplicaReceiver:
         self._resumes: dict[Partition, None] = {}  # resume requests for the next message
         self._paused: dict[Partition, None] = {}  # by the throttle, or for lack of disk space
         self._pieces = ArrivingPieces()
-        self._reported_piece_bytes = -1  # on this stream; the first message has 0, which shows that pieces are accepted
+        self._reported_piece_bytes = -1  # on this stream; the first message has 0, which a leader of version 0.6 waits for
         self._resume_timer: asyncio.TimerHandle | None = None
         self._wakeup = Wakeup()
         self._idle_stream: PeerStream | None = None  # set while `_send_due` waits for a wake-up, and has nothing half sent

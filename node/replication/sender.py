@@ -38,7 +38,7 @@ from .catching_up.backlog import TIMER_ERROR_S, Backlog
 from .catching_up.throttle import Throttle
 from .effects import AppendedBatches
 from .live.outgoing_rounds import Ends, OutgoingRounds
-from .messages import DAMAGED, encode_leader_message, encode_round, encode_round_as_sections, position_in, refusal_section
+from .messages import DAMAGED, encode_leader_message, encode_round, position_in, refusal_section
 from .progress import FollowerProgress
 from .replicas import Replicas
 from .wakeup import Wakeup
@@ -131,7 +131,6 @@ class ReplicaSender:
             is_queued=self._rounds.is_queued,
         )
         self._is_task_idle = False  # `_send_due` waits for a wake-up, so a message that is sent now overtakes none
-        self._accepts_rounds = False  # followers up to version 0.5 do not
         self._refusals: deque[Section] = deque()
         self._unsynced_store: KVStore | None = None  # it has an uncompared epoch that one of these refusals names
         self._copies_due: dict[Partition, None] = {}  # the follower has missed a purge, and does not fetch yet
@@ -169,7 +168,6 @@ class ReplicaSender:
 
     def _on_requests(self, message: FollowerMessage) -> None:
         """Handle all of a message but the acknowledgment of rounds."""
-        self._accepts_rounds |= message.accepts_rounds
         if message.HasField("piece_bytes"):
             self._backlog.on_pieces_received(message.piece_bytes)
         for handle in message.ends:
@@ -190,8 +188,6 @@ class ReplicaSender:
 
     def _on_acknowledgments(self, acknowledgments: Iterable[Acknowledgment]) -> None:
         """Record the flushed offsets and log start offsets that the follower reports for single partitions."""
-        if not self._accepts_rounds:
-            self._rounds.forget_unacknowledged()
         flushed: Ends = {}
         changed: dict[Partition, None] = {}
         for acknowledgment in acknowledgments:
@@ -403,8 +399,7 @@ class ReplicaSender:
         outgoing = self._rounds.take(now) if self._rounds.queued else None
         if outgoing is not None:
             self._count(outgoing.size)
-        encode = encode_round if self._accepts_rounds else encode_round_as_sections
-        return encode(outgoing, self._rounds.take_committed())
+        return encode_round(outgoing, self._rounds.take_committed())
 
     def _next_sections(self) -> list[Buffer] | None:
         """Return a message with refusals and the sections of the backlog, or None if nothing was left to send."""

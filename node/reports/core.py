@@ -7,7 +7,6 @@ from importlib.metadata import version
 
 from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
 from quorumlog.metadata.features.restore import lost_replicas
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import DescribeBalance
 from quorumlog.partitions.partition import Partition
@@ -81,10 +80,10 @@ class CoreReports:
         ]
 
     def _lineage(self, question: ReportRequest) -> reports.Lineage | None:
-        """Return a topic's lineage, or None if the topic does not exist or the cluster's level has no lineages."""
+        """Return a topic's lineage, or None if the topic does not exist."""
         image = self._cluster.image
         name = question.resource
-        if image.level < DISASTER_RECOVERY or name not in image.topics:
+        if name not in image.topics:
             return None
         return reports.lineage_report(image.topics[name].topic_id, image.lineages.get(name, ()))
 

@@ -25,10 +25,10 @@ def _take_defaults(context: click.Context, _option: click.Parameter, file: str |
     """Take the defaults of --data-dir, --cluster-id and --node-id from the node's TOML file, if one is given."""
     if file is None:
         return
-    from ..config import ConfigError, load_for_start
+    from ..config import ConfigError, load
 
     try:
-        loaded = load_for_start(file=file)
+        loaded = load(file=file)
     except ConfigError as error:
         refuse(str(error))
     context.meta[CONFIG] = loaded

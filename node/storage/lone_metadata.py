@@ -29,7 +29,7 @@ def with_found_topics(
     """
     notes = []
     found_ids = {found.topic_id for found in found_topics}
-    if not image.brokers:  # the first registration sets the level, and the logs may use all its formats
+    if not image.brokers:  # the level is unknown, and the logs may use all its formats
         image = replace(image, level=SUPPORTED.most)
     for found in found_topics:
         if found.topic_id not in image.topic_names:

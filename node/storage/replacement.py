@@ -41,7 +41,6 @@ _NEW = "new"
 _RAFT_DIRECTORY = "raft"
 _KEYS_OF_NODE = (
     first_users.KEY,
-    ignored_rules.KEY,
     ignored_rules.LAST_START_KEY,
     voter_addresses.KEPT_KEY,
     voter_addresses.MOVED_KEY,

@@ -9,7 +9,6 @@ from hashlib import blake2b
 
 from quorumlog.metadata.configs.tenant import tenants_of
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import PSEUDONYMS
 from quorumlog.metadata.machine import pseudonym_key_of
 
 from ..measures.metrics import Observation
@@ -21,7 +20,7 @@ PSEUDONYMIZED_LABELS = frozenset({"tenant", "topic", "group"})  # the labels who
 def with_pseudonyms(readings: Iterable[MetricValues], image: Image) -> Iterator[MetricValues]:
     """Yield the readings with the names of tenants, and of their topics and groups, replaced by keyed hashes."""
     tenants = tenants_of(image)
-    if not tenants.by_name or image.level < PSEUDONYMS:
+    if not tenants.by_name:
         yield from readings
         return
     key = pseudonym_key_of(image)

@@ -75,8 +75,7 @@ class Leader:
 
     def uncompared_epoch_for(self, position: FollowerPosition) -> UncomparedEpoch | None:
         """Return this log's `uncompared_epoch` if the follower has yet to learn it. It needs that before it truncates."""
-        is_current = position.leader_epoch == self._replica.leader_epoch and position.uncompared_epoch is not None
-        if is_current and (position.uncompared_epoch or 0) < self._log.uncompared_epoch:
+        if position.leader_epoch == self._replica.leader_epoch and position.uncompared_epoch < self._log.uncompared_epoch:
             return UncomparedEpoch(self._log.uncompared_epoch)
         return None
 

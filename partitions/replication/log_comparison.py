@@ -113,7 +113,7 @@ class LogComparison:
             if verdict is not Verdict.DEFER and not self._is_prefix_of(position):
                 self._log.note_uncompared_epoch(self._replica.leader_epoch)  # its own tail may be the committed one
             return verdict
-        return self.accept(follower, now, is_live)
+        return self._accept(follower, now, is_live)
 
     def on_damaged_position(self, follower: NodeId, position: FollowerPosition, now: float) -> None:
         """Extend the wait once if the valid part of a damaged follower's log is ahead. It is compared after its repair."""
@@ -122,7 +122,7 @@ class LogComparison:
             wait.is_extended = True
             wait.deadline = max(wait.deadline, now + REPAIR_WAIT_S)
 
-    def accept(self, follower: NodeId, now: float, is_live: IsLive) -> Verdict:
+    def _accept(self, follower: NodeId, now: float, is_live: IsLive) -> Verdict:
         """Count a follower that does not take over, and return ACCEPT or DEFER.
 
         It is deferred until it is known whether the epoch counts as uncompared, because it learns that only when it is accepted.

@@ -28,8 +28,8 @@ CATCH_UP_MS = 7 * 24 * 3_600_000  # at most, a purge waits for a follower that i
 
 
 def missed_by(position: FollowerPosition, log: Log) -> Purged | None:
-    """Return the leader's notice for a follower that may lack purged records, or None. Version 0.5 cannot act on one."""
-    if position.uncompared_epoch is None or position.fetch_offset >= log.compaction.purged_to:
+    """Return the leader's notice for a follower that may lack purged records, or None."""
+    if position.fetch_offset >= log.compaction.purged_to:
         return None
     is_valid_copy = position.copy_of == CopySource(position.leader_epoch, log.purge_count)
     return None if is_valid_copy else Purged(log.compaction.purged_to, log.purge_count)

@@ -1,6 +1,6 @@
 """Tests of the advice that `quorumlog features describe` gives during an upgrade.
 
-test_operating.py tests a complete upgrade.
+tests/upgrade has complete upgrades.
 """
 
 import pytest
@@ -18,4 +18,4 @@ from quorumlog.admin.features import FEATURE, Feature, Levels
 )
 def test_the_next_step_is_named(level: int, ranges: dict[int, tuple[int, int]], expected: list[str]) -> None:
     assert Levels({FEATURE: Feature(level, 1, 2)}, ranges).findings() == expected
-    assert Levels({"metadata.version": Feature(25, 7, 25)}, {1: (1, 1)}).findings() == []  # only version 0.1, or Apache Kafka
+    assert Levels({"metadata.version": Feature(25, 7, 25)}, {}).findings() == []  # Apache Kafka

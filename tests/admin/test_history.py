@@ -59,7 +59,7 @@ def test_without_a_lineage_a_copy_is_another_topic(old, new, monkeypatch):
     new.fail("DescribeConfigs", "TOPIC_AUTHORIZATION_FAILED", times=2)
     assert "needs DESCRIBE_CONFIGS" in str(resume_outcome(new, topic, position_at(old, topic, 1)))
     assert resume_outcome(new, topic, position_at(new, topic, 1)._replace(epoch=-1)) == position_at(new, topic, 1)
-    monkeypatch.setattr(Configs, "state", lambda *_: None)  # as Apache Kafka and level 3
+    monkeypatch.setattr(Configs, "state", lambda *_: None)  # as Apache Kafka
     assert isinstance(resume_outcome(new, topic, position_at(old, topic, 1)), OtherTopic)
 
 

@@ -5,8 +5,6 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.errors import Refused
-from quorumlog.admin.features import Direction
 from quorumlog.testing import Cluster
 from tests.cli.queueing import send
 from tests.cli.share_group import run
@@ -45,20 +43,17 @@ def test_a_window_that_the_user_sets_compares_only_event_ids():
         assert stored_jobs(cluster, "both") == ["mail", "invoice"]
 
 
-def test_the_queues_of_lower_levels_keep_their_behaviour(caplog):
+def test_the_queues_of_versions_0_4_and_0_5_keep_their_behaviour(caplog):
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        for level in (5, 4):
-            admin.features.update(level, Direction.SAFE_DOWNGRADE)
-            admin.queues.create(f"of-{level}")
-        admin.features.update(6, Direction.UPGRADE)
+        for name in ("of-4", "of-5"):
+            admin.queues.create(name)
+        admin.configs.alter(Resource.topic("of-4"), {WINDOW: None, BY_CONTENT: None})
+        admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: None})
         assert stored_jobs(cluster, cluster.create_queue("of-4")) == ["mail", "invoice", "mail"]
         assert stored_jobs(cluster, cluster.create_queue("of-5")) == ["mail"]
         admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: True})
         assert "invoice" in stored_jobs(cluster, cluster.create_queue("of-5"))
-        assert caplog.text.count(f"--set {BY_CONTENT}=true") == 2
-        assert "'of-4' deduplicates nothing" in caplog.text
-        with pytest.raises(Refused, match=f"{BY_CONTENT}.* of-5"):
-            admin.features.update(5, Direction.SAFE_DOWNGRADE)
+        assert caplog.text.count(f"--set {BY_CONTENT}=true") == 1
 
 
 def test_an_idempotency_key_identifies_a_job_whatever_its_headers_are(quorumlog, quorumlog_gateway):

@@ -12,7 +12,6 @@ from quorumlog.host.properties import parse_properties
 from quorumlog.local.hosting.plan import plan_nodes, read_host_file
 from quorumlog.local.layout import LocalClusterError
 from quorumlog.node.config import ConfigError, load_config
-from quorumlog.raft.identity import FIRST_GENERATION
 
 NODE = 'node_id = 1\ncluster_id = "shop"\nvoters = "1@127.0.0.1:19192"\ndata_dir = "/d"\n'
 HOST = 'cluster_id = "shop"\nhost = "127.0.0.1"\nnode_ids = [1]\ndata_dir = "~/d"\n'
@@ -62,10 +61,9 @@ def test_settings_can_be_lists_where_they_have_several_values(saved):
         node_config(saved(NODE.replace('"/d"', '["/a", "/b"]')))
 
 
-def test_a_list_as_a_name_is_refused_unless_the_node_ran_with_it(saved):
+def test_a_list_as_a_name_is_refused(saved):
     with pytest.raises(ConfigError, match="line 5: rack is a list"):
         node_config(saved(f'{NODE}rack = ["a"]\n'))
-    assert node_config(saved(f'{NODE}rack = ["a"]\n'), generation=FIRST_GENERATION).rack == "['a']"
 
 
 def test_variables_may_have_blanks_and_capitals_and_are_named_in_errors(saved):

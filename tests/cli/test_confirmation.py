@@ -21,7 +21,7 @@ from tests.cli.conftest import Run
 from tests.cli.tree import commands
 
 GUARDED = """
-    acls create, acls delete, balance run, balance stop, cdc delete, configs alter, delays cancel, features downgrade,
+    acls create, acls delete, balance run, balance stop, cdc delete, configs alter, delays cancel,
     features upgrade, groups delete, groups delete-offsets, groups reset, lake migrate, lake move, mirror create, mirror delete,
     mirror failover, mirror promote, nodes decommission, nodes delete, nodes drain, profile delete, projections delete,
     quorum add, quorum remove, quorum replace, quotas delete, schema delete, subscriptions delete, subscriptions rotate,

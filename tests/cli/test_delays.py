@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, ShareConsumer, TopicPartition
 from kafka import KafkaConsumer
 
-from quorumlog.admin import Admin, AdminError
+from quorumlog.admin import Admin
 from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.topics import LATEST
 from quorumlog.node.features.delays import reports as waiting_records
@@ -190,16 +190,6 @@ def test_share_groups_and_other_libraries_get_a_record_when_it_is_due(cluster, a
     assert shared(1) == read(1) == [b"now"]
     cluster.advance(3600)
     assert (shared(1), read(2)) == ([b"later"], [b"now", b"later"])
-
-
-def test_delayed_records_require_feature_level_3(run):
-    with Cluster(nodes=1) as alone, Admin(alone.bootstrap_servers) as admin:
-        topic, servers = alone.create_topic(configs=ENABLED), ("--bootstrap-server", alone.bootstrap_servers)
-        assert "has no delayed records" in run("features", "downgrade", 2, "--yes", *servers).stderr
-        alone.delete_topic(topic)
-        assert run("features", "downgrade", 2, "--yes", *servers).exit_code == 0
-        with pytest.raises(AdminError, match="needs level 3"):
-            admin.topics.create("t", configs=ENABLED)
 
 
 @pytest.mark.slow

@@ -16,7 +16,6 @@ from quorumlog.admin.records.replay import Replay
 from quorumlog.admin.shares import Shares
 from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.identity import webhook_id
-from quorumlog.metadata.configs.share import QUEUE_SETTINGS
 from quorumlog.testing import Cluster
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.records.record import Record
@@ -75,7 +74,7 @@ def test_the_original_is_redelivered_once_per_failure_also_after_an_interruption
     assert (queue.waiting, queue.accepted, len(cluster.records("jobs"))) == (0, 2, 2)
 
 
-@pytest.mark.parametrize("event", ["retention", "compaction", "new topic", "downgrade"])
+@pytest.mark.parametrize("event", ["retention", "compaction", "new topic"])
 def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
     send(cluster, "jobs", "failed", key="k")
     with worker(cluster, "jobs", "plain") as plain, worker(cluster, "jobs") as own:
@@ -91,10 +90,6 @@ def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
     elif event == "compaction":
         admin.configs.alter(Resource.topic("jobs"), {"cleanup.policy": "compact"})
         admin.logs.wait_for_compaction("jobs", admin.logs.compact("jobs"))
-    elif event == "downgrade":
-        admin.configs.alter(Resource.group("jobs"), dict.fromkeys(QUEUE_SETTINGS))
-        admin.configs.alter(Resource.topic("jobs"), {"quorumlog.dedup.by.content": None})
-        run(cluster, "features", "downgrade", 3, "--yes")
     assert "would replay 1 record to jobs" in replay(cluster, "--dry-run", status=1)
     text = replay(cluster, status=1)
     assert "1 record replayed, but 1 dead-letter record cannot" in text and "--to-source" in text

@@ -114,8 +114,7 @@ def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluste
     assert run("topics", "delete", "nomad", *at).exit_code == 0
 
 
-def test_the_feature_level_can_be_downgraded_and_upgraded(run: Run, cluster: Cluster) -> None:
-    """The feature level can be lowered and raised; a dry run, an unsupported level or a wrong direction changes nothing."""
+def test_the_feature_level_neither_falls_nor_exceeds_that_of_the_nodes(run: Run, cluster: Cluster) -> None:
     at = ("--bootstrap-server", cluster.bootstrap_servers)
 
     def level() -> int:
@@ -127,14 +126,8 @@ def test_the_feature_level_can_be_downgraded_and_upgraded(run: Run, cluster: Clu
     assert "has level" in run("features", "upgrade", *at).stdout
     refused = run("features", "upgrade", 99, "--yes", *at)
     assert refused.exit_code == 1 and "not 99" in refused.output and refused.output.count("\n") == 1
-    assert run("features", "upgrade", 1, "--yes", *at).exit_code != 0 and level() == newest
-    preview = run("features", "downgrade", 1, "--dry-run", *at)
-    assert preview.exit_code == 0 and f"from level {newest} to level 1" in preview.output and level() == newest
-    assert run("features", "downgrade", 1, "--yes", *at).exit_code == 0
-    assert level() == 1
-    assert run("features", "downgrade", newest, "--yes", *at).exit_code != 0 and level() == 1
-    assert f"all nodes support level {newest}" in run("features", "describe", *at).stdout
-    assert run("features", "upgrade", "--yes", *at).exit_code == 0
+    assert "a level never falls" in run("features", "upgrade", 1, "--yes", *at).output
+    assert "a level never falls" in run("features", "downgrade", 1, "--yes", *at).output
     assert level() == newest
 
 

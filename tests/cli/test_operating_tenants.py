@@ -2,9 +2,8 @@
 
 import pytest
 
-from quorumlog.admin import Admin, Refused
+from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.departure import find_verdict
-from quorumlog.admin.features import Direction
 from quorumlog.testing import Cluster
 from tests.cli.queueing import receive, send, worker
 from tests.cli.tenant_access import run
@@ -52,23 +51,10 @@ def test_a_topic_on_all_nodes_shrinks_with_the_cluster_down_to_three_replicas():
         assert "add a node first" in run(at, "nodes decommission 3 --yes", status=1)
 
 
-def test_the_tenant_limit_on_schemas_requires_level_4():
-    with Cluster(nodes=1, settings=SETTINGS) as cluster, Admin(at := cluster.bootstrap_servers) as admin:
-        run(at, "tenants create shop --limit schemas.max=1")
-        with pytest.raises(Refused, match="delete these limits of the tenants shop"):
-            admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        run(at, "tenants alter shop --delete-limit schemas.max")
-        admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        assert "needs level 4" in run(at, "tenants alter shop --limit schemas.max=1", status=1)
-
-
-def test_the_retention_exemption_for_kafka_streams_requires_level_4():
-    with Cluster(nodes=1, settings=SETTINGS) as cluster, Admin(at := cluster.bootstrap_servers) as admin:
+def test_only_topics_of_kafka_streams_are_exempt_from_the_retention_limit():
+    with Cluster(nodes=1, settings=SETTINGS) as cluster:
+        at = cluster.bootstrap_servers
         run(at, "tenants create shop --limit retention.ms.max=1d --limit retention.exempts.compacted=true")
         run(at, "topics create shop.within-changelog")
-        run(at, create := "topics create shop.x-repartition --set retention.ms=-1")
-        with pytest.raises(Refused, match=r"of the topics shop\.x-repartition"):
-            admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        cluster.delete_topic("shop.x-repartition")
-        admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        assert "level 4" in run(at, create, status=1)
+        run(at, "topics create shop.x-repartition --set retention.ms=-1")
+        assert "retention.ms.max" in run(at, "topics create shop.x --set retention.ms=-1", status=1)

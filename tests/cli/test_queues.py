@@ -9,7 +9,6 @@ from confluent_kafka import AcknowledgeType, Producer
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.errors import AdminError, Refused
-from quorumlog.admin.features import Direction
 from quorumlog.admin.records.replay import Replay
 from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
@@ -203,26 +202,3 @@ def test_a_queue_without_delays_grows_without_the_search_for_cancellations():
         cluster.create_queue("jobs")
         admin.topics.add_partitions("jobs", 2)
         assert admin.configs.of_topic("jobs")["quorumlog.delay.cancel.by.key"] == "false"
-
-
-def test_a_growth_below_level_4_warns_of_cancellations():
-    with Cluster(nodes=1) as cluster:
-        cluster.create_topic("timers", partitions=1, configs={"quorumlog.delay.enable": "true"})
-        assert "cancellation" not in run(cluster, "topics", "grow", "timers", 2, "--dry-run")
-        run(cluster, "features", "downgrade", 3, "--yes")
-        for how in ([], ["--keep-order"]):
-            assert "cancellation" in run(cluster, "topics", "grow", "timers", 2, "--dry-run", *how)
-
-
-def test_a_downgrade_waits_for_the_backlog_of_a_key():
-    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        cluster.create_topic("jobs")
-        settings = {"share.ordering": "key", "share.auto.offset.reset": "earliest", "share.partition.max.waiting.records": 100}
-        admin.configs.alter(Resource.group("jobs"), settings)
-        send(cluster, "jobs", *["job"] * 15, key="busy")
-        with worker(cluster, "jobs") as consumer:
-            finish(consumer, AcknowledgeType.ACCEPT)
-            with pytest.raises(Refused, match="long backlog in the share groups jobs"):
-                admin.features.update(3, Direction.SAFE_DOWNGRADE)
-            finish(consumer, AcknowledgeType.ACCEPT, 14)
-        admin.features.update(3, Direction.SAFE_DOWNGRADE)

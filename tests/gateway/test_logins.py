@@ -4,7 +4,7 @@ import json
 import time
 import uuid
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 from joserfc import jwt
@@ -13,7 +13,7 @@ from joserfc.jwk import ECKey, KeySet
 from quorumlog.admin import Admin, Security, Servers, TopicPartition, Unavailable
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.admin.backup.event_ids import unique_end
-from quorumlog.admin.features import Direction
+from quorumlog.admin.features import Features
 from quorumlog.admin.fetching import record_at
 from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.web.gateway import callers, idempotency, slots
@@ -155,11 +155,10 @@ def test_an_idempotency_key_belongs_to_its_caller_also_without_read(rest, node, 
     assert unique_end([block], ids_max=10, since_ms=0) == (1, 0)
 
 
-def test_a_retry_finds_its_original_after_the_level_was_raised(rest, node, topic, monkeypatch):
+def test_a_retry_finds_an_original_that_was_stored_without_a_scope(rest, node, topic, monkeypatch):
     monkeypatch.setattr(idempotency, "REMEMBERED_MAX", 0)  # as if each request came to another gateway
-    node.admin.features.update(3, Direction.SAFE_DOWNGRADE)
-    first = post_keyed(rest, "ann", topic, "1")
-    node.admin.features.update(4, Direction.UPGRADE)
+    with patch.object(Features, "is_quorumlog", return_value=False):  # as with version 0.3
+        first = post_keyed(rest, "ann", topic, "1")
     assert idempotency.EVENT_SCOPE not in dict(record_at(node.admin, TopicPartition(topic, 0), 0).headers)
     assert post_keyed(rest, "ann", topic, "1") == first
     post_keyed(rest, "ann", topic, "2", fails=42210)

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from quorumlog.metadata.levels import SUPPORTED
 from tests.kubernetes.namespace import CHART, CommandFailed, InstalledRelease, run, wait_for
 
 OTHER_KEY = "from quorumlog.local.kubernetes import steps; steps._kubernetes().as_account('quorumlog-node-1')"
@@ -35,7 +36,7 @@ def upgrade(release: InstalledRelease) -> None:
     release.apply()
     assert release.level() == level
     release.command("features upgrade --yes")
-    assert release.level() > level
+    assert release.level() == SUPPORTED.most
 
 
 def roll_back_a_mistake(release: InstalledRelease) -> None:

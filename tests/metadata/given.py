@@ -1,11 +1,10 @@
 """Builders of metadata images, broker records and partition states for tests."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 from uuid import UUID
 
 from quorumlog.metadata.image import Endpoint, Image, PartitionState
-from quorumlog.metadata.levels import SERVICES
+from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.records import BrokerRecord, ConfigRecord, PartitionRecord, Record, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.requests import AlterConfigs, ConfigChange, ConfigOperation, ResourceChanges
@@ -83,7 +82,7 @@ def image_of(
         records.append(TopicRecord("events", TOPIC_ID))
         records += [ConfigRecord(ResourceKind.TOPIC, "events", key, value) for key, value in (topic_configs or {}).items()]
         records += [PartitionRecord(partition) for partition in partitions]
-    return replay_all(Image(cluster_id="test"), records, index=1)
+    return replay_all(Image(cluster_id="test", level=SUPPORTED.least), records, index=1)
 
 
 def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
@@ -91,7 +90,7 @@ def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
     return AlterConfigs((ResourceChanges(ResourceKind.TOPIC, topic, changes),))
 
 
-def wide(replicas: int = 3, *, min_isr: int = 2, level: int = SERVICES) -> Image:
+def wide(replicas: int = 3, *, min_isr: int = 2) -> Image:
     """Build an image with `COUNT` partitions whose leaders rotate over three brokers."""
     states = [state(tuple((number + step) % 3 + 1 for step in range(replicas)), partition=number) for number in range(COUNT)]
-    return replace(image_of(partitions=states, min_isr=min_isr), level=level)
+    return image_of(partitions=states, min_isr=min_isr)

@@ -2,12 +2,10 @@
 
 import sys
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.records import PartitionRecord, Record, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.replicas.requests import ReportLoads, TopicLoads
@@ -19,7 +17,7 @@ PER_TOPIC = 20
 
 
 def cluster(nodes: int, *groups: tuple[int, tuple[int, ...]]) -> Image:
-    """Build an image of the newest level. Each group is a number of partitions, and the nodes over which they rotate."""
+    """Build an image. Each group is a number of partitions, and the nodes over which they rotate."""
     records: list[Record] = []
     for group, (count, members) in enumerate(groups):
         for number in range(count):
@@ -28,7 +26,7 @@ def cluster(nodes: int, *groups: tuple[int, tuple[int, ...]]) -> Image:
                 records.append(TopicRecord(f"group{group}.{number // PER_TOPIC:05}", topic_id))
             replicas = tuple(members[(number + step) % len(members)] for step in range(3))
             records.append(PartitionRecord(state(replicas, partition=number % PER_TOPIC, topic_id=topic_id)))
-    return replace(replay_all(image_of(range(1, nodes + 1), min_isr=2), records, 2), level=SUPPORTED.most)
+    return replay_all(image_of(range(1, nodes + 1), min_isr=2), records, 2)
 
 
 def settled(image: Image, **config: Any) -> Controller:

@@ -24,6 +24,7 @@ from quorumlog.metadata.access.requests import (
 )
 from quorumlog.metadata.controller import Controller, ControllerConfig, ControllerResult
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import Record
 from quorumlog.metadata.replay import replay_all
@@ -41,7 +42,7 @@ TOKEN = DelegationToken("User:a", "User:a", ("User:b",), 1, 2, 3)
 
 
 def given(*records: Record) -> Image:
-    return replay_all(Image("test"), records, index=1)
+    return replay_all(Image("test", level=SUPPORTED.least), records, index=1)
 
 
 def decide(image: Image, request: Request) -> ControllerResult:

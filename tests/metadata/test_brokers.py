@@ -61,7 +61,7 @@ def test_first_broker_brings_the_cluster_wide_min_isr(controller_of: ControllerO
     """The first registration stores `min.insync.replicas`, so that nodes with different configs cannot disagree."""
     controller = controller_of(Image("test"), broker_defaults={"min.insync.replicas": "2"})
     decision = controller.decide(registration(1, 77), now=1.0)
-    assert decision.records == (ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"), registered(1, 77, epoch=1))
+    assert decision.records[1:] == (ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"), registered(1, 77, epoch=1))
     assert decision.reply == RegisterBrokerReply(1)
     assert controller.decide(registration(2, 88), now=1.0).records == (registered(2, 88, epoch=2),)
 
@@ -77,6 +77,8 @@ def test_retry_of_a_registration_gets_the_same_epoch(controller_of: ControllerOf
 def test_quick_restart_on_the_same_disk_does_not_wait_for_the_session(controller_of: ControllerOf) -> None:
     """A leader that restarts within its session is registered at once as fenced, and another replica takes over."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
+    for node_id in (2, 3):
+        beat(controller, node_id, 0.1)
     decision = controller.decide(registration(1, 77), now=0.1)
     assert decision.records == (registered(1, 77, epoch=4), change(1, isr=(2, 3), leader=2, leader_epoch=1))
     assert controller.decide(BrokerHeartbeat(1, 4, caught_up=True), now=0.2).records == (unfenced(1, 4),)
@@ -85,6 +87,8 @@ def test_quick_restart_on_the_same_disk_does_not_wait_for_the_session(controller
 def test_restarted_follower_leaves_the_isr(controller_of: ControllerOf) -> None:
     """A restarted follower is removed from the ISR, because it may have lost unsynced records."""
     controller = controller_of(image_of(partitions=[state((1, 2, 3))], min_isr=2))
+    for node_id in (1, 2):
+        beat(controller, node_id, 0.1)
     assert controller.decide(registration(3, 77), now=0.1).records == (registered(3, 77, epoch=4), change(1, isr=(1, 2)))
 
 
@@ -252,7 +256,8 @@ def test_unclean_election_takes_anyone_where_the_topic_allows_it(controller_of: 
     partitions = [state((1, 2), (1,))]
     allowed = {"unclean.leader.election.enable": "true"}
     controller = controller_of(image_of([1, 2], partitions, min_isr=1, topic_configs=allowed))
-    assert controller.on_process_gone(1, 0.1).records == (fenced(1, 1), change(1, isr=(2,), leader=2, leader_epoch=1))
+    elected = PartitionChange(TOPIC_ID, 0, 1, isr=(2,), leader=2, leader_epoch=1, is_unclean=True)
+    assert controller.on_process_gone(1, 0.1).records == (fenced(1, 1), elected)
     controller = controller_of(image_of([1, 2], partitions, min_isr=1))
     assert controller.on_process_gone(1, 0.1).records == (fenced(1, 1), change(1, leader=NO_LEADER, leader_epoch=1))
 

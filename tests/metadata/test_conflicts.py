@@ -1,6 +1,5 @@
-"""Tests that conflicts between topic features are detected from both effective settings and stored data."""
+"""Tests that conflicts between topic features are detected from their effective settings."""
 
-from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -8,7 +7,7 @@ import pytest
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.features import FEATURES, page
-from quorumlog.metadata.features.conflicts import CONFLICTS, StateNeeded
+from quorumlog.metadata.features.conflicts import CONFLICTS
 from quorumlog.metadata.features.declaration import TopicView
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import (
@@ -24,7 +23,6 @@ from quorumlog.metadata.requests import (
 from quorumlog.wire.errors import ClusterError
 from tests.docs.blocks import ROOT
 from tests.metadata.given import image_of, uuid
-from tests.metadata.held import NO_DATA
 
 TOPIC = "dlq.t"
 DEFAULTS = {"remote.log.storage.system.enable": "true", "authorizer.class.name": "acl"}
@@ -35,7 +33,7 @@ class ConflictHarness:
     def __init__(self):
         ids = map(uuid, range(1, 100))
         config = ControllerConfig(broker_defaults=DEFAULTS)
-        self.controller = Controller(replace(image_of((1,)), level=3), now=0.0, config=config, new_uuid=ids.__next__)
+        self.controller = Controller(image_of((1,)), now=0.0, config=config, new_uuid=ids.__next__)
         assert not self.create(TOPIC, {"errors.deadletterqueue.group.enable": "true"})
         assert not self.alter(
             ResourceKind.MIRROR, "m", {"bootstrap.servers": "127.0.0.1:1", "topics.pattern": ".*", "topics.existing": TOPIC}
@@ -45,17 +43,13 @@ class ConflictHarness:
         topic = NewTopic(name, 1, 1, configs=tuple(ConfigEntry(*pair) for pair in settings.items()))
         return self.controller.decide(CreateTopics((topic,)), 0.0).reply.topics[0].error_message
 
-    def alter(self, kind, name, settings, state=NO_DATA):
+    def alter(self, kind, name, settings):
         changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in settings.items())
-        return (
-            self.controller.decide(AlterConfigs((ResourceChanges(kind, name, changes),)), 0.0, state)
-            .reply.resources[0]
-            .error_message
-        )
+        return self.controller.decide(AlterConfigs((ResourceChanges(kind, name, changes),)), 0.0).reply.resources[0].error_message
 
-    def mirror(self, name=TOPIC, state=NO_DATA):
+    def mirror(self, name=TOPIC):
         try:
-            self.controller.decide(MirrorTopic("m", name, uuid(500), 1, ()), 0.0, state)
+            self.controller.decide(MirrorTopic("m", name, uuid(500), 1, ()), 0.0)
         except ClusterError as error:
             return error.message
         return None
@@ -106,23 +100,11 @@ def test_a_conflict_that_a_topic_has_already_does_not_keep_it_from_being_repaire
     assert not cluster.alter(ResourceKind.TOPIC, TOPIC, {"cleanup.policy": "delete"})
 
 
-def test_waiting_records_count_after_the_setting_was_switched_off():
-    cluster, waiting = ConflictHarness(), {TOPIC: {"delayed records"}}
-    with pytest.raises(StateNeeded) as needed:
-        cluster.alter(ResourceKind.TOPIC, TOPIC, TIERED, {})
-    assert needed.value.topics == [TOPIC]
-    assert "records that still wait" in cluster.alter(ResourceKind.TOPIC, TOPIC, TIERED, waiting)
-    assert "records that still wait" in cluster.mirror(state=waiting)
-    assert cluster.features() == []
-    assert not cluster.alter(ResourceKind.TOPIC, TOPIC, {"retention.ms": "1000"}, {})  # no leader is needed
-    assert not cluster.alter(ResourceKind.TOPIC, TOPIC, TIERED, {TOPIC: set()})
-
-
 def test_the_defaults_of_a_tenant_conflict_neither_with_each_other_nor_with_a_mirror():
-    cluster, tenant = ConflictHarness(), {"prefix": "shop.", "topic.quorumlog.delay.enable": "true"}
-    assert "both delayed records" in cluster.alter(ResourceKind.TENANT, "shop", tenant | {"topic.remote.storage.enable": "true"})
+    cluster, tenant = ConflictHarness(), {"prefix": "shop.", "topic.remote.storage.enable": "true"}
+    assert "both tiered storage" in cluster.alter(ResourceKind.TENANT, "shop", tenant | {"topic.cleanup.policy": "compact"})
     assert not cluster.alter(ResourceKind.TENANT, "shop", tenant)
-    assert "both delayed records" in cluster.create("shop.a", TIERED)
+    assert "both tiered storage" in cluster.create("shop.a", {"cleanup.policy": "compact"})
     assert not cluster.mirror("shop.b")
     assert cluster.features("shop.b") == ["mirrors"]
 
@@ -132,7 +114,6 @@ def test_feature_declarations_are_consistent():
     assert len(settings) == len(set(settings))
     assert len({frozenset(one[:2]) for one in CONFLICTS}) == len(CONFLICTS)
     for feature in FEATURES:
-        assert (feature.downgrade is None) == (feature.level == 1), feature.name
         assert set(feature.conflicts) <= set(FEATURES)
         for key, value in feature.switch.off.items() if feature.switch else ():
             assert key in settings

@@ -72,7 +72,7 @@ def test_an_election_for_all_partitions_omits_those_that_need_none(controller_of
 def test_unclean_election_is_for_the_leaderless(controller_of: ControllerOf) -> None:
     """An unclean election makes a live replica the leader and only ISR member, and fails if no replica is live."""
     decision = controller_of(election_image()).decide(ElectLeaders(False), 0.1)
-    assert decision.records == (PartitionChange(TOPIC_ID, 3, 1, isr=(2,), leader=2, leader_epoch=1),)
+    assert decision.records == (PartitionChange(TOPIC_ID, 3, 1, isr=(2,), leader=2, leader_epoch=1, is_unclean=True),)
     assert codes(decision.reply) == {3: ErrorCode.none, 4: ErrorCode.eligible_leaders_not_available}
 
 

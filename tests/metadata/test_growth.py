@@ -1,7 +1,5 @@
 """Tests of order-preserving partition growth: when new partitions are withheld, and which steps are valid."""
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -22,9 +20,8 @@ def grow(draft, count):
     return create_partitions(draft, requests.CreatePartitions((requests.NewPartitions("t", count, None),))).topics[0].error_code
 
 
-def topic(*settings, partitions=2, level=3):
+def topic(*settings, partitions=2):
     draft, _ = create("t", settings)
-    draft.image = replace(draft.image, level=level)
     assert grow(draft, partitions) == OK
     return draft
 
@@ -98,7 +95,6 @@ def test_unsuitable_topics_are_refused():
     assert alter(topic("cleanup.policy=compact,delete"), "t", f"{GROWTH}=2>4") == INVALID
     draft = topic()
     assert [alter(draft, "t", f"{GROWTH}=2>4"), alter(draft, "t", "cleanup.policy=compact")] == [OK, INVALID]
-    assert alter(topic(level=2), "t", f"{GROWTH}=2>4") == INVALID
     assert alter(topic(partitions=3000), "t", f"{GROWTH}=3000>6000") == INVALID
     assert create("t", [f"{GROWTH}=1>2"])[1] == INVALID
 

@@ -49,7 +49,6 @@ from quorumlog.metadata.requests import (
     UnregisterBroker,
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.metadata.held import NO_DATA
 from tests.sorting import examples
 
 from .given import uuid
@@ -134,7 +133,7 @@ class ControllerStateMachine(RuleBasedStateMachine):
 
     def submit(self, request: Request) -> ControllerResult | None:
         try:
-            decision = self.controller.decide(request, self.now, NO_DATA)
+            decision = self.controller.decide(request, self.now)
         except ClusterError:
             return None
         self.apply_decision(decision)

@@ -1,15 +1,12 @@
 """Tests that the controller's work follows what it changes, and that long work is divided. They count calls, not time."""
 
 from collections.abc import Callable
-from dataclasses import replace
 
 import pytest
-from msgspec import structs
 
 from quorumlog.metadata.configs.balance import LEADERS_ENABLE, MOVES_MAX, RUN
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
 from quorumlog.metadata.controller import Controller, ControllerConfig
-from quorumlog.metadata.levels import DRAINS_IN_PARTS, SUPPORTED
 from quorumlog.metadata.records import PartitionChange
 from quorumlog.metadata.replicas import balance, balancing, evacuation
 from quorumlog.metadata.replicas.requests import DescribeBalance
@@ -25,7 +22,7 @@ SMALL_PARTS = 20  # changes at once, and ten times as many visits
 
 def restart(controller: Controller) -> None:
     controller.on_process_gone(1, 0.1)
-    controller.decide(structs.replace(registration(1, 999), levels=SUPPORTED), 0.1)
+    controller.decide(registration(1, 999), 0.1)
     assert not beat(controller, 1, 0.1).fenced
 
 
@@ -102,13 +99,12 @@ def part_sizes(controller: Controller, nodes: str | None) -> list[int]:
     return [sum(isinstance(record, PartitionChange) for record in part) for part in parts]
 
 
-@pytest.mark.parametrize(("level", "sizes"), [(DRAINS_IN_PARTS, [20, 20, 10]), (DRAINS_IN_PARTS - 1, [50])])
-def test_a_drain_and_its_end_have_parts_if_each_controller_would_complete_them(level: int, sizes: list[int]) -> None:
-    image = replace(cluster(4, (100, SOME)), level=level)
+def test_a_drain_and_its_end_have_parts() -> None:
+    image = cluster(4, (100, SOME))
     controller = settled(image, changes_at_once_max=SMALL_PARTS)
-    assert part_sizes(controller, "1,2") == sizes
+    assert part_sizes(controller, "1,2") == [20, 20, 10]
     assert {held.leader for held in all_states(controller.image)} == {3, 4}
-    assert part_sizes(controller, None) == sizes
+    assert part_sizes(controller, None) == [20, 20, 10]
     assert [held.leader for held in all_states(controller.image)] == [held.leader for held in all_states(image)]
 
 

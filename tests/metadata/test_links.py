@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.metadata.events import HistoryEntry, events_of
-from quorumlog.metadata.levels import LINKS
 from quorumlog.metadata.links.broken import BrokenLink, Links, ReportLinks
 from quorumlog.metadata.links.groups import Demand, QuorumMembers, arrange
 from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.old_levels import LINKS
 from quorumlog.metadata.records import LevelRecord
 from quorumlog.metadata.replay import replay
 from quorumlog.metadata.replicas.placement import Placer
@@ -25,7 +25,7 @@ QUORUM = QuorumMembers(1, frozenset({1, 2, 3}))
 
 
 def cluster(partitions=SPREAD, brokers=(1, 2, 3)):
-    return replace(image_of(brokers, partitions, min_isr=2), level=LINKS)
+    return image_of(brokers, partitions, min_isr=2)
 
 
 def link(source, target, **fields):
@@ -67,7 +67,7 @@ def test_a_leader_that_has_already_ejected_its_followers_is_replaced_by_one_of_t
 
 def test_a_drained_node_leads_if_no_follower_reaches_the_other_replica(controller_of):
     image = image_of((1, 2, 3), [state((3, 2))], min_isr=2, broker_configs={"quorumlog.drained.nodes": "2"})
-    controller = controller_of(replace(image, level=LINKS))
+    controller = controller_of(image)
     live(controller, [link(1, 3), link(2, 3)])
     assert sets(controller) == [(2, (2, 3))]
     assert live(controller, [link(1, 3), link(2, 3)], since=3, until=10) == []
@@ -136,7 +136,7 @@ def test_an_avoided_node_gets_no_new_partition_unless_it_is_needed():
     assert all(replicas[0] != 4 for replicas in Placer(image).place([], 8, 4))
 
 
-def test_links_are_in_snapshots_and_events_until_a_downgrade(controller_of):
+def test_links_are_in_snapshots_and_events_until_a_stored_downgrade(controller_of):
     controller = controller_of(before := cluster())
     records = live(controller, [link(2, 3)])
     assert load_image(dump_image(controller.image)).links == controller.image.links != Links()
@@ -144,10 +144,6 @@ def test_links_are_in_snapshots_and_events_until_a_downgrade(controller_of):
     first, *later = events_of(HistoryEntry(2, 0, before, tuple(records)))
     assert (first.node, first.what, first.reason) == (2, "cannot reach node 3 at peer3:9192", "no answer")
     assert "node 3 has a broken link" in [event.reason for event in later]
-
-
-def test_a_cluster_of_an_earlier_level_stores_no_links(controller_of):
-    assert live(controller_of(replace(cluster(), level=LINKS - 1)), [link(2, 3)]) == []
 
 
 def arranged(pairs, *, racks="aaa", replicas=((1, 2, 3),), quorum=QUORUM):

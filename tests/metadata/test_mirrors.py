@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from quorumlog.metadata.configs.mirror import with_ended_mirrors
-from quorumlog.metadata.image import DeferredSetting, Mirrored, MirrorStop
+from quorumlog.metadata.image import DeferredSetting, MirrorStop
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.mirrors import followed_value
 from quorumlog.metadata.records import LevelRecord, ResourceKind
@@ -15,18 +15,15 @@ from quorumlog.metadata.requests import (
     AlterConfigs,
     ConfigChange,
     ConfigOperation,
-    Direction,
     MirrorReport,
     PinSource,
     ReportMirrored,
     ResourceChanges,
-    UpdateLevel,
 )
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.identity import ClusterIdentity
 from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.metadata.given import TOPIC_ID, uuid
-from tests.metadata.held import NO_DATA
 from tests.metadata.mirror_settings import EVENTS, WEST, alter, controller_of
 
 
@@ -39,7 +36,7 @@ def report(controller, *reports):
 def controller():
     controller = controller_of()
     assert alter(controller, WEST) is None
-    controller.decide(EVENTS, 0.0, NO_DATA)
+    controller.decide(EVENTS, 0.0)
     return controller
 
 
@@ -77,19 +74,13 @@ def test_a_source_may_begin_to_have_topic_ids():
     controller = controller_of()
     alter(controller, WEST)
     for source_id in (NO_TOPIC_ID, uuid(5), NO_TOPIC_ID):
-        controller.decide(structs.replace(EVENTS, source_id=source_id), 0.0, NO_DATA)
+        controller.decide(structs.replace(EVENTS, source_id=source_id), 0.0)
     assert controller.image.mirrored["events"].source_id == uuid(5)
 
 
 def test_the_next_leader_learns_when_the_copy_had_everything(controller):
     report(controller, (1, 0, None, 5000))
     assert report(controller, (1, 0, "diverged")).caught_up_ms == (0, 5000)
-
-
-def test_mirrors_need_level_3_and_prevent_a_downgrade(controller):
-    assert "needs level 3" in alter(controller_of(level=2), WEST)
-    with pytest.raises(ClusterError, match="has no mirrors"):
-        controller.decide(UpdateLevel(2, Direction.UNSAFE_DOWNGRADE), 0.0, NO_DATA)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +90,7 @@ def test_mirrors_need_level_3_and_prevent_a_downgrade(controller):
 def test_a_topic_follows_one_topic_of_one_source(controller, change, reason):
     assert alter(controller, WEST, "east") is None
     with pytest.raises(ClusterError, match=reason):
-        controller.decide(structs.replace(EVENTS, **change), 0.0, NO_DATA)
+        controller.decide(structs.replace(EVENTS, **change), 0.0)
 
 
 def test_a_stop_of_the_present_leader_is_kept_until_the_mirror_is_resumed(controller):
@@ -108,7 +99,7 @@ def test_a_stop_of_the_present_leader_is_kept_until_the_mirror_is_resumed(contro
     assert (restored.mirrored, restored.mirror_configs) == (controller.image.mirrored, controller.image.mirror_configs)
     alter(controller, {"state": "paused"})
     alter(controller, {"state": "running"})
-    assert controller.image.mirrored["events"] == Mirrored("west", uuid(5))
+    assert controller.image.mirrored["events"].stops == ()
 
 
 def test_partitions_end_one_by_one_and_only_after_their_mirror(controller):
@@ -118,7 +109,7 @@ def test_partitions_end_one_by_one_and_only_after_their_mirror(controller):
     assert [controller.image.mirror_of("events", partition) for partition in (0, 1)] == [None, "west"]
     assert report(controller, (1, 0, None, 0, True)) is None
     with pytest.raises(ClusterError, match="not running"):
-        controller.decide(EVENTS, 0.0, NO_DATA)
+        controller.decide(EVENTS, 0.0)
 
 
 @pytest.mark.parametrize(
@@ -128,7 +119,7 @@ def test_partitions_end_one_by_one_and_only_after_their_mirror(controller):
 def test_append_and_subtract_start_from_the_list_that_a_resource_has(controller, kind, key, table):
     assert alter(controller, {key: "a,b"}, kind=kind) is None
     for operation, value in ((ConfigOperation.APPEND, "c"), (ConfigOperation.SUBTRACT, "a")):
-        controller.decide(AlterConfigs((ResourceChanges(kind, "west", (ConfigChange(key, operation, value),)),)), 0.0, NO_DATA)
+        controller.decide(AlterConfigs((ResourceChanges(kind, "west", (ConfigChange(key, operation, value),)),)), 0.0)
     assert getattr(controller.image, table)["west"][key] == "b,c"
 
 
@@ -136,11 +127,11 @@ def test_a_late_request_does_not_create_a_topic_that_was_dropped():
     controller = controller_of()
     alter(controller, WEST)
     with pytest.raises(ClusterError, match="dropped"):
-        controller.decide(structs.replace(EVENTS, name="unwanted"), 0.0, NO_DATA)
+        controller.decide(structs.replace(EVENTS, name="unwanted"), 0.0)
 
 
 def test_the_first_pin_holds_against_a_node_that_has_reached_another_cluster():
-    controller = controller_of(level=5)
+    controller = controller_of()
     alter(controller, WEST)
     controller.decide(PinSource("west", ClusterIdentity("prod", "formatted-1").as_text()), 0.0)
     with pytest.raises(ClusterError, match="formatted again"):
@@ -150,10 +141,9 @@ def test_the_first_pin_holds_against_a_node_that_has_reached_another_cluster():
 
 def test_a_snapshot_has_the_state_of_a_standby_and_level_4_has_none():
     settings = WEST | {"standby": "true", "source.identity": "{}", "final.report": "x"}
-    assert "needs level 5" in alter(controller_of(level=4), settings)
-    controller = controller_of(level=5)
+    controller = controller_of()
     alter(controller, settings)
-    controller.decide(structs.replace(EVENTS, deferred=(DeferredSetting("remote.storage.enable", "true"),)), 0.0, NO_DATA)
+    controller.decide(structs.replace(EVENTS, deferred=(DeferredSetting("remote.storage.enable", "true"),)), 0.0)
     image = load_image(dump_image(replace(controller.image, incarnation="formatted-1")))
     assert image.mirrored["events"].deferred and image.incarnation == "formatted-1"
     image = replay(image, LevelRecord(4))
@@ -161,9 +151,9 @@ def test_a_snapshot_has_the_state_of_a_standby_and_level_4_has_none():
 
 
 def test_a_snapshot_has_the_inherited_settings_and_level_5_has_none():
-    controller = controller_of(level=6)
+    controller = controller_of()
     alter(controller, WEST)
-    controller.decide(structs.replace(EVENTS, inherited=("retention.ms",)), 0.0, NO_DATA)
+    controller.decide(structs.replace(EVENTS, inherited=("retention.ms",)), 0.0)
     image = load_image(dump_image(controller.image))
     assert image.mirrored["events"].inherited == ("retention.ms",)
     assert replay(image, LevelRecord(5)).mirrored["events"].inherited == ()

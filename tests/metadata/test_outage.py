@@ -1,19 +1,15 @@
 """Tests of leader eligibility after an outage of all nodes, and of handovers to a replica with a longer log."""
 
-from dataclasses import replace
-
 import pytest
-from msgspec import structs
 
 from quorumlog.metadata.image import NO_LEADER
-from quorumlog.metadata.levels import HOSTS, SUPPORTED
 from quorumlog.metadata.requests import NOT_YET, Handover, HandoverRequest
 from tests.metadata.broker_requests import beat, registration
 from tests.metadata.given import TOPIC_ID, image_of, state
 
 
-def cluster(controller_of, partition, *, min_isr=2, level=SUPPORTED.most):
-    return controller_of(replace(image_of((1, 2, 3), [partition], min_isr=min_isr), level=level))
+def cluster(controller_of, partition, *, min_isr=2):
+    return controller_of(image_of((1, 2, 3), [partition], min_isr=min_isr))
 
 
 def sets_of(controller):
@@ -22,7 +18,7 @@ def sets_of(controller):
 
 
 def register(controller, node_id, now):
-    return controller.decide(structs.replace(registration(node_id, 900 + node_id), levels=SUPPORTED), now).reply.broker_epoch
+    return controller.decide(registration(node_id, 900 + node_id), now).reply.broker_epoch
 
 
 @pytest.mark.parametrize("min_isr", [1, 2])
@@ -67,10 +63,6 @@ def test_a_restart_among_running_brokers_does_not_wait(controller_of):
         beat(controller, node_id, 0.1)
     assert register(controller, 1, 0.1) > 0
     assert sets_of(controller) == (2, (2, 3), ())
-
-
-def test_brokers_that_may_not_repeat_their_registration_do_not_wait(controller_of):
-    assert register(cluster(controller_of, state((1, 2, 3)), level=HOSTS), 1, 0.1) > 0
 
 
 ALONE = state((1, 2, 3), (1,), elr=(2, 3))

@@ -14,7 +14,6 @@ from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.identity import ClusterIdentity
 from quorumlog.wire.pairs import Standby, StandbyState, Surplus
 from tests.metadata.given import TOPIC_ID, uuid
-from tests.metadata.held import NO_DATA
 from tests.metadata.mirror_settings import EVENTS, WEST, alter, controller_of
 
 FOLLOWING, SWITCHING, TAKEN_OVER, UNFENCED, UNPAIRED = StandbyState
@@ -23,7 +22,7 @@ STANDBY_OF_WEST = {**WEST, "standby": "true", "topics.pattern": ".*", "source.id
 
 @pytest.fixture
 def controller():
-    return controller_of(level=6)
+    return controller_of()
 
 
 def announce(controller, state, index, standby_id="west", **more):
@@ -106,14 +105,14 @@ def test_a_truncation_needs_a_paused_mirror_and_begins_an_epoch_and_a_fork(contr
     request = TruncateTopic(TOPIC_ID, EVENTS.source_id, (7,))
     alter(controller, STANDBY_OF_WEST)
     with pytest.raises(ClusterError, match="no paused mirror"):
-        controller.decide(request, 0.0, NO_DATA)
+        controller.decide(request, 0.0)
     alter(controller, {"state": "paused"})
     with pytest.raises(ClusterError, match="each of its 1 partitions"):
-        controller.decide(TruncateTopic(TOPIC_ID, EVENTS.source_id, (7, 7)), 0.0, NO_DATA)
-    controller.decide(request, 0.0, NO_DATA)
-    assert not controller.decide(request, 0.0, NO_DATA).records
+        controller.decide(TruncateTopic(TOPIC_ID, EVENTS.source_id, (7, 7)), 0.0)
+    controller.decide(request, 0.0)
+    assert not controller.decide(request, 0.0).records
     alter(controller, {"state": "running"})
-    controller.decide(EVENTS, 0.0, NO_DATA)
+    controller.decide(EVENTS, 0.0)
     image = controller.image
     assert image.partition("events", 0).leader_epoch == 5
     assert [(fork.topic_id, fork.is_restore, fork.ends[0]) for fork in image.lineages["events"]] == [
@@ -126,17 +125,17 @@ def test_a_compacted_topic_is_replaced_with_its_replicas_and_own_settings(contro
     alter(controller, {"cleanup.policy": "compact", "min.insync.replicas": "3"}, "events", ResourceKind.TOPIC)
     alter(controller, {**STANDBY_OF_WEST, "state": "paused"})
     with pytest.raises(ClusterError, match="replace it"):
-        controller.decide(TruncateTopic(TOPIC_ID, uuid(5), (7,)), 0.0, NO_DATA)
-    controller.decide(ReplaceTopic(TOPIC_ID, 2), 0.0, NO_DATA)
+        controller.decide(TruncateTopic(TOPIC_ID, uuid(5), (7,)), 0.0)
+    controller.decide(ReplaceTopic(TOPIC_ID, 2), 0.0)
     image = controller.image
     assert image.topics["events"].topic_id != TOPIC_ID and Fences(image).reason("events")
     assert (image.partition("events", 0).replicas, image.topic_configs["events"]["min.insync.replicas"]) == ((1, 2, 3), "3")
 
 
-def test_a_snapshot_has_the_roles_and_truncations_and_a_downgrade_drops_them(controller):
+def test_a_snapshot_has_the_roles_and_truncations_and_a_stored_downgrade_drops_them(controller):
     announce(controller, FOLLOWING, 1, "east", surplus=Surplus(2, "events-0"))
     alter(controller, {**STANDBY_OF_WEST, "state": "paused", "fence": "true"})
-    controller.decide(TruncateTopic(TOPIC_ID, uuid(5), (7,)), 0.0, NO_DATA)
+    controller.decide(TruncateTopic(TOPIC_ID, uuid(5), (7,)), 0.0)
     image = controller.image
     assert replace(load_image(dump_image(image)), index=image.index) == image
     lower = replay(image, LevelRecord(5))

@@ -6,8 +6,8 @@ import pytest
 
 from quorumlog.metadata.events import HistoryEntry, events_of
 from quorumlog.metadata.image import Evidence, Symptom
-from quorumlog.metadata.levels import PROBATIONS
 from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.old_levels import PROBATIONS
 from quorumlog.metadata.probations import FIRST_S, FORGOTTEN_AFTER_S, excluded_nodes
 from quorumlog.metadata.records import LevelRecord
 from quorumlog.metadata.replay import replay
@@ -20,7 +20,7 @@ SPREAD = [state((1, 2, 3)), state((2, 3, 1), partition=1), state((3, 1, 2), part
 
 
 def cluster(partitions=SPREAD, brokers=(1, 2, 3), min_isr=2):
-    return replace(image_of(brokers, partitions, min_isr=min_isr), level=PROBATIONS)
+    return image_of(brokers, partitions, min_isr=min_isr)
 
 
 def report(controller, node, now, reporter=1):
@@ -174,17 +174,13 @@ def test_a_new_controller_ends_the_probation_of_the_last_one(controller_of):
     assert excluded_nodes(second.image) == set()
 
 
-def test_fencing_and_a_downgrade_end_a_probation(controller_of):
+def test_fencing_and_a_stored_downgrade_end_a_probation(controller_of):
     controller = controller_of(cluster())
     report(controller, 3, 0.1)
     assert replay(controller.image, LevelRecord(PROBATIONS - 1)).brokers[3].probation is None
     controller.on_process_gone(3, 0.2)
     assert controller.image.brokers[3].probation is None
     assert report(controller, 3, 0.3).records == ()
-
-
-def test_an_older_level_has_no_probations(controller_of):
-    assert report(controller_of(replace(cluster(), level=PROBATIONS - 1)), 3, 0.1).records == ()
 
 
 def test_a_report_of_an_earlier_process_is_refused(controller_of):

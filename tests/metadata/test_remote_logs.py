@@ -10,23 +10,20 @@ from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.requests import (
     ClaimBucket,
     DeleteTopics,
-    Direction,
     ExtendRemote,
     TopicReference,
     TrimRemote,
-    UpdateLevel,
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.metadata.given import TOPIC_ID, alteration, image_of, state, uuid
-from tests.metadata.held import NO_DATA
 
 WITH_STORE = {"remote.log.storage.system.enable": "true"}
 TIERED = {"remote.storage.enable": "true"}
 FIRST, SECOND = RemoteLog(0, 10, 4, 100, 4, 1), RemoteLog(0, 20, 4, 200, 4, 2)
 
 
-def controller_of(configs: dict[str, str] = TIERED, *, level: int = 3, defaults: dict[str, str] = WITH_STORE) -> Controller:
-    image = replace(image_of(partitions=[state((1, 2, 3), leader_epoch=4)], topic_configs=configs), level=level)
+def controller_of(configs: dict[str, str] = TIERED, *, defaults: dict[str, str] = WITH_STORE) -> Controller:
+    image = image_of(partitions=[state((1, 2, 3), leader_epoch=4)], topic_configs=configs)
     return Controller(image, now=0.0, config=ControllerConfig(broker_defaults=defaults), new_uuid=lambda: uuid(9))
 
 
@@ -69,23 +66,20 @@ def test_records_that_were_deleted_during_their_upload_do_not_return(offset: int
     ],
 )
 def test_settings_are_refused_as_in_kafka(configs: dict[str, str], reason: str) -> None:
-    (result,) = controller_of().decide(alteration("events", configs), 0.0, NO_DATA).reply.resources
+    (result,) = controller_of().decide(alteration("events", configs), 0.0).reply.resources
     assert result.error_code == ErrorCode.invalid_config
     assert reason in result.error_message
 
 
-@pytest.mark.parametrize(("cluster", "reason"), [({"level": 2}, "needs level 3"), ({"defaults": {}}, "set remote_storage_url")])
-def test_tiered_storage_needs_level_3_and_an_object_store(cluster: dict, reason: str) -> None:
-    (result,) = controller_of({}, **cluster).decide(alteration("events", TIERED), 0.0, NO_DATA).reply.resources
-    assert reason in result.error_message
+def test_tiered_storage_needs_an_object_store() -> None:
+    (result,) = controller_of({}, defaults={}).decide(alteration("events", TIERED), 0.0).reply.resources
+    assert "set remote_storage_url" in result.error_message
 
 
 def test_disabling_tiering_drops_the_remote_log_and_raises_the_leader_epoch() -> None:
     controller = controller_of()
     extend(controller, FIRST)
-    controller.decide(
-        alteration("events", {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}), 0.0, NO_DATA
-    )
+    controller.decide(alteration("events", {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}), 0.0)
     assert not controller.image.remotes
     assert controller.image.partition("events", 0).leader_epoch == 5
 
@@ -99,8 +93,3 @@ def test_a_remote_log_survives_a_snapshot_but_not_the_deletion_of_its_topic() ->
     assert load_image(dump_image(controller.image)) == controller.image
     controller.decide(DeleteTopics((TopicReference(None, TOPIC_ID),)), 0.0)
     assert not controller.image.remotes
-
-
-def test_the_level_stays_while_a_topic_is_tiered() -> None:
-    with pytest.raises(ClusterError, match="switch it off for the topics events"):
-        controller_of().decide(UpdateLevel(2, Direction.UNSAFE_DOWNGRADE), 0.0, NO_DATA)

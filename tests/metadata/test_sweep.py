@@ -1,23 +1,18 @@
 """Tests of failovers that are too large for one controller decision, and are split into parts."""
 
 import pytest
-from msgspec import structs
 
 from quorumlog.metadata.controller import Controller
 from quorumlog.metadata.image import NO_LEADER
-from quorumlog.metadata.levels import HOSTS, SUPPORTED
 from quorumlog.metadata.records import BrokerRecord, PartitionChange, Record
 from quorumlog.metadata.requests import (
     NOT_YET,
     BrokerHeartbeat,
     DeleteTopics,
-    Direction,
     RegisterBroker,
     RegisterBrokerReply,
     TopicReference,
-    UpdateLevel,
 )
-from tests.metadata.held import NO_DATA
 
 from .broker_requests import beat, fenced, registration
 from .conftest import ControllerOf
@@ -26,11 +21,11 @@ from .given import COUNT, wide
 
 def heartbeat(controller: Controller, node_id: int) -> BrokerHeartbeat:
     epoch = controller.image.brokers[node_id].broker_epoch
-    return BrokerHeartbeat(node_id, epoch, caught_up=True, want_shutdown=False, levels=SUPPORTED)
+    return BrokerHeartbeat(node_id, epoch, caught_up=True, want_shutdown=False)
 
 
 def restart(disk: int = 1) -> RegisterBroker:
-    return structs.replace(registration(1, 999, disk=disk), levels=SUPPORTED)
+    return registration(1, 999, disk=disk)
 
 
 def remaining_parts(controller: Controller) -> list[tuple[Record, ...]]:
@@ -87,7 +82,7 @@ def test_a_broker_that_fails_during_a_fail_over_leads_again_without_the_first(
         controller.on_process_gone(2, 0.1)
     elif second == "stops":
         beat(controller, 2, 0.1, want_shutdown=True)
-    while controller.decide(structs.replace(registration(2, 999), levels=SUPPORTED), 0.2).reply == RegisterBrokerReply(NOT_YET):
+    while controller.decide(registration(2, 999), 0.2).reply == RegisterBrokerReply(NOT_YET):
         controller.continue_sweep()
     remaining_parts(controller)
     states = controller.image.topics["events"].partitions.values()
@@ -151,16 +146,3 @@ def test_a_broker_may_stop_only_after_the_last_part(controller_of: ControllerOf)
     assert not beat(controller, 2, 0.2, want_shutdown=True).may_shut_down
     controller.continue_sweep()
     assert beat(controller, 2, 0.3, want_shutdown=True).may_shut_down
-
-
-def test_nothing_is_split_while_an_older_version_may_become_the_controller(controller_of: ControllerOf) -> None:
-    controller = controller_of(wide(level=HOSTS), changes_at_once_max=3)
-    assert len(controller.on_process_gone(1, 0.1).records) == 1 + COUNT
-
-
-def test_a_downgrade_contains_all_that_is_left(controller_of: ControllerOf) -> None:
-    controller = controller_of(wide(), changes_at_once_max=3)
-    for node_id in (1, 2, 3):
-        controller.decide(structs.replace(heartbeat(controller, node_id), want_shutdown=node_id == 1), 0.1)
-    controller.decide(UpdateLevel(HOSTS, Direction.SAFE_DOWNGRADE), 0.2, NO_DATA)
-    assert (controller.image.level, in_sync(controller, 1)) == (HOSTS, [])

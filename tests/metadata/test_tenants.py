@@ -18,7 +18,7 @@ def controller_with(limits):
     defaults = {**config.broker_defaults, "authorizer.class.name": "acl", "default.replication.factor": "3"}
     ids = map(uuid, range(100, 200))
     controller = Controller(
-        replace(controller_of().image, level=4), now=0.0, config=replace(config, broker_defaults=defaults), new_uuid=ids.__next__
+        controller_of().image, now=0.0, config=replace(config, broker_defaults=defaults), new_uuid=ids.__next__
     )
     assert alter(controller, {"prefix": "acme.", **limits}, "acme", ResourceKind.TENANT) is None
     return controller

@@ -2,14 +2,12 @@
 
 import pytest
 
-from quorumlog.admin import Refused
 from quorumlog.admin.actions import perform
-from quorumlog.admin.configs import ALL_BROKERS
 from quorumlog.admin.mirrors.status import status_of
 from quorumlog.node.features.mirror.led import STOPPED_RETRY_S
 from quorumlog.wire.actions import TAKE_CUT
-from quorumlog.wire.reports import TRANSACTION_CUT
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, in_transaction, on_virtual_time, run, values, wait_for, write
+from tests.mirror.other_sources import KAFKA, report_level
 from tests.support.waiting import wait_until
 
 
@@ -23,22 +21,11 @@ def test_a_cut_has_only_the_topics_that_the_user_may_describe(start):
     assert topics["orders"].ends == [1] and "salaries" not in topics
 
 
-@on_virtual_time
-def test_a_request_that_describes_takes_a_cut_only_at_level_5(old, new):
-    with pytest.raises(Refused, match="UNSUPPORTED_VERSION"):
-        old.client.configs.state(ALL_BROKERS, TRANSACTION_CUT.name, node=1)
-    run(old, "features", "downgrade", 5, "--yes")
-    assert old.client.configs.state(ALL_BROKERS, TRANSACTION_CUT.name, node=1)["topics"]["orders"][1] == [3]
-    create(new, "shop", old, "--topic", "orders", "--groups", ".*")
-    wait_until(lambda: status_of(new.client, "shop").is_at_cut, "a cut", timeout_s=TIMEOUT_S)
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize("downgraded", ["source", "destination"])
-def test_commits_are_copied_after_a_downgrade_has_ended_the_cuts(old, new, downgraded):
+def test_commits_are_copied_after_the_source_has_stopped_offering_cuts(old, new, monkeypatch):
     create(new, "shop", old, "--topic", "orders", "--groups", ".*")
     wait_until(lambda: status_of(new.client, "shop").is_at_cut, "a cut", timeout_s=TIMEOUT_S)
-    run(old if downgraded == "source" else new, "features", "downgrade", 4, "--yes")
+    report_level(monkeypatch, old, KAFKA)
     in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
     wait_for(new, "shop", high_watermark=5)
     assert not status_of(new.client, "shop").is_at_cut

@@ -5,7 +5,7 @@ import pytest
 from quorumlog.admin.backup.settings import apply_settings, plan_settings, read_settings
 from quorumlog.admin.configs import Resource
 from quorumlog.metadata.configs.share import DEAD_LETTER_OWNER, DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
-from tests.mirror.operating import create, data, run
+from tests.mirror.operating import create, data
 
 GROUP = Resource.group("workers")
 OWNER = "User:alice 10.0.0.3"
@@ -21,15 +21,12 @@ def topic_and_owner(cluster):
     return settings[DEAD_LETTER_TOPIC].value, settings[DEAD_LETTER_OWNER].value
 
 
-@pytest.mark.parametrize("level", [5, 6])
-def test_a_mirror_copies_the_owner_or_reports_that_it_cannot(old, new, level):
+def test_a_mirror_copies_the_owner(old, new):
     give_dead_letter_topic(old)
-    if level == 5:
-        run(new, "features", "downgrade", level, "--yes")
     create(new, "move", old, "--topics", ".*", "--groups", ".*")
     differences = data(new, "mirror", "promote", "move")["differences"]
-    assert topic_and_owner(new) == ("dlq.orders", OWNER if level == 6 else "")
-    assert (DEAD_LETTER_OWNER in str(differences)) == (level == 5)
+    assert topic_and_owner(new) == ("dlq.orders", OWNER)
+    assert DEAD_LETTER_OWNER not in str(differences)
 
 
 def test_a_restore_of_settings_keeps_the_owner(old, new):

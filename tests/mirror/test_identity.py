@@ -4,7 +4,6 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorumlog.admin.features import Direction
 from quorumlog.admin.identity import read_identity
 from quorumlog.admin.mirrors.status import status_of
 from quorumlog.local.layout import ReservedPorts
@@ -13,6 +12,7 @@ from quorumlog.testing import Cluster
 from quorumlog.wire.identity import why_another_cluster
 from tests.mirror.conftest import SETTINGS
 from tests.mirror.operating import TIMEOUT_S, acl, create, run, values, wait_for, write
+from tests.mirror.other_sources import KAFKA, report_level
 from tests.support.waiting import wait_until
 
 
@@ -21,13 +21,18 @@ def test_an_identity_needs_no_permission_and_is_new_after_formatting(start):
     assert why_another_cluster(read_identity(first.client), read_identity(second.client)) == "it was formatted again"
 
 
-def test_an_identity_outlasts_a_downgrade_and_an_upgrade(old):
-    pinned = read_identity(old.client)
-    for level, direction in ((4, Direction.SAFE_DOWNGRADE), (5, Direction.UPGRADE)):
-        old.client.features.update(level, direction)
-        seen = read_identity(old.client)
-        assert bool(seen.incarnation) == (level == 5)
-        assert why_another_cluster(pinned, seen) is None
+def test_a_mirror_stops_at_a_source_of_an_old_level_and_continues_after_its_upgrade(old, new, monkeypatch):
+    create(new, "copy", old, "--topic", "orders")
+    wait_for(new, "copy", high_watermark=3)
+    run(new, "mirror", "pause", "copy")
+    write(old, "orders", "d")
+    with monkeypatch.context() as patch:
+        report_level(patch, old, 5)
+        assert "stop all nodes" in create(new, "other", old, "--topic", "orders", status=1).output
+        run(new, "mirror", "resume", "copy")
+        wait_until(lambda: "the source has level 5" in run(new, "mirror", "describe", "copy").output, timeout_s=TIMEOUT_S)
+        assert len(values(new, "orders")) == 3
+    wait_for(new, "copy", high_watermark=4)
 
 
 @pytest.fixture
@@ -45,15 +50,15 @@ def rebuild():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("at_level_4", ["neither", "source", "destination"])
-def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuild, new, at_level_4, monkeypatch):
+@pytest.mark.parametrize("is_kafka", [False, True])
+def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuild, new, is_kafka, monkeypatch):
     async def only_connect(sync, _round):
         await sync._source.topics(())
 
     monkeypatch.setattr(Sync, "_refresh_pin", only_connect)  # as if the source were replaced in the middle of each round
     source = rebuild()
-    if at_level_4 != "neither":
-        run(source if at_level_4 == "source" else new, "features", "downgrade", 4, "--yes")
+    if is_kafka:
+        report_level(monkeypatch, source, KAFKA)
     write(source, source.create_topic("orders"), "a")
     acl(source, "bob", "read", "topic:orders")
     create(new, "copy", source, "--topics", ".*", "--rules")
@@ -61,8 +66,6 @@ def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuil
     run(new, "mirror", "pause", "copy")
     source = rebuild()
     source.create_topic("carts")
-    if at_level_4 == "destination":
-        run(new, "features", "upgrade", "--yes")
     run(new, "mirror", "resume", "copy")
 
     wait_until(

@@ -9,7 +9,7 @@ from tests.metadata.given import uuid
 from tests.metadata.mirror_settings import controller_of
 
 INHERITED = {"retention.ms": "604800000", "segment.ms": "604800000", "quorumlog.delay.enable": "false"}
-IMAGE = controller_of(level=6).image
+IMAGE = controller_of().image
 ALL_NODES = {node_id: {} for node_id in IMAGE.brokers}
 
 

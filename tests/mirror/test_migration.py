@@ -117,11 +117,9 @@ def test_no_topic_is_deleted_unless_all_can_be_replaced(old, start):
         for topic in ("dlq.jobs", "guarded"):
             write(cluster, cluster.create_topic(topic, configs=LETTERS), kind)
     write(new, new.create_topic("orders"), "mine")
-    run(new, "features", "downgrade", 3, "--yes")  # there a dead-letter topic cannot be mirrored
-    new.configure_group("workers", {"errors.deadletterqueue.topic.name": "dlq.jobs"})
     acl(new, "ANONYMOUS", "read", "topic:guarded")
     refused = create(new, "back", old, "--topics", ".*", "--schemas", "--truncate", "--yes", status=1).output
-    for reason in ("DELETE for topic guarded", "topic _schemas is protected", "topic dlq.jobs cannot be mirrored"):
+    for reason in ("DELETE for topic guarded", "topic _schemas is protected"):
         assert reason in refused
     assert values(new, "orders") == [(0, "mine")]
 

@@ -62,17 +62,6 @@ def test_the_defaults_of_a_tenant_do_not_replace_the_values_of_the_source(old, n
     assert own_settings(new, "shop.orders") == {"quorumlog.delay.enable": "false", "retention.ms": "604800000"}
 
 
-@on_virtual_time
-def test_a_mirror_from_below_level_6_loses_our_settings_after_the_upgrade(old, new):
-    run(new, "features", "downgrade", 5, "--yes")
-    create(new, "move", old, "--topic", "orders")
-    assert own_settings(new).keys() >= {"quorumlog.delay.enable", "remote.storage.enable", "retention.ms"}
-    run(new, "features", "upgrade", "--yes")
-    wait_until(lambda: "quorumlog.delay.enable" not in own_settings(new), "the next round", timeout_s=TIMEOUT_S)
-    run(new, "mirror", "promote", "move")
-    assert own_settings(new) == {}
-
-
 def test_each_node_is_asked_for_its_static_defaults(start):
     retention = {"broker_settings": f"log.retention.ms={NINETY_DAYS}"}
     old, new = start(retention), start(retention, nodes=3)

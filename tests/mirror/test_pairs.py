@@ -69,7 +69,6 @@ def test_a_promotion_fences_the_primary_until_it_follows(old, new):
     assert write(old, old.create_topic("_own"), "local") == []
     with pytest.raises(AdminError, match="POLICY_VIOLATION"):
         old.client.groups.commit("billing", {ORDERS: 1})
-    assert "mirror unpair" in run(old, "features", "downgrade", 5, "--yes", status=1).output
     assert wait_for_health(old, "former primary")
     standby(old, new, "--truncate", "--yes")
     assert write(old, "orders", "late") == REFUSED and not tails(old)

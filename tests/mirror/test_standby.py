@@ -32,6 +32,7 @@ from tests.mirror.operating import (
     wait_for,
     write,
 )
+from tests.mirror.other_sources import KAFKA, report_level
 from tests.support.waiting import wait_until
 
 ORDERS = TopicPartition("orders", 0)
@@ -101,9 +102,8 @@ def test_a_promotion_waits_for_a_group_whose_members_here_keep_its_offsets_out(o
 
 def test_a_refusal_lists_all_obstacles_and_an_unrelated_source_deletes_nothing(old, new):
     producer = in_transaction(old, "orders")
-    run(old, "features", "downgrade", 4, "--yes")
     refusal = standby(old, new, "--truncate", "--yes", status=1).output
-    assert all(words in refusal for words in ("common history", "features upgrade", "open transactions"))
+    assert all(words in refusal for words in ("common history", "open transactions"))
     producer.commit_transaction(TIMEOUT_S)
     assert "orders" in old.topics()
 
@@ -125,10 +125,9 @@ def test_the_cluster_that_took_over_last_follows_the_other_only_on_request(old, 
 @pytest.mark.slow
 def test_a_mirror_that_has_not_ended_loses_no_topic_to_an_empty_source(old, new, start):
     empty = start({})
-    run(new, "features", "downgrade", 4, "--yes")
     create(new, "shop", old, "--topic", "orders")
     run(new, "mirror", "pause", "shop")
-    run(new, "features", "upgrade", "--yes")
+    new.client.configs.alter(resource_of("shop"), {"source.identity": None})  # version 0.4 has stored none
     empty.create_topic("orders")
     assert "common history" in standby(new, empty, "--truncate", "--yes", status=1).output
     empty.delete_topic("orders")
@@ -231,8 +230,8 @@ def test_no_schema_id_is_given_twice_in_two_failovers(old, new):
     assert register(new, ":.team:lost", "int") != register(old, ":.team:last", "long")
 
 
-def test_the_report_of_an_interrupted_failover_is_stored(old, new):
-    run(old, "features", "downgrade", 4, "--yes")
+def test_the_report_of_an_interrupted_failover_is_stored(old, new, monkeypatch):
+    report_level(monkeypatch, old, KAFKA)
     assert "exactly-once" in create(new, "shop", old, "--topic", "orders", "--groups", ".*", "--sync-interval", 60).output
     in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
     wait_for(new, "shop", high_watermark=5)

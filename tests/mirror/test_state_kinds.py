@@ -1,7 +1,7 @@
 """Tests that a mirror copies queues, delayed records, event ids and rules, and keeps the destination's own."""
 
 import json
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 from uuid import uuid4
 
 import pytest
@@ -36,22 +36,11 @@ def test_a_timer_fires_once_and_only_after_the_promotion_and_an_event_is_not_dou
     wait_until(lambda: new.client.delays.counts("later")[0].waiting == 1 and len(values(new, "later")) == 2, timeout_s=TIMEOUT_S)
     new.advance(7200)
     assert "agrees" in run(new, "mirror", "verify", "move").output
-    assert "have both delayed records" in run(new, "features", "downgrade", 3, "--unsafe", "--yes", status=1).output
     assert len(values(new, "later")) == 2
     run(new, "mirror", "promote", "move")
     send(new, "later", ("event", {"event-id": "1"}))
     wait_until(lambda: new.client.delays.counts("later")[0].waiting == 0 and len(values(new, "later")) > 2, timeout_s=TIMEOUT_S)
     assert [value for _, value in values(new, "later")] == ["event", "due", "timer"]
-
-
-@pytest.mark.parametrize("older", ["source", "destination"])
-def test_below_level_4_waiting_records_are_refused_before_anything_is_deleted(old, new, older):
-    run(old if older == "source" else new, "features", "downgrade", 3, "--yes")
-    send(old, old.create_topic("later", configs=DELAYS), ("timer", {"deliver-after-ms": "3600000"}))
-    old.client.configs.alter(Resource.topic("later"), dict.fromkeys(DELAYS, "false"))
-    write(new, new.create_topic("later"), "mine")
-    assert "needs level 4" in create(new, "move", old, "--topic", "later", "--truncate", "--yes", status=1).output
-    assert values(new, "later") == [(0, "mine")]
 
 
 def test_a_subscription_arrives_paused_with_its_queue_its_dead_letters_and_its_secret(old, new):
@@ -99,14 +88,17 @@ def test_rules_follow_also_after_a_restart_and_those_of_the_destination_stay(old
 
 
 @on_virtual_time
-def test_an_acl_that_was_copied_at_level_3_is_still_revoked_at_level_4(old, new):
-    run(new, "features", "downgrade", 3, "--yes")
-    acl(old, "analyst", "read", "topic:*")
-    assert "level 4" in create(new, "move", old, "--topic", "orders", "--rules", status=1).output
-    create(new, "move", old, "--topic", "orders", "--acls")
-    run(new, "features", "upgrade", "--yes")
+def test_a_grant_that_version_0_3_has_copied_is_still_revoked(old, new, monkeypatch):
+    acl(old, "analyst", "read", "topic:orders")
+    with monkeypatch.context() as patch:
+        patch.setattr("quorumlog.metadata.mirrors._lineage", lambda *_: ())
+        for module in ("owned", "acls"):
+            patch.setattr(f"quorumlog.node.features.mirror.{module}.record_ownership", AsyncMock())
+        create(new, "move", old, "--topic", "orders", "--acls")
+        run(new, "mirror", "pause", "move")
     assert len(new.client.acls.describe()) == 1
     old.client.acls.delete(old.client.acls.describe())
+    run(new, "mirror", "resume", "move")
     wait_until(lambda: new.client.acls.describe() == [], timeout_s=TIMEOUT_S)
 
 
@@ -135,7 +127,6 @@ def test_one_topic_is_promoted_with_its_lineage_while_the_others_go_on(old, new)
     assert data(new, "mirror", "promote", "move")["differences"] == []
     assert (len(values(new, "stock")), len(new.client.acls.describe())) == (2, 1)
     run(new, "mirror", "delete", "move", "--yes")
-    assert "no lineages" in run(new, "features", "downgrade", 3, "--yes", status=1).output
 
 
 def test_a_failback_truncates_a_topic_that_ends_with_an_uncopied_timer(old, new):
@@ -182,16 +173,6 @@ def test_what_an_operator_creates_in_place_of_a_refused_copy_stays(old, new):
     run(new, "mirror", "verify", "move", status=1)
     new.client.tenants.create("shop", prefix="store.")
     assert "tenant shop: only in this cluster" in run(new, "mirror", "verify", "move", status=1).output
-
-
-def test_level_3_promotes_a_topic_whose_delayed_records_are_all_delivered(old, new):
-    run(new, "features", "downgrade", 3, "--yes")
-    send(old, old.create_topic("later", configs=DELAYS), ("due", {"deliver-after-ms": "1"}))
-    wait_until(lambda: values(old, "later"), timeout_s=TIMEOUT_S)
-    old.client.configs.alter(Resource.topic("later"), dict.fromkeys(DELAYS, "false"))
-    create(new, "move", old, "--topic", "later")
-    run(new, "mirror", "promote", "move")
-    assert values(new, "later") == values(old, "later")
 
 
 @pytest.mark.parametrize("odd", [{"topic_id": 5}, {"ends": ["x"]}, {"epochs": [1 << 31]}, {"is_restore": None}])

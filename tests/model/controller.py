@@ -8,7 +8,6 @@ from quorumlog.metadata import brokers
 from quorumlog.metadata.draft import ControllerConfig, Draft
 from quorumlog.metadata.elections import move_to_preferred
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.replicas.handovers import hand_over
 from quorumlog.metadata.replicas.isr import alter_isr, report_damage
@@ -26,7 +25,7 @@ MIN_INSYNC_REPLICAS = 2
 FIRST_STATE = given.state(NODES)
 FIRST_BROKER_EPOCH = 10
 _CONFIG = ControllerConfig()
-_FIRST_IMAGE = replace(given.image_of(NODES, [FIRST_STATE], min_isr=MIN_INSYNC_REPLICAS), level=SUPPORTED.most)
+_FIRST_IMAGE = given.image_of(NODES, [FIRST_STATE], min_isr=MIN_INSYNC_REPLICAS)
 
 
 class ControllerFacts(NamedTuple):

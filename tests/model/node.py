@@ -8,7 +8,6 @@ from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.metadata.image import Endpoint
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.requests import (
     AlterIsr,
     BrokerHeartbeat,
@@ -183,7 +182,7 @@ class Node:
             torn_tail = status.torn_tail(self.log.epochs.latest)
             self.request(ReportDamage(self.node_id, self.broker_epoch, TOPIC_ID, 0, torn_tail))
         elif self.node_id not in self.live:
-            self.request(BrokerHeartbeat(self.node_id, self.broker_epoch, caught_up=True, levels=SUPPORTED))
+            self.request(BrokerHeartbeat(self.node_id, self.broker_epoch, caught_up=True))
 
     # --- the process and its disk
 
@@ -206,7 +205,7 @@ class Node:
         self.is_up = True
         self.broker_epoch += 1
         storage = UUID(int=storage_id or self.node_id)
-        self.request(RegisterBroker(self.node_id, UUID(int=0), storage, _NOWHERE, _NOWHERE, levels=SUPPORTED))
+        self.request(RegisterBroker(self.node_id, UUID(int=0), storage, _NOWHERE, _NOWHERE))
 
     def start_with_torn_tail(self, end_offset: Offset) -> None:
         self.log.records = self.log.records[:end_offset]

@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from quorumlog.node.config import ConfigError, load_config, parse_voters
-from quorumlog.node.config.risks import check_risks
-from quorumlog.raft.identity import GENERATION
+from quorumlog.node.config.risks import unusable_values
 
 LEAST = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@127.0.0.1:1"}
 
@@ -131,23 +130,9 @@ def test_a_listener_with_tls_needs_its_files() -> None:
         ({"kafka_listen": "0.0.0.0:9092", "allow_anonymous_network_access": "true"}, "kafka_advertised"),
     ],
 )
-def test_a_risk_is_a_warning_only_on_a_directory_of_a_version_that_accepted_it(settings: dict[str, str], named: str) -> None:
-    config = load_config(environment={}, overrides=LEAST | settings, generation=1)
-    [warning] = check_risks(config, 1)
-    assert named in warning
-    for generation in (2, 3):
-        with pytest.raises(ConfigError, match=named):
-            check_risks(config, generation)
-
-
-@pytest.mark.parametrize(
-    ("rule", "is_changed"),
-    [(r"RULE:^CN=(\w+).*$/$1/", True), ("RULE:(?i)cn=(.*)/$1/", True), (r"RULE:(?U)CN=(\w+)/$1/", False), ("DEFAULT", False)],
-)
-def test_a_mapping_rule_that_an_earlier_version_read_differently_is_a_warning(rule, is_changed):
-    config = load_config(environment={}, overrides=LEAST | {"tls_principal_mapping_rules": rule})
-    assert ["(?U)" in warning for warning in check_risks(config, 2)] == [True] * is_changed
-    assert check_risks(config, 3) == []
+def test_a_risk_is_refused(settings: dict[str, str], named: str) -> None:
+    with pytest.raises(ConfigError, match=named):
+        load_config(environment={}, overrides=LEAST | settings)
 
 
 @pytest.mark.parametrize(
@@ -178,6 +163,6 @@ def test_a_kafka_setting_name_is_refused_with_our_equivalent(tmp_path, key, advi
         ("group_min_session_timeout_ms", 1 << 30),
     ],
 )
-def test_a_value_that_disables_one_function_gets_a_warning_on_a_new_directory(name, value):
-    [warning] = check_risks(load_config(environment={}, overrides=LEAST | {name: str(value)}), GENERATION)
+def test_a_value_that_disables_one_function_gets_a_warning(name, value):
+    [warning] = unusable_values(load_config(environment={}, overrides=LEAST | {name: str(value)}))
     assert name in warning

@@ -211,10 +211,9 @@ def test_the_registry_serves_anonymous_clients_only_if_a_kafka_listener_would(
     assert LoginRules.of(load_config(environment={}, overrides=NODE | settings)).allows_anonymous is allows_anonymous
 
 
-def test_an_open_registry_on_the_network_needs_consent_on_a_new_directory() -> None:
+def test_an_open_registry_on_the_network_needs_consent() -> None:
     with pytest.raises(ConfigError, match="allow_anonymous_registry_access"):
         load_config(environment={}, overrides=NODE | ON_NETWORK)
-    assert LoginRules.of(load_config(environment={}, overrides=NODE | ON_NETWORK, generation=2)).allows_anonymous
 
 
 @pytest.mark.parametrize("policy", [AccessPolicy(), ENFORCED, replace(ENFORCED, allow_without_acl=True)])

@@ -57,12 +57,6 @@ def test_a_damaged_batch_is_refused_with_the_valid_ones_before_it():
     assert mirror.shape() == []
 
 
-def test_below_level_4_entries_of_delayed_records_become_fillers():
-    mirror = Mirror()
-    mirror.take(at(0, build_entry(DelayEntry(EntryType.DELIVERED, offsets=[0]), 1000)), plain(1, b"a"))
-    assert mirror.shape() == [(0, 0), (1, 1)]
-
-
 def test_a_new_leader_compares_the_last_batch_before_it_continues():
     mirror = Mirror()
     mirror.take(plain(0, b"a"), plain(1, b"b", b"c"), emptied(read_header(plain(3, b"d"))))
@@ -253,7 +247,6 @@ DELIVERED = at(2, build_entry(DelayEntry(EntryType.DELIVERED, offsets=[1]), 1000
 
 def with_entries(*batches, **marks):
     mirror = Mirror()
-    mirror.copy.takes_entries = True
     mirror.take(*batches, **marks)
     return mirror
 

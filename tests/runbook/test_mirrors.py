@@ -6,8 +6,9 @@ from contextlib import ExitStack
 import pytest
 
 from quorumlog.local.layout import ReservedPorts
-from quorumlog.testing import LocalCluster
+from quorumlog.testing import Cluster, LocalCluster
 from tests.mirror.operating import create, run, wait_for
+from tests.mirror.other_sources import KAFKA, report_level
 from tests.runbook.stage import SCENARIO, commit, values_of
 from tests.support.waiting import wait_until
 
@@ -121,9 +122,10 @@ def test_a_source_that_returns_empty_gets_its_records_back(follow, request):
                 wait_until(lambda: values_of(empty, "orders") == [b"first"])
 
 
-def test_a_source_that_has_only_recreated_its_topics_is_accepted(follow, source):
-    run(source, "features", "downgrade", 4, "--yes")  # like Apache Kafka, it is then known by its topics
-    with LocalCluster(nodes=1) as cluster:
+def test_a_source_that_has_only_recreated_its_topics_is_accepted(follow, monkeypatch):
+    with Cluster(nodes=1) as source, LocalCluster(nodes=1) as cluster:
+        report_level(monkeypatch, source, KAFKA)  # it is then known by its topics
+        commit(source, source.create_topic("orders", partitions=1), b"first", b"second")
         create(cluster, "copy", source, "--topic", "orders")
         wait_for(cluster, "copy", high_watermark=2)
         with follow("MirrorSourceReplaced", cluster) as operator:

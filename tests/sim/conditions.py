@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING
 
-from quorumlog.metadata.levels import JOURNAL
 from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.sim.clients.operator import placements, still_uneven, still_used
 from tests.sim.machine import FIRST_PORT
@@ -92,15 +91,6 @@ class Conditions:
             if not any(copy.is_leading and copy.stand.high_watermark == copy.stand.log_end for copy in copies):
                 return f"{model.newest.topic_names[key[0]]}-{key[1]}"
         return None
-
-    def no_needless_journal(self) -> str | None:
-        level = self._world.watch.model.newest.level
-        holders = [
-            machine.node_id
-            for machine in self._world.machines.values()
-            if level < JOURNAL and machine.is_up and machine.has_journal
-        ]
-        return f"nodes {holders} have one at level {level}" if holders else None
 
     def all_scrubbed(self) -> str | None:
         """Describe a corrupt batch that remains in a closed segment of a corrupted log, or return None.

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
-from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
@@ -29,6 +29,7 @@ from tests.sim.plan import (
     JOURNAL_TORN,
     MOVE_NODE,
     NEW_VERSION,
+    NEW_VERSION_OF_ALL,
     OLD_ROT,
     OLDER_COPY,
     OVERLOAD,
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
     from tests.sim.world import SimulatedCluster
 
 End = Callable[[], None]
+
+NEXT_VERSION = Levels(SUPPORTED.most, SUPPORTED.most + 1)
 SLOW_LINK_S = 0.3
 SLOW_SYNC_S = (0.05, 0.4)
 SICK_LINK_S, SICK_SYNC_S = 0.1, (0.2, 0.22)
@@ -270,15 +273,21 @@ def _change_voters(world: SimulatedCluster, victim: Machine, _other: Machine, _f
 
 
 def _new_version(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
-    """Restart the node cleanly with the newest software version."""
-    victim.levels = SUPPORTED
+    """Restart the node cleanly with a version that also supports the next level."""
+    victim.levels = NEXT_VERSION
     world.stop_and_start(victim)
     return lambda: None
 
 
+def _new_version_of_all(world: SimulatedCluster, victim: Machine, other: Machine, fault: Fault) -> End:
+    for machine in world.machines.values():
+        machine.levels = SUPPORTED
+    return _cut_power_of_all(world, victim, other, fault)
+
+
 def _change_level(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
-    """Upgrade the cluster to the newest format level, or in one of four cases downgrade it to the oldest."""
-    level, kind = (SUPPORTED.least, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (SUPPORTED.most, UPGRADE)
+    """Request the next format level, or in one of four cases a downgrade to today's."""
+    level, kind = (SUPPORTED.most, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (NEXT_VERSION.most, UPGRADE)
     world.operate(lambda operator: operator.change_level(level, kind))
     return lambda: None
 
@@ -640,6 +649,7 @@ STRIKES: dict[str, Callable[[SimulatedCluster, Machine, Machine, Fault], End]] =
     BALANCE: _balance,
     CHANGE_VOTERS: _change_voters,
     NEW_VERSION: _new_version,
+    NEW_VERSION_OF_ALL: _new_version_of_all,
     CHANGE_LEVEL: _change_level,
     MOVE_NODE: _move_node,
     REPLACE_VOTER_DISK: _replace_voter_disk,

@@ -168,6 +168,7 @@ DRAIN, DECOMMISSION, BALANCE = "drain", "decommission", "balance"  # by an opera
 HANDOVER = "handover"  # an operator moves the leaderships of a node away, and back at once
 CHANGE_VOTERS = "change of the voters"  # by an operator
 NEW_VERSION, CHANGE_LEVEL = "new version", "change of the level"  # by an operator
+NEW_VERSION_OF_ALL = "new version of all"  # all nodes lose their power, and start with today's version
 MOVE_NODE = "move of a node"  # to another port
 BUSY = "busy"
 BUSY_MAX_S = 1.0

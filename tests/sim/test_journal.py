@@ -7,7 +7,6 @@ from collections import Counter
 
 import pytest
 
-from quorumlog.metadata.levels import JOURNAL
 from tests.fakes.disk import PAGE_BYTES, SECTOR_BYTES
 from tests.sim.drawn import finish, run_seeds
 from tests.sim.machine import Machine
@@ -17,7 +16,7 @@ from tests.sim.world import SimulatedCluster
 
 SEEDS_MAX = 20
 LOGGED = {"the journal is damaged": "damaged journals", "ENOSPC": "full disks"}
-SITUATIONS = {"replayed writes", "revocations", "new starts", "full rings", "torn blocks", "downgrades", *LOGGED.values()}
+SITUATIONS = {"replayed writes", "revocations", "new starts", "full rings", "torn blocks", *LOGGED.values()}
 
 
 class JournalCountingCluster(SimulatedCluster):
@@ -41,7 +40,6 @@ def run(seed: int) -> Counter[str]:
     """Simulate the seed, check the invariants, and count journal events such as replays and torn blocks."""
     world = JournalCountingCluster(plan_of(seed))
     finish(world)
-    world.seen["downgrades"] += world.watch.model.newest.level < JOURNAL
     return sum((machine.journal.seen for machine in world.machines.values()), world.seen)
 
 

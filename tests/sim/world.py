@@ -324,7 +324,6 @@ class SimulatedCluster:
         if self.tiers is not None:
             await self.loop.create_task(self._finish_tiering(self.tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
-        await self._until(self._conditions.no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
         await self._until_in_sync()  # links still lose messages, so a late write can have taken a follower out of the ISR
         self.watch.finish(self._sight())
         self._check_history()

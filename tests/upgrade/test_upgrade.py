@@ -1,7 +1,8 @@
-"""Tests of rolling upgrades from each release to the working tree, and back, while clients produce."""
+"""Tests of rolling upgrades from the last release to the working tree, and back, while clients produce."""
 
 import contextlib
 import itertools
+import re
 import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -14,19 +15,22 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
+from quorumlog.admin import Admin
 from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
-from quorumlog.local.layout import ReservedPorts
+from quorumlog.local.layout import LocalClusterError, ReservedPorts
+from quorumlog.metadata.levels import SUPPORTED
 from tests.cluster.leaders import wait_in_sync
 from tests.support.events import EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
 
-from .feature_level import PATIENCE_S, features
-from .released import RELEASES, Program
+from .released import WORKING_TREE, Program
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
-NODES = (1, 2, 3)
+VOTERS, OBSERVER = (1, 2, 3), 4
+NODES = (*VOTERS, OBSERVER)
+PATIENCE_S = 180  # of one step; a busy machine is not what is judged
 EVENTS_PER_S = 200
 SETTINGS = {
     **{key: str(value) for key, value in TEST_SETTINGS.items()},
@@ -67,23 +71,10 @@ class MixedVersionCluster:
         patiently(lambda: set_retention(self.bootstrap_servers, name))
         patiently(lambda: commit(self.bootstrap_servers, group=name, offset=7))
 
-    def visit_newest_level(self) -> None:
-        """Upgrade to the newest format level, write metadata with it, and downgrade to the previous level."""
-        held = patiently(lambda: level_of(self.bootstrap_servers))
-        features(self.bootstrap_servers, "upgrade")
-        self._administer("newest-level")
-        features(self.bootstrap_servers, "downgrade", str(held))
-
 
 def controller_of(bootstrap: str) -> int:
     with contextlib.closing(kafka.KafkaAdminClient(bootstrap_servers=bootstrap.split(","))) as client:
         return client.describe_metadata_quorum()["topics"][0]["partitions"][0]["leader_id"]
-
-
-def level_of(bootstrap: str) -> int:
-    with contextlib.closing(kafka.KafkaAdminClient(bootstrap_servers=bootstrap.split(","))) as client:
-        level: int = client.describe_features()["quorumlog.version"]["finalized"][1]
-        return level
 
 
 def patiently[Result](action: Callable[[], Result]) -> Result:
@@ -130,7 +121,7 @@ def committed(bootstrap: str, group: str) -> int:
 
 @pytest.fixture
 def cluster(tmp_path: Path, released: Program) -> Iterator[MixedVersionCluster]:
-    """A three-node cluster that runs the released version."""
+    """A cluster of three voters and an observer that runs the released version."""
     cluster = MixedVersionCluster(tmp_path / "cluster", released.node_command)
     ports = ReservedPorts(len(NODES))
     try:
@@ -159,8 +150,8 @@ def produce_during(work: Callable[[], None], producers: Sequence[EventProducer])
 
 
 @pytest.mark.timeout(600)
-def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: MixedVersionCluster, released: Program) -> None:
-    """A rolling upgrade and downgrade loses no record or offset, and duplicates none of an idempotent producer.
+def test_a_rolling_upgrade_and_the_way_back_lose_nothing(cluster: MixedVersionCluster) -> None:
+    """A rolling upgrade and the way back lose no record or offset, and duplicate none of an idempotent producer.
 
     Every record is acknowledged with the default retries.
     """
@@ -169,28 +160,55 @@ def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: MixedVersionClus
         create(bootstrap, topic)
     safe, plain = EventProducer(bootstrap, "safe"), EventProducer(bootstrap, "plain", enable_idempotence=False)
 
-    is_first = released.version == RELEASES[0].version  # there is no way back to it
+    controller = patiently(lambda: controller_of(bootstrap))
+    steps = [
+        *((node_id, cluster.new) for node_id in sorted(VOTERS, key=lambda node_id: node_id == controller)),
+        (OBSERVER, cluster.old),  # it starts without an image, among new voters
+        (OBSERVER, cluster.new),
+        *((node_id, cluster.old) for node_id in VOTERS),
+        (OBSERVER, cluster.new),  # the same among old voters
+        (OBSERVER, cluster.old),
+    ]
 
-    def upgrade_and_downgrade() -> None:
-        controller = patiently(lambda: controller_of(bootstrap))
-        for node_id in sorted(NODES, key=lambda node_id: node_id == controller):
-            cluster.change(node_id, to=cluster.new)
-        if is_first:
-            features(bootstrap, "upgrade")
-            return
-        cluster.visit_newest_level()
-        for node_id in NODES:
-            cluster.change(node_id, to=cluster.old)
+    def change_versions() -> None:
+        for node_id, version in steps:
+            cluster.change(node_id, to=version)
 
     try:
-        produce_during(upgrade_and_downgrade, [safe, plain])
+        produce_during(change_versions, [safe, plain])
         assert (safe.promises.failed, plain.promises.failed) == ({}, {})
         verdict = compare_with_acks(safe.promises, read_all(bootstrap, "safe"))
         assert verdict.is_clean, verdict
         assert compare_with_acks(plain.promises, read_all(bootstrap, "plain"), strict_offsets=False).lost == 0
-        steps = range(len(NODES) if is_first else 2 * len(NODES))
-        assert [patiently(partial(committed, bootstrap, f"step-{step}")) for step in steps] == [7] * len(steps)
+        offsets = [patiently(partial(committed, bootstrap, f"step-{number}")) for number in range(len(steps))]
+        assert offsets == [7] * len(steps)
     except Exception as error:
         for node in cluster.new.nodes:
             error.add_note(quoted_log(node))
         raise
+
+
+@pytest.mark.timeout(600)
+def test_a_cluster_whose_level_was_never_raised_needs_a_stop_of_all_nodes(released: Program, tmp_path: Path) -> None:
+    """Commands and nodes refuse a running cluster of an old level, and change nothing. After a stop, the level rises."""
+    cluster, ports = MixedVersionCluster(tmp_path / "cluster", released.node_command), ReservedPorts(2)
+    try:
+        cluster.old.up(node_count=2, base_port=ports.base_port, settings=SETTINGS | {"min_insync_replicas": "1"})
+        at = ("--bootstrap-server", cluster.bootstrap_servers)
+        released.run("features", "downgrade", 5, "--yes", *at)
+        ways = r"has level 5 .* stop all nodes.* one by one to version 0\.6"
+        assert re.search(ways, WORKING_TREE.run("topics", "list", *at, status=1).stderr)
+
+        cluster.old.signal(2, signal.SIGTERM)
+        with pytest.raises(LocalClusterError, match=ways):
+            cluster.new.start(2, timeout_s=PATIENCE_S)
+        cluster.old.start(2, timeout_s=PATIENCE_S)
+
+        cluster.old.kill_all()
+        cluster.new.up(timeout_s=PATIENCE_S)
+        with Admin(cluster.bootstrap_servers) as admin:
+            assert admin.features.level() == SUPPORTED.least
+    finally:
+        cluster.new.kill_all()
+        cluster.old.kill_all()
+        ports.release()

@@ -48,7 +48,6 @@ from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.metadata_stream import MetadataObserver, MetadataPublisher
 from quorumlog.proto.peers_pb2 import MetadataUpdate
 
-LEVEL = 3  # of the formats; the other version must support it
 ROUNDS = 3
 HEARTBEATS = 2000
 SHAPES = ((1000, 3), (2, 3000))  # topics, and partitions of each
@@ -94,7 +93,7 @@ class _Round:
         brokers = [
             BrokerRecord(node, node, UUID(int=node), UUID(int=node), place, place, None, False, False) for node in (1, 2, 3)
         ]
-        self._first = replay_all(Image(cluster_id="bench", level=LEVEL), brokers, 1)
+        self._first = replay_all(Image(cluster_id="bench", level=SUPPORTED.least), brokers, 1)
         self._controller = Controller(self._first, now=0.0, config=ControllerConfig(), new_uuid=lambda: UUID(int=next(ids)))
         self._log: list[tuple[Record, ...]] = []
         self._seconds: dict[str, float] = {}
@@ -364,7 +363,7 @@ def _view_of(image: Image) -> ClusterView:
 
 def _plan(image: Image, *, busy: int) -> _Cost:
     quorum = Mock(read_barrier=lambda done, is_urgent: done(True))
-    shell = ActiveController(_view_of(image), quorum, Mock(now=lambda: 0.0), CONFIG, new_uuid=Mock(), states=Mock())
+    shell = ActiveController(_view_of(image), quorum, Mock(now=lambda: 0.0), CONFIG, new_uuid=Mock())
     shell._controller = controller = _settled(image)
     for report in _reports(image, busy=busy):
         controller.decide(report, 0.0)

@@ -64,14 +64,12 @@ class KeyReuseDetector:
     async def scope(self) -> bytes | None:
         """Return the scope that separates this user's event ids from those of other users.
 
-        Returns None without logins, or if the cluster's level does not support scopes. Raises AdminError.
-
-        A low level is not cached: after another gateway has sent a scope, a retry without one would be stored again.
+        Returns None without logins, and for a cluster that is not quorumlog. Raises AdminError.
         """
         if not self._admin.servers.security.uses_sasl:
             return None
         scope: bytes | None = self._scope.peek("", TOPIC_AGE_S)
-        if scope is None and await to_thread.run_sync(self._admin.features.has_event_scopes):
+        if scope is None and await to_thread.run_sync(self._admin.features.is_quorumlog):
             scope = await to_thread.run_sync(lambda: self._scope("", TOPIC_AGE_S, self._request_scope))
         return scope
 

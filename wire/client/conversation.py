@@ -1,6 +1,6 @@
 """The requests and responses of one connection, as its client sees them.
 
-opening: ApiVersions -> (SaslHandshake -> SaslAuthenticate ...) -> any request
+opening: ApiVersions -> (SaslHandshake -> SaslAuthenticate ...) -> ApiVersions with features -> any request
 """
 
 from collections.abc import Generator
@@ -64,6 +64,7 @@ class Conversation:
 
     def __init__(self, client_id: str) -> None:
         self.offered: dict[int, range] = {ApiKey.API_VERSIONS: range(1)}
+        self.feature_levels: dict[str, int] = {}  # of the cluster (KIP-584), after the handshake
         self.session_lifetime_ms = 0  # after which the server closes the connection; 0: never
         self._client_id = client_id
         self._sent = RequestHeader(ApiKey.API_VERSIONS, 0, 0, client_id)
@@ -96,7 +97,7 @@ class Conversation:
         return decode_response(api, version, frame, position, allows_rest=True)
 
     def handshake_requests(self, login: SaslLogin | None) -> Generator[OutgoingRequest, Struct]:
-        """Yield the requests that open a connection: ApiVersions, and then those of the SASL login, if there is one.
+        """Yield the requests that open a connection: ApiVersions, those of the SASL login, and ApiVersions with features.
 
         Send each response into the generator. Raises LoginFailed and DecodeError.
         """
@@ -106,10 +107,11 @@ class Conversation:
         self._note_offered(response)
         if login is not None:
             yield from self.login_requests(login)
-        if not self._client_id.startswith(OWN_PREFIX) and self.version_of(ApiKey.API_VERSIONS, VERSIONS_WITH_SOFTWARE):
+        if self.version_of(ApiKey.API_VERSIONS, VERSIONS_WITH_SOFTWARE):
             response = yield OutgoingRequest(ApiKey.API_VERSIONS, OWN_SOFTWARE, VERSIONS_WITH_SOFTWARE)
             if not response.error_code:
                 self._note_offered(response)  # a node lists its own API only for our tools
+                self.feature_levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
 
     def _note_offered(self, response: Struct) -> None:
         self.offered = {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}

@@ -11,14 +11,12 @@ from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.subscription import TOPIC_ID, lost_position
 from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Topic
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID, Offset, TopicIdPartition, TopicPartition
 from quorumlog.wire.wording import counted
 
-from ...deliveries.progress import without_backlogs
 from ...results import Body, GroupRequest, Waiter
 from ...timers import Key
 from .. import pending_offsets
@@ -41,23 +39,11 @@ class PositionStore:
         self._buffer = context.buffer
 
     def on_loaded(self, now: float) -> None:
-        """Drop the positions of deleted topics, adapt the rest to the cluster's level, and start the dead-letter reminders."""
+        """Drop the positions of deleted topics, and start the dead-letter reminders."""
         self.drop_deleted_topics()
-        self.downgrade_to_level()
         for group in share_groups_in(self._context):
             for partition in sorted(group.positions):
                 self._watch_dead_letters(group, partition, now)
-
-    def downgrade_to_level(self) -> None:
-        """Rewrite the positions that have changes or backlogs, if the cluster's level is too low for these formats.
-
-        A rewritten position has no lease, so its leader must load it again.
-        """
-        for group in share_groups_in(self._context) if self._context.image.level < QUEUES else ():
-            for partition, position in sorted(group.positions.items()):
-                if (position.changes or position.stored.progress.backlogs) and (progress := position.progress()) is not None:
-                    count = position.stored.partition_count
-                    self._replace(group, partition, pb.Position(partition_count=count, progress=without_backlogs(progress)))
 
     def _replace(self, group: ShareGroup, partition: TopicIdPartition, position: pb.Position | None) -> None:
         for record in group.replacement_records(partition, position):
@@ -156,8 +142,6 @@ class PositionStore:
         size = request.ByteSize() + len(group.group_id.encode()) + KEY_BYTES
         if size > self._context.record_bytes_max:
             raise ClusterError(ErrorCode.message_too_large, f"the position has {size} bytes, more than its topic allows")
-        if self._context.image.level < QUEUES and (is_change or request.progress.backlogs):
-            raise ClusterError(ErrorCode.fenced_state_epoch, f"the level of the cluster is below {QUEUES}")
         if not is_change:
             self._replace(group, partition, position.with_progress(request.progress, request.version))
         elif request.change.previous_version == position.version:

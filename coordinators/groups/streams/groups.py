@@ -9,17 +9,14 @@ coordinator that finds only the first records of an operation still computes new
 
 from msgspec.structs import replace
 
-from quorumlog.metadata.features.streams import STREAMS_GROUPS
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...results import Body, GroupRequest
 from ...timers import Key
-from ..classic.consumer_protocol import PROTOCOL_TYPE
 from ..classic.group import ClassicGroup
 from ..consumer.checks import JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH
 from ..context import Context
-from ..records import GroupMetadata, GroupState
 from . import update
 from .checks import check_epoch, check_fits, check_request, check_same_topology, predecessor_of, sender_of
 from .group import STREAMS, Member, StreamsGroup
@@ -65,33 +62,16 @@ class StreamsGroups:
             del groups[record.group_id]
 
     def on_loaded(self, now: float) -> None:
-        self.downgrade_to_level()
         for group in self._groups():
             for _, member in sorted(group.members.items()):
                 self._begin_session(group, member, now)
                 self._watch_revocation(group, member, now)
-
-    @property
-    def has_members(self) -> bool:
-        return any(group.members for group in self._groups())
-
-    def downgrade_to_level(self) -> None:
-        """Turn all streams groups into empty classic groups, which keep their offsets, if the cluster's level is too low."""
-        if self._context.image.level >= STREAMS_GROUPS.level:
-            return
-        for group in self._groups():
-            for _, member in sorted(group.members.items()):  # it has joined after the controller's check
-                self._forget(group, member)
-            for record in group.tombstones():
-                self._log(record)
-            self._log(GroupMetadata(group.group_id, GroupState(PROTOCOL_TYPE, 0, None, None, self._context.image.time_ms, ())))
 
     # --- StreamsGroupHeartbeat
 
     def heartbeat(self, request: Heartbeat, now: float) -> None:
         message = request.message
         context = self._context
-        STREAMS_GROUPS.check_level(context.image, ErrorCode.unsupported_version)
         check_request(message)
         if message.member_epoch in (LEAVE_EPOCH, LEAVE_STATIC_EPOCH):
             self._leave(request, now)

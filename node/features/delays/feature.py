@@ -7,8 +7,7 @@ from dataclasses import replace
 from weakref import WeakKeyDictionary
 
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.features.declaration import Declaration
-from quorumlog.metadata.features.delays import CANCEL_BY_KEY, DELAY_WAITING_MAX, DELAYS
+from quorumlog.metadata.features.delays import CANCEL_BY_KEY, DELAY_WAITING_MAX
 from quorumlog.partitions.checks.inspection import InspectedBatch
 from quorumlog.partitions.delays.headers import Split
 from quorumlog.partitions.delays.retries import ExpectedRetries, FirstAttempts
@@ -238,11 +237,6 @@ class DelayedRecords(NodeFeature, WriteStep, PartitionListener):
         self.clocks.forget()
         for runner in self.runners:
             runner.wake()
-
-    def state_in(self, partition: Partition) -> list[Declaration]:
-        runner = self.runners.get(partition)
-        may_wait = partition.has_delayed_records if runner is None else not runner.is_finished  # no runner while the node stops
-        return [DELAYS] if may_wait or partition.config.quorumlog_delay_enable else []
 
     def reporters(self) -> list[Reporter]:
         return WaitingReports(self._leading, self.runners, self.clocks).reporters()

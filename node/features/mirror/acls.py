@@ -20,7 +20,7 @@ from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey
 
-from .owned import reconcile_resources, record_ownership, split_keys
+from .owned import reconcile_resources, record_ownership
 from .resources import tenants_at_source
 from .round import Round
 from .source import check
@@ -40,68 +40,59 @@ PERMISSIONS = (Permission.ALLOW, Permission.DENY)
 UNKNOWN = "the source's ACL has a pattern type, an operation or a permission that is unknown here, and may mean this"
 
 
-class AclCopier:
-    """The sync step that copies ACLs from the source. `Sync` owns it."""
+async def copy_acls(sync_round: Round) -> None:
+    """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""
+    response = await sync_round.source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
+    check(response.error_code, "its ACLs")
+    known = set(acls_in(response))
+    unknown = set(_unknown_acls(response)) - known
+    at_source = known | unknown
+    wanted = with_their_denials(_selected(sync_round, at_source), at_source)
+    refused = dict.fromkeys(unknown, UNKNOWN) | await _acls_exposing_tenants(sync_round, wanted)
+    is_open = sync_round.parts.config.allow_everyone_if_no_acl_found
+    writer = _Writer(sync_round)
 
-    def __init__(self) -> None:
-        self._seen: set[str] = set()  # below level 4, where the mirror's ACLs cannot be recorded: the keys seen at the source
+    copy = plan_copy(wanted, is_open=is_open, refused=refused)
+    denials = _having(Permission.DENY, copy.acls)
+    await _reconcile(writer, denials, denials & writer.present)
+    if writer.refused:
+        copy = plan_copy(wanted, is_open=is_open, refused=refused | writer.refused)
+    sync_round.differences += copy.sentences()
 
-    async def copy(self, sync_round: Round) -> None:
-        """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""
-        response = await sync_round.source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
-        check(response.error_code, "its ACLs")
-        known = set(acls_in(response))
-        unknown = set(_unknown_acls(response)) - known
-        at_source = known | unknown
-        wanted = with_their_denials(_selected(sync_round, at_source), at_source)
-        refused = dict.fromkeys(unknown, UNKNOWN) | await _acls_exposing_tenants(sync_round, wanted)
-        is_open = sync_round.parts.config.allow_everyone_if_no_acl_found
-        writer = _Writer(sync_round)
+    grants = _having(Permission.ALLOW, copy.acls)
+    await _reconcile(writer, grants, grants & writer.present)
 
-        copy = plan_copy(wanted, is_open=is_open, refused=refused)
-        denials = _having(Permission.DENY, copy.acls)
-        await self._reconcile(writer, denials, denials & writer.present)
-        if writer.refused:
-            copy = plan_copy(wanted, is_open=is_open, refused=refused | writer.refused)
-        sync_round.differences += copy.sentences()
+    surplus = _surplus(sync_round, writer.present, at_source) - copy.acls
+    if is_open:  # a resource that the source closes must not lose its last ACL, if the one that replaces it was refused
+        unprotected = set(map(pattern_of, wanted)) - set(map(pattern_of, writer.present - surplus))
+        surplus = {acl for acl in surplus if pattern_of(acl) not in unprotected}
+    await _reconcile(writer, set(), _having(Permission.ALLOW, surplus))
 
-        grants = _having(Permission.ALLOW, copy.acls)
-        await self._reconcile(writer, grants, grants & writer.present)
+    # Copied grants outlive the source's if their topic was promoted, or if another mirror has created them.
+    outliving = [acl for acl in writer.present - grants if description(acl) in sync_round.image.copied]
+    needed = dict(sorted(limited_grants(surplus, outliving)))
+    for denial, grant in needed.items():
+        sync_round.differences.append(f"{description(denial)}: not deleted, because it limits the {description(grant)}")
+    await _reconcile(writer, set(), _having(Permission.DENY, surplus) - needed.keys())
 
-        surplus = _surplus(sync_round, writer.present, at_source) - copy.acls
-        if is_open:  # a resource that the source closes must not lose its last ACL, if the one that replaces it was refused
-            unprotected = set(map(pattern_of, wanted)) - set(map(pattern_of, writer.present - surplus))
-            surplus = {acl for acl in surplus if pattern_of(acl) not in unprotected}
-        await self._reconcile(writer, set(), _having(Permission.ALLOW, surplus))
 
-        # Copied grants outlive the source's if their topic was promoted, or if another mirror has created them.
-        outliving = [acl for acl in writer.present - grants if description(acl) in sync_round.image.copied]
-        needed = dict(sorted(limited_grants(surplus, outliving)))
-        for denial, grant in needed.items():
-            sync_round.differences.append(f"{description(denial)}: not deleted, because it limits the {description(grant)}")
-        await self._reconcile(writer, set(), _having(Permission.DENY, surplus) - needed.keys())
-        self._seen = set() if sync_round.has_level else set(map(description, copy.acls))
+async def adopt_old_grants(sync_round: Round, topic: str) -> None:
+    """Record the grants for a topic as the mirror's, if version 0.3 has copied the topic.
 
-    async def _reconcile(self, writer: _Writer, at_source: set[Acl], here: set[Acl]) -> None:
-        """Create the ACLs that are only in `at_source`, and delete those of the mirror that are only in `here`."""
-        sync_round = writer.sync_round
-        theirs = {description(acl): acl for acl in denials_first(at_source)}
-        ours = {description(acl): acl for acl in denials_first(here)}
-        write = partial(writer.write, theirs, ours)
-        if sync_round.has_level:
-            await record_ownership(sync_round, sorted(self._seen))
-            self._seen = set()
-            await reconcile_resources(sync_round, theirs, ours, write)
-            return
-        # A permission for a mirrored topic may be a copy that the source revoked before this copier began.
-        topics = sync_round.topics()
-        extra = [key for key in ours if key not in theirs]
-        copies = self._seen | {
-            key for key in extra if ours[key].permission is Permission.ALLOW and _names_any_topic(ours[key], topics)
-        }
-        for portion in split_keys([key for key in theirs if key not in ours] + [key for key in extra if key in copies]):
-            await write(portion)
-        sync_round.differences += (f"{key}: only in this cluster" for key in extra if key not in copies)
+    That version recorded no owners, and deleted each grant for a mirrored topic that the source lacked. It also recorded no
+    lineage, so this must be called before the topic gets one.
+    """
+    image = sync_round.image
+    if sync_round.config.acls and topic in image.mirrored and topic not in image.lineages:
+        grants = [acl for acl in _having(Permission.ALLOW, image.access.acls) if _names_any_topic(acl, {topic})]
+        await record_ownership(sync_round, sorted(map(description, grants)))
+
+
+async def _reconcile(writer: _Writer, at_source: set[Acl], here: set[Acl]) -> None:
+    """Create the ACLs that are only in `at_source`, and delete those of the mirror that are only in `here`."""
+    theirs = {description(acl): acl for acl in denials_first(at_source)}
+    ours = {description(acl): acl for acl in denials_first(here)}
+    await reconcile_resources(writer.sync_round, theirs, ours, partial(writer.write, theirs, ours))
 
 
 class _Writer:

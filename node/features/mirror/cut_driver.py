@@ -19,22 +19,20 @@ from typing import NamedTuple
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import RUNNING, MirrorConfig, state_of, topics_of
-from quorumlog.metadata.levels import ACTIONS, CUTS
 from quorumlog.partitions.withheld import SPAN_S_MAX
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.actions import TAKE_CUT
 from quorumlog.wire.client.conversation import OutgoingRequest
-from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.regex import compiled
-from quorumlog.wire.reports import TRANSACTION_CUT, UNKNOWN_END, TransactionCut, text_in
+from quorumlog.wire.reports import UNKNOWN_END, TransactionCut
 
 from ...peers.parsing import parsed
 from ..feature import NodeParts
 from .cut_follower import METHOD, STEP_S, CutFollower, decode_ends, encode_ends
-from .source import BROKER, Dialer, SourceCluster, SourceError, check, level_of
+from .source import Dialer, SourceCluster, SourceError, check, is_quorumlog
 
 logger = logging.getLogger(__name__)
 
@@ -85,7 +83,7 @@ class CutDriver:
         """Take and apply cuts at intervals, until cancelled."""
         with closing(self._source):
             while True:
-                if self._parts.is_controller() and self._cluster.image.level >= CUTS:
+                if self._parts.is_controller():
                     await self._advance()
                 else:
                     self._follower.failure = None
@@ -120,30 +118,17 @@ class CutDriver:
             await self._source.topics(())  # finds a broker that responds
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                level = await level_of(self._source.send_to_contact)
-                if level < CUTS:
-                    raise CutsNotOffered(f"the source is not quorumlog at level {CUTS}")
-                result, encoded_cut = await (self._request_as_action() if level >= ACTIONS else self._request_as_report())
-            if result.error_code in LASTING_REFUSALS:
-                raise CutsNotOffered(f"the source refuses a cut: {result.error_message!a}")
-            if result.error_code == ErrorCode.coordinator_not_available:
-                raise CutMissed(f"the source cannot take a cut: {result.error_message!a}")
-            check(result.error_code, "a cut")
-            return self._select(TAKE_CUT.result_in(encoded_cut), requested_at)
+                if not await is_quorumlog(self._source.send_to_contact):
+                    raise CutsNotOffered("the source is not quorumlog")
+                response = await self._source.send_to_contact(OutgoingRequest(ApiKey.PERFORM_ACTION, TAKE_CUT.request(None)))
+            if response.error_code in LASTING_REFUSALS:
+                raise CutsNotOffered(f"the source refuses a cut: {response.error_message!a}")
+            if response.error_code == ErrorCode.coordinator_not_available:
+                raise CutMissed(f"the source cannot take a cut: {response.error_message!a}")
+            check(response.error_code, "a cut")
+            return self._select(TAKE_CUT.result_in(response.result), requested_at)
         except (LookupError, ValueError) as error:
             raise CutsNotOffered(f"the source's cut cannot be read: {error}") from error
-
-    async def _request_as_action(self) -> tuple[Struct, bytes]:
-        """Request a cut, and return the part of the response that has the error code, and the cut as JSON."""
-        response = await self._source.send_to_contact(OutgoingRequest(ApiKey.PERFORM_ACTION, TAKE_CUT.request(None)))
-        return response, response.result
-
-    async def _request_as_report(self) -> tuple[Struct, bytes]:
-        """Do what `_request_as_action` does, at a source of level 5."""
-        resource = {"resource_type": BROKER, "resource_name": "", "configuration_keys": [TRANSACTION_CUT.name]}
-        response = await self._source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_CONFIGS, {"resources": [resource]}))
-        result = response.results[0]
-        return result, (text_in({entry.name: entry.value for entry in result.configs}, TRANSACTION_CUT.name) or "").encode()
 
     def _select(self, cut: TransactionCut, requested_at: float) -> SelectedCut:
         """Return the part of a cut for the topics and groups that the mirror copies, or will copy after its next sync."""
@@ -225,8 +210,7 @@ class CutDriver:
     async def _call_all(self, step: pb.MirrorStep) -> pb.MirrorStepAnswer:
         """Send a step to all nodes in service, and merge the answers of those that respond."""
         step.mirror = self._name
-        image = self._cluster.image
-        nodes = image.live_nodes() if image.level >= CUTS else []
+        nodes = self._cluster.image.live_nodes()
         merged = pb.MirrorStepAnswer()
         for answer in await asyncio.gather(*(self._call(node_id, step) for node_id in nodes)):
             merged.MergeFrom(answer)

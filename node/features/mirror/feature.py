@@ -13,7 +13,6 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import ENDED, PAUSED, RUNNING, MirrorConfig, mirror_config, state_of, topics_of
 from quorumlog.metadata.fences import held_topics
 from quorumlog.metadata.image import NO_LEADER, Image
-from quorumlog.metadata.levels import CUTS
 from quorumlog.metadata.records import Record, ResourceKind
 from quorumlog.metadata.requests import MirrorReport, ReportMirrored
 from quorumlog.partitions.partition import Partition
@@ -273,11 +272,11 @@ class Mirrors(NodeFeature):
     def _on_image(self, old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if self._is_closed:
             return
-        if image.mirrored is not old.mirrored or image.mirror_configs is not old.mirror_configs or image.level != old.level:
+        if image.mirrored is not old.mirrored or image.mirror_configs is not old.mirror_configs:
             for led_copy in self._led:
                 if led_copy.partition.tp.topic in image.mirrored:
                     led_copy.on_recorded(image)
-        if image.mirror_configs is not old.mirror_configs or image.level != old.level:
+        if image.mirror_configs is not old.mirror_configs:
             self._run_as_configured(image)
             self._watch_as_configured(image)
 
@@ -292,7 +291,7 @@ class Mirrors(NodeFeature):
             if config.state != ENDED
         }
         for name, cuts in self._cuts.items():
-            cuts.set_enabled(bool(configs[name].groups_pattern) and image.level >= CUTS)
+            cuts.set_enabled(bool(configs[name].groups_pattern))
         for name, config in configs.items():
             if config.state == RUNNING and name not in self._running:
                 self._running[name] = self._run(name, config)

@@ -33,7 +33,6 @@ from quorumlog.host.ports import Clock
 from quorumlog.metadata.configs.mirror import ENDED, state_of
 from quorumlog.metadata.image import Endpoint, Image
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.requests import MirrorReport
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, MirrorDiverged, MirrorStopped, PartitionMirror, SourceBehind
@@ -168,7 +167,7 @@ class LedCopy(PartitionTask):
 
         Nothing is copied from a new leader of the source until then, because the next check for truncation needs that epoch.
         """
-        return not self._has_level or self.route is None or self.route.leader_epoch in (-1, self.source_epoch)
+        return self.route is None or self.route.leader_epoch in (-1, self.source_epoch)
 
     @property
     def needs_epoch_check(self) -> bool:
@@ -204,7 +203,6 @@ class LedCopy(PartitionTask):
         self.is_ending = state_of(image, self.mirror, topic) == ENDED
         self.source_epoch = mirrored.source_epoch(index)
         self._is_recorded_as_beginning = index in mirrored.beginning
-        self.copy.takes_entries = self._has_level = image.level >= DISASTER_RECOVERY
         self.copy.is_beginning = self._is_recorded_as_beginning and self.complete_at == -math.inf
         stop = next((entry.reason for entry in mirrored.stops if entry.partition == index), None)
         self._recorded_ms = mirrored.caught_up_at(index)
@@ -245,7 +243,7 @@ class LedCopy(PartitionTask):
         caught_up_ms = self.copy.caught_up_ms
         interval_ms = max(partition.config.delete_retention_ms, ABSENCE_MS_MIN) // 4
         is_newer = partition.is_compacted and self.is_copying and caught_up_ms - self._recorded_ms > interval_ms
-        epoch = self._checked_epoch if self._has_level and self._checked_epoch > self.source_epoch else None
+        epoch = self._checked_epoch if self._checked_epoch > self.source_epoch else None
         has_caught_up = self._is_recorded_as_beginning and not self.copy.is_beginning
         if not (has_ended or is_newer or self.divergence or has_caught_up) and epoch is None:
             return None

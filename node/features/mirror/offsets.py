@@ -133,16 +133,13 @@ class PositionCopier(ABC):
         return [position for position in self._offsets_in(response, topics) if position.offset >= 0]
 
     async def _ends_after(self, now: Round, reading: SourcePositions) -> CopiedEnds | None:
-        """Wait briefly until all records from before the reading are copied, and return the copies' ends; None if they are not.
-
-        Below level 4 there is no wait, because a first copy cannot be distinguished from one that lags.
-        """
+        """Wait briefly until all records from before the reading are copied. Return the copies' ends, or else None."""
         if not any(reading.positions.values()):
             return CopiedEnds({}, reading.ended_at)
         while True:
             ends = await now.ends()
             has_records = ends.complete_at >= reading.ended_at and not self._awaits_cut(reading, ends)
-            if has_records or reading.positions == self._released or not now.has_level:
+            if has_records or reading.positions == self._released:
                 return ends
             if now.parts.host.clock.now() > reading.ended_at + WAIT_S:
                 return None

@@ -66,7 +66,7 @@ class OmissionFinder:
         if response.error_code == ErrorCode.cluster_authorization_failed:
             return [ACLS_UNREADABLE]
         check(response.error_code, "its ACLs")
-        hides_tenants = bool(await sync_round.source_level()) and await sync_round.lacks_on_cluster(Operation.DESCRIBE_CONFIGS)
+        hides_tenants = await sync_round.is_source_quorumlog() and await sync_round.lacks_on_cluster(Operation.DESCRIBE_CONFIGS)
         tenants = {} if hides_tenants else await tenants_at_source(sync_round) or {}
         acls = set(acls_in(response))
         prefixes = {settings[PREFIX] for settings in tenants.values() if PREFIX in settings}

@@ -10,7 +10,6 @@ all resources: what the source revoked while this cluster was down must not retu
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from quorumlog.metadata.access.requests import ItemResults
-from quorumlog.metadata.levels import DISASTER_RECOVERY, STANDBYS
 from quorumlog.metadata.mirrors import is_unclaimed
 from quorumlog.metadata.requests import NoteCopied, Reply
 from quorumlog.wire.errors import ClusterError
@@ -36,7 +35,7 @@ async def reconcile_resources[V](
         config = sync_round.config
         is_equal_copy = key in sync_round.image.copied and source_resources.get(key) == local_resources[key]
         is_wanted = config.standby or (config.rules and is_equal_copy)
-        return is_wanted and sync_round.image.level >= STANDBYS and is_unclaimed(sync_round.image, key)
+        return is_wanted and is_unclaimed(sync_round.image, key)
 
     unequal = [
         key
@@ -45,9 +44,7 @@ async def reconcile_resources[V](
     ]
     changed = []
     for key in unequal:
-        if key not in local_resources and not sync_round.has_level:
-            sync_round.differences.append(f"{key}: not copied, because this cluster is below level {DISASTER_RECOVERY}")
-        elif key not in local_resources or sync_round.image.copied.get(key) == sync_round.mirror or is_adopted(key):
+        if key not in local_resources or sync_round.image.copied.get(key) == sync_round.mirror or is_adopted(key):
             changed.append(key)
         else:
             state = "other values than at the source" if key in source_resources else "only in this cluster"

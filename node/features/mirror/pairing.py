@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 
-from quorumlog.metadata import levels
 from quorumlog.metadata.configs.mirror import stored_identity
 from quorumlog.metadata.pairs import own_role
 from quorumlog.metadata.requests import AnnounceStandby
@@ -14,7 +13,7 @@ from quorumlog.wire.pairs import FINAL_ENDS, PAIRS, FinalEnds, Pairing, PairsRep
 from .round import Round
 from .source import SourceError, SourceRefusal, check
 
-NO_LEVEL = f"both clusters must be quorumlog at level {levels.PAIRS}"
+NOT_QUORUMLOG = "the source is not quorumlog"
 NO_PERMISSION = "the mirror's user needs DESCRIBE_CONFIGS and CLUSTER_ACTION on that cluster"
 UNPAIRED = "it has ended the pair, or has never been told of this standby"
 
@@ -64,10 +63,10 @@ async def read_final_ends(sync_round: Round) -> FinalEnds:
 async def _read_pairs(sync_round: Round) -> PairsReport | str:
     """Return the source's roles, or the reason why it cannot form a pair with this cluster."""
     await sync_round.source.topics(())  # finds a broker that responds
-    if min(sync_round.image.level, await sync_round.source_level()) < levels.PAIRS:
-        return NO_LEVEL
+    if not await sync_round.is_source_quorumlog():
+        return NOT_QUORUMLOG
     try:
-        return await sync_round.source.report(PAIRS, PairsReport) or NO_LEVEL
+        return await sync_round.source.report(PAIRS, PairsReport) or NOT_QUORUMLOG
     except SourceRefusal as refusal:
         if refusal.code == ErrorCode.cluster_authorization_failed:
             return NO_PERMISSION
@@ -80,7 +79,7 @@ def _stored_role(sync_round: Round, pairs: PairsReport) -> Standby | None:
 
 def _pairing(sync_round: Round, pairs: PairsReport | str) -> Pairing:
     if isinstance(pairs, str):
-        return Pairing(works=True, why_no_fence=pairs, could_pair=pairs != NO_LEVEL)
+        return Pairing(works=True, why_no_fence=pairs, could_pair=pairs != NOT_QUORUMLOG)
     stored = _stored_role(sync_round, pairs)
     state = None if stored is None else stored.state
     own = own_role(sync_round.image, sync_round.mirror)

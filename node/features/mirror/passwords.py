@@ -12,7 +12,6 @@ from hashlib import sha256
 import msgspec
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import STANDBYS
 from quorumlog.metadata.requests import NoteCopied
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.reports import PASSWORD_VERSIONS, PasswordVersion
@@ -34,7 +33,7 @@ def report_versions(image: Image, request: ReportRequest) -> list[PasswordVersio
 
 async def compare_passwords(sync_round: Round) -> None:
     """Report each user of both clusters whose password has changed in only one, and remember the versions of the others."""
-    if not sync_round.image.access.credentials or await sync_round.source_level() < STANDBYS:
+    if not sync_round.image.access.credentials or not await sync_round.is_source_quorumlog():
         return
     source_versions = await _read_versions(sync_round)
     local_versions = _versions_in(sync_round.image)

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 import msgspec
 
 from quorumlog.metadata.configs.mirror import RUNNING, pinned_identity, state_of, stored_identity
-from quorumlog.metadata.levels import INCARNATIONS, STANDBYS
 from quorumlog.metadata.requests import PinSource
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -18,7 +17,16 @@ from quorumlog.wire.reports import INCARNATION
 
 from ..feature import NodeParts
 from .resources import TENANT
-from .source import CONTROLLER_TIMEOUT_S, Send, SourceError, SourceReplaced, SourceUnrecognized, check, level_of, metadata_request
+from .source import (
+    CONTROLLER_TIMEOUT_S,
+    Send,
+    SourceError,
+    SourceReplaced,
+    SourceUnrecognized,
+    check,
+    is_quorumlog,
+    metadata_request,
+)
 
 OF_EXISTING_TOPICS = (ErrorCode.none, ErrorCode.leader_not_available)
 
@@ -40,10 +48,8 @@ class SourcePin:
             await self._compare(send)
 
     async def refresh(self, send: Send) -> None:
-        """Check a broker, and store the source's identity if its topics or its level have changed."""
+        """Check a broker, and store the source's identity if it has changed."""
         seen = await self._compare(send)
-        if self._cluster.image.level < STANDBYS:
-            return
         if len(seen.topic_ids) < PINNED_TOPICS_MAX:
             seen = await self._compare(send, with_all_topics=True)
         image = self._cluster.image
@@ -59,7 +65,7 @@ class SourcePin:
         pinned = pinned_identity(self._cluster.image, self._mirror)
         seen = await _read_identity(send, None if with_all_topics else sorted(pinned.topic_ids))
         if reason := why_another_cluster(pinned, seen):
-            may_be_starting = not seen.topic_ids and await level_of(send) == 0
+            may_be_starting = not seen.topic_ids and not await is_quorumlog(send)
             error = SourceUnrecognized if may_be_starting else SourceReplaced
             raise error(f"the source is not the cluster that was copied: {reason}")
         return seen
@@ -71,7 +77,7 @@ async def _read_identity(send: Send, topics: Sequence[str] | None) -> ClusterIde
     if not metadata.brokers:
         raise SourceError("a broker of the source has no metadata yet")
     topic_ids = {topic.name: topic.topic_id for topic in metadata.topics if topic.error_code in OF_EXISTING_TOPICS}
-    incarnation = await _read_incarnation(send) if await level_of(send) >= INCARNATIONS else ""
+    incarnation = await _read_incarnation(send) if await is_quorumlog(send) else ""
     return ClusterIdentity(metadata.cluster_id or "", incarnation, topic_ids)
 
 

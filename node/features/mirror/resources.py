@@ -7,9 +7,6 @@ from quorumlog.metadata.configs.group import GROUP_SETTINGS
 from quorumlog.metadata.configs.mirror import running_subscription_key
 from quorumlog.metadata.configs.setting import SettingSource
 from quorumlog.metadata.configs.share import DEAD_LETTER_OWNER, DEAD_LETTER_TOPIC
-from quorumlog.metadata.features.shares import SUBSCRIPTIONS
-from quorumlog.metadata.features.tenants import TENANTS
-from quorumlog.metadata.levels import OWNED_DEAD_LETTERS
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import (
     AlterConfigs,
@@ -45,7 +42,7 @@ async def copy_tenants(sync_round: Round) -> None:
 
 async def tenants_at_source(sync_round: Round) -> Settings | None:
     """Return the settings of the source's tenants by name, or None if the mirror's user may not list them."""
-    names = await _listed(sync_round, TENANT) if await sync_round.source_level() >= TENANTS.level else []
+    names = await _listed(sync_round, TENANT) if await sync_round.is_source_quorumlog() else []
     return None if names is None else await _own_settings(sync_round, TENANT, names)
 
 
@@ -68,11 +65,6 @@ async def copy_group_settings(sync_round: Round) -> None:
                 )
         if DEAD_LETTER_TOPIC not in settings:
             settings.pop(DEAD_LETTER_OWNER, None)  # the controller would drop it in each round
-        elif sync_round.image.level < OWNED_DEAD_LETTERS and DEAD_LETTER_OWNER in settings:
-            del settings[DEAD_LETTER_OWNER]
-            sync_round.differences.append(
-                f"group {name}: {DEAD_LETTER_OWNER} is not copied: this cluster lacks level {OWNED_DEAD_LETTERS}"
-            )
     await _follow(sync_round, ResourceKind.GROUP, theirs, {name: sync_round.image.group_configs.get(name, {}) for name in theirs})
 
 
@@ -81,7 +73,7 @@ async def copy_subscriptions(sync_round: Round) -> None:
 
     If they were not paused, a gateway of this cluster would post each record a second time.
     """
-    if await sync_round.source_level() < SUBSCRIPTIONS.level:
+    if not await sync_round.is_source_quorumlog():
         return
     visible = await _own_settings(
         sync_round, SUBSCRIPTION, await _selected(sync_round, SUBSCRIPTION, sync_round.image.subscription_configs)
@@ -199,7 +191,7 @@ async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mappin
 
     wanted = by_key(theirs)
     existing = by_key(ours)
-    for portion in split_keys([key for key in wanted if now.has_level and key not in existing and key not in now.image.copied]):
+    for portion in split_keys([key for key in wanted if key not in existing and key not in now.image.copied]):
         for key in await alter(portion, validate_only=True):  # each round would claim and release it
             del wanted[key]
     await reconcile_resources(now, wanted, existing, write)

@@ -7,7 +7,6 @@ from typing import NamedTuple
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.configs.mirror import HIDDEN_GROUPS, RUNNING, MirrorConfig, state_of, topics_of
 from quorumlog.metadata.image import Endpoint, Image
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.requests import Reply
 from quorumlog.metadata.requests import Request as ControllerRequest
 from quorumlog.wire.acls import Operation, is_unauthorized
@@ -19,7 +18,7 @@ from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.regex import compiled
 
 from ..feature import NodeParts
-from .source import CONTROLLER_TIMEOUT_S, SourceCluster, SourceError, SourceReplaced, check, level_of
+from .source import CONTROLLER_TIMEOUT_S, SourceCluster, SourceError, SourceReplaced, check, is_quorumlog
 
 PROBLEMS_MAX = 100
 RESOURCES_AT_ONCE = 200
@@ -66,7 +65,7 @@ class Round:
         self.source_change: SourceReplaced | None = None  # why the source is taken for another cluster
         self._pattern = compiled(config.groups_pattern, "groups.pattern")
         self._groups: dict[str, SourceGroup] | None = None
-        self._source_level: int | None = None
+        self._is_source_quorumlog: bool | None = None
         self._source_topics: dict[str, Struct] | None = None
         self._cluster_operations: int | None = None
 
@@ -90,11 +89,6 @@ class Round:
     def image(self) -> Image:
         return self.parts.leading.cluster.image
 
-    @property
-    def has_level(self) -> bool:
-        """Whether this cluster's level is high enough to record which resources the mirror has created."""
-        return self.image.level >= DISASTER_RECOVERY
-
     def topics(self) -> set[str]:
         """Return the names of the topics that the mirror is still copying. Consumers may already read the others here."""
         return {topic for topic in topics_of(self.image, self.mirror) if state_of(self.image, self.mirror, topic) == RUNNING}
@@ -109,11 +103,11 @@ class Round:
 
     # --- the source
 
-    async def source_level(self) -> int:
-        """Return the source's quorumlog level, or 0 if the source is not quorumlog. It is requested once per round."""
-        if self._source_level is None:
-            self._source_level = await level_of(self.source.send_to_contact)
-        return self._source_level
+    async def is_source_quorumlog(self) -> bool:
+        """Return whether the source is a cluster of quorumlog. That is requested once per round."""
+        if self._is_source_quorumlog is None:
+            self._is_source_quorumlog = await is_quorumlog(self.source.send_to_contact)
+        return self._is_source_quorumlog
 
     async def source_topics(self) -> dict[str, Struct]:
         """Return the metadata of all topics that the source shows, by name. They are listed once per round."""

@@ -12,7 +12,7 @@ from quorumlog.host.ports import Worker
 from quorumlog.metadata.configs.mirror import SourceConfig
 from quorumlog.metadata.configs.setting import split_list
 from quorumlog.metadata.image import Endpoint
-from quorumlog.metadata.levels import FEATURE
+from quorumlog.metadata.levels import FEATURE, why_too_old
 from quorumlog.partitions.mirroring import MirrorStopped, SourceBehind
 from quorumlog.wire.client.conversation import Conversation, LoginFailed, OutgoingRequest, SaslLogin, UnsupportedVersion
 from quorumlog.wire.client.sasl import PlainLogin, ScramLogin
@@ -63,10 +63,13 @@ def metadata_request(topics: Sequence[str] | None) -> OutgoingRequest:
     return OutgoingRequest(ApiKey.METADATA, {"topics": requested, "allow_auto_topic_creation": False}, range(4, 1 << 15))
 
 
-async def level_of(send: Send) -> int:
-    """Request the level of a broker's cluster. Return 0 if it is not quorumlog."""
+async def is_quorumlog(send: Send) -> bool:
+    """Request a broker's features, and return whether it is a node of quorumlog. Raises SourceError if its cluster is too old."""
     features = (await send(OutgoingRequest(ApiKey.API_VERSIONS, SOFTWARE))).finalized_features
-    return next((feature.max_version_level for feature in features or () if feature.name == FEATURE), 0)
+    level = next((feature.max_version_level for feature in features or () if feature.name == FEATURE), None)
+    if level is not None and (reason := why_too_old("the source", level)):
+        raise SourceError(reason)
+    return level is not None
 
 
 def check(code: int, subject: str) -> None:

@@ -9,7 +9,6 @@ from dataclasses import replace
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import ENDED, MirrorConfig
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.pairs import is_superseded
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.pairs import FormerSource, Pairing, SourceWatchReport
@@ -92,16 +91,15 @@ class SourceWatch:
         """
 
         async def look(sync_round: Round) -> None:
-            if sync_round.image.level >= DISASTER_RECOVERY:  # lower levels do not store where topics were promoted
-                promoted = await promoted_topics(sync_round)
-                former = replace(
-                    self._report.former_source or FormerSource(),
-                    surplus=await find_surplus(sync_round, promoted.forks),
-                    has_taken_back=promoted.are_taken_back,
-                )
-                self._report = replace(self._report, former_source=former)
-                groups = sorted(await find_members(sync_round, promoted.forks))[:GROUPS_MAX]
-                self._report = replace(self._report, former_source=replace(former, groups=groups))
+            promoted = await promoted_topics(sync_round)
+            former = replace(
+                self._report.former_source or FormerSource(),
+                surplus=await find_surplus(sync_round, promoted.forks),
+                has_taken_back=promoted.are_taken_back,
+            )
+            self._report = replace(self._report, former_source=former)
+            groups = sorted(await find_members(sync_round, promoted.forks))[:GROUPS_MAX]
+            self._report = replace(self._report, former_source=replace(former, groups=groups))
 
         def on_failure(error: Exception) -> None:
             former = None if isinstance(error, SourceReplaced) else self._report.former_source

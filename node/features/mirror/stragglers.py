@@ -75,7 +75,7 @@ async def promoted_topics(sync_round: Round) -> Promoted:
     source_topics = await sync_round.source_topics()
     names = [name for name in sync_round.config.select_topics(source_topics) if name not in image.mirrored]
     known = [name for name in names if name in image.topics]
-    lineages = await sync_round.settings(TOPIC, known, [LINEAGE.name]) if await sync_round.source_level() else {}
+    lineages = await sync_round.settings(TOPIC, known, [LINEAGE.name]) if await sync_round.is_source_quorumlog() else {}
     promoted = {}
     created_again = []
     is_following = has_taken_back = False

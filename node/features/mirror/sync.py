@@ -16,7 +16,7 @@ from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome, StateKind
 
 from ..feature import NodeParts
-from .acls import AclCopier
+from .acls import copy_acls
 from .cut_follower import CutFollower
 from .led import MISSING_RECORDS_GRACE_S
 from .offsets import ConsumerOffsets, SharePositions
@@ -69,7 +69,7 @@ class Sync:
         has_groups = bool(config.groups_pattern)
         self.steps: Mapping[StateKind, SyncStep] = {
             core.TOPICS: SyncStep("the topics", True, copy_topics),
-            core.ACLS: SyncStep("the ACLs", config.acls or config.rules, AclCopier().copy),
+            core.ACLS: SyncStep("the ACLs", config.acls or config.rules, copy_acls),
             core.QUOTAS: SyncStep("the quotas", config.rules, copy_quotas),
             core.GROUP_SETTINGS: SyncStep("the settings of groups", has_groups, copy_group_settings),
             core.GROUP_OFFSETS: SyncStep("the groups", has_groups, offsets.copy, is_on_each_node=True),

@@ -11,13 +11,11 @@ from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features import tiering
 from quorumlog.metadata.features.conflicts import needed_settings
 from quorumlog.metadata.features.declaration import TopicView
-from quorumlog.metadata.features.deduplication import BY_CONTENT, CONTENT_COMPARISON
 from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
 from quorumlog.metadata.features.mirror import MIRRORS
 from quorumlog.metadata.features.schemas import STRATEGY_SETTINGS, VALIDATION
 from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps_text, truncated_steps
 from quorumlog.metadata.image import DeferredSetting
-from quorumlog.metadata.levels import DISASTER_RECOVERY, INHERITED_SETTINGS
 from quorumlog.metadata.mirrors import FOLLOWED, followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
 from quorumlog.wire.codec import Struct
@@ -25,6 +23,7 @@ from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in, text_in
 
+from .acls import adopt_old_grants
 from .inheritance import Inheritance, read_static_defaults
 from .round import RESOURCES_AT_ONCE, Round
 from .source import SourceError, check
@@ -43,10 +42,10 @@ async def copy_topics(sync_round: Round) -> None:
         for topic in {*named, *sync_round.config.select_topics(topics)}
         if state_of(sync_round.image, sync_round.mirror, topic) == RUNNING
     )
-    inheritance = None
-    if names and sync_round.image.level >= INHERITED_SETTINGS:
-        static_defaults = await read_static_defaults(sync_round.parts)
-        inheritance = Inheritance(sync_round.image, static_defaults)
+    if not names:
+        return
+    static_defaults = await read_static_defaults(sync_round.parts)
+    inheritance = Inheritance(sync_round.image, static_defaults)
     for start in range(0, len(names), RESOURCES_AT_ONCE):
         part = names[start : start + RESOURCES_AT_ONCE]
         settings = await sync_round.settings(
@@ -55,13 +54,10 @@ async def copy_topics(sync_round: Round) -> None:
         for name in part:
             with sync_round.recording_problems(f"topic {name}"):
                 await _copy_topic(sync_round, name, topics.get(name), settings.get(name), inheritance)
-    if inheritance is not None:
-        sync_round.kept_settings = inheritance.kept_settings()
+    sync_round.kept_settings = inheritance.kept_settings()
 
 
-async def _copy_topic(
-    now: Round, name: str, topic: Struct | None, settings: Struct | None, inheritance: Inheritance | None
-) -> None:
+async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Struct | None, inheritance: Inheritance) -> None:
     """Create or update one topic from the source's metadata and settings. Raises SourceError if it cannot be mirrored."""
     if topic is None or settings is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
         remedy = ". If it was dropped on purpose, delete it here too" if name in now.image.mirrored else ""
@@ -71,16 +67,10 @@ async def _copy_topic(
     values = {entry.name: entry.value for entry in settings.configs if entry.value is not None}
     if values.get(DELAY_ENABLE, "").lower() != "true":
         values.pop(DELAY_MAX, None)  # its default can be more than a tenant allows
-    elif not now.has_level or await now.source_level() < DISASTER_RECOVERY:
-        raise SourceError(
-            f"it has {DELAY_ENABLE}=true, and a mirror of waiting records needs level {DISASTER_RECOVERY} in both clusters"
-        )
     followed = await _followed(now, name, values)
-    unneeded = []
-    if inheritance is not None:
-        own = followed.keys() & {entry.name for entry in settings.configs if entry.config_source == SettingSource.TOPIC}
-        followed = _switched_off(now, name) | followed
-        unneeded = inheritance.inheritable(name, {key: value for key, value in followed.items() if key not in own})
+    own = followed.keys() & {entry.name for entry in settings.configs if entry.config_source == SettingSource.TOPIC}
+    followed = _switched_off(now, name) | followed
+    unneeded = inheritance.inheritable(name, {key: value for key, value in followed.items() if key not in own})
     # A broker's default can change while the topic is mirrored, so such a setting stays until the end.
     inherited = tuple(key for key in unneeded if TOPIC_SETTINGS[key].broker_name)
     removed = set(unneeded) - set(inherited)
@@ -88,6 +78,7 @@ async def _copy_topic(
     deferred = _deferred(now, name, values)
     request = MirrorTopic(now.mirror, name, topic.topic_id, len(topic.partitions), entries, forks_of(values), deferred, inherited)
     if not is_followed(now.image, request):
+        await adopt_old_grants(now, name)
         await now.request_controller(request)
     if not (now.config.schemas or now.config.standby) and VALIDATION.is_on(TopicView(now.image, name, {})):
         now.differences.append(f"topic {name} validates schemas, and this mirror copies none, so it may refuse producers")
@@ -129,9 +120,6 @@ async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[s
             setting = TOPIC_SETTINGS[key]
             if setting in STRATEGY_SETTINGS and values[key] not in setting.choices:
                 now.differences.append(f"topic {topic}: {key} is not copied, because its class runs only at the source")
-            elif key == BY_CONTENT.name and now.image.level < CONTENT_COMPARISON.level:
-                if setting.value_of(values[key]):
-                    now.differences.append(f"topic {topic}: {key} is not copied below level {CONTENT_COMPARISON.level}")
             elif (value := followed_value(key, values[key])) is not None:
                 configs[key] = value
     if steps := parse_steps(configs.get(GROWTH, "")):

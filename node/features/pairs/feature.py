@@ -2,7 +2,6 @@
 
 from uuid import UUID
 
-from quorumlog.metadata import levels
 from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.pairs import own_roles
 from quorumlog.metadata.records import ResourceKind
@@ -45,10 +44,8 @@ class Pairs(NodeFeature):
             Performer(REPLACE_TOPIC, Operation.ALTER_CONFIGS, self._replace),
         ]
 
-    def _report(self, request: ReportRequest) -> PairsReport | None:
+    def _report(self, request: ReportRequest) -> PairsReport:
         image = self._cluster.image
-        if image.level < levels.PAIRS:
-            return None
         return PairsReport(
             standbys=[standby for _, standby in sorted(image.standbys.items())],
             own_roles=own_roles(image),
@@ -82,10 +79,6 @@ class Pairs(NodeFeature):
             caller.authorizer.require(caller.client, Operation.DELETE, ResourceType.TOPIC, name)
 
     async def _submit(self, request: Request) -> None:
-        if self._cluster.image.level < levels.PAIRS:  # an older controller would not know the request
-            raise ClusterError(
-                ErrorCode.unsupported_version, f"this needs level {levels.PAIRS}: run `quorumlog features upgrade`"
-            )
         await self._parts.controller.request(request, timeout_s=CONTROLLER_TIMEOUT_S)
 
 

@@ -15,7 +15,6 @@ from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.metadata.configs.tenant import tenants_of
 from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
@@ -116,7 +115,6 @@ class ShareGroupService(NodeFeature):
             self._tasks,
             new_reader=partial(ShareReader, parts, CacheRoom()),
             new_lease=lambda: parts.host.new_uuid().int % (2**64 - 1) + 1,
-            has_level=lambda: self._cluster.image.level >= QUEUES,
             send=self._keeper.send,
             write_dead_letters=DeadLetters(parts).write,
             wake=self._wake,
@@ -341,17 +339,12 @@ class ShareGroupService(NodeFeature):
     # --- events of the node
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
-        """Apply a change of the cluster's fence or level, or of the groups' settings, to the share partitions."""
+        """Apply a change of the cluster's fence, or of the groups' settings, to the share partitions."""
         if image.standbys is not old.standbys:
             self._is_fenced = cluster_fence(image) is not None
             for share in self:
                 self._note_readiness(share)
-        if image.level < QUEUES <= old.level:
-            self.unload()
-        for share in self if old.level < QUEUES <= image.level else ():
-            share.on_level_raised()
-        has_new_settings = image.group_configs is not old.group_configs or image.level != old.level
-        if has_new_settings or image.subscription_configs is not old.subscription_configs:
+        if image.group_configs is not old.group_configs or image.subscription_configs is not old.subscription_configs:
             for share in self:
                 if (config := self.config_of(share.group_id)) != share.config:
                     share.apply_config(config)

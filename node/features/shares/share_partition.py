@@ -29,7 +29,6 @@ from contextlib import suppress
 
 from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment, DetailsByOffset
 from quorumlog.coordinators.deliveries.acquiring import AcquisitionBudget
-from quorumlog.coordinators.deliveries.backlogs import BACKLOGS_MAX
 from quorumlog.coordinators.deliveries.deliveries import DeliveryState
 from quorumlog.coordinators.deliveries.loading import deliveries_of, key_head_spans, queue_by_keys, restore_key_heads
 from quorumlog.coordinators.deliveries.progress import ClockReading, truncated
@@ -62,7 +61,6 @@ class ShareContext(Value, frozen=True):
     tasks: Tasks
     new_reader: Callable[[Partition, ShareConfig], ShareReader]
     new_lease: Callable[[], int]
-    has_level: Callable[[], bool]  # whether the cluster's level allows stored changes, locks and backlogs
     send: Callable[[SharePartition], None]  # queues the share partition's `request` for the coordinator
     write_dead_letters: Callable[[SharePartition], None]  # starts to write its dead-letter records
     wake: Callable[[SharePartition], None]  # wakes the fetches that wait for it
@@ -94,7 +92,7 @@ class SharePartition:
         # Where `latest` begins: the end of the log at the first request, not at the coordinator's response.
         self._latest = self.reader.end_offset
         self._lease = 0  # 0 until the coordinator grants one; it stores only for the newest lease
-        self._storing = StoredVersions(has_level=context.has_level())
+        self._storing = StoredVersions()
         self._holders_checked_at = -NEVER
         self.load_ended = asyncio.Event()
         self._unanswered_since: float | None = self.used_at  # since when a load or a change has waited for the coordinator
@@ -228,14 +226,6 @@ class SharePartition:
                 self.reader.acquire(self.deliveries, no_demand, 0, PrefetchedRanges(), now=clock.now())
             self._settle()
 
-    def on_level_raised(self) -> None:
-        """Start to store changes, locks and backlogs, after the cluster has reached the level that supports them."""
-        self._storing.has_level = True
-        if self.deliveries is not None:
-            self.deliveries.backlogs.room = BACKLOGS_MAX
-            self.deliveries.require_snapshot()
-            self.on_changed()
-
     def apply_config(self, config: ShareConfig) -> None:
         """Switch to the group's new settings. Drop the state instead if it is still loading, or if the ordering has changed."""
         old, self.config = self.config, config
@@ -343,9 +333,7 @@ class SharePartition:
             return
         if self.dropped is None:
             deliveries.outcomes = self._outcomes
-            if not self._storing.has_level:
-                deliveries.backlogs.room = 0
-            elif not answer.HasField("progress") or answer.progress.leader_epoch < 0:  # it begins, or was reset
+            if not answer.HasField("progress") or answer.progress.leader_epoch < 0:  # it begins, or was reset
                 deliveries.position_id = self._lease
             self.deliveries = deliveries
             self.has_served = True

@@ -11,7 +11,6 @@ from contextlib import closing
 
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition
@@ -62,7 +61,7 @@ class Summons:
     def notify_other_nodes(self, group_id: str) -> None:
         """Start or wake the tasks that notify the other nodes of the group's members for which this node has records."""
         image = self._cluster.image
-        if image.level < QUEUES or not any(session.fetches_one_node_at_a_time for session in self._sessions.in_group(group_id)):
+        if not any(session.fetches_one_node_at_a_time for session in self._sessions.in_group(group_id)):
             return
         for node_id, broker in sorted(image.brokers.items()):
             if (wakeup := self._senders.get((group_id, node_id))) is not None:
@@ -80,7 +79,7 @@ class Summons:
         sent = dict[str, int]()
         sent_at = 0.0
         with closing(wakeup):
-            while self._cluster.image.level >= QUEUES and node_id in self._cluster.image.brokers:
+            while node_id in self._cluster.image.brokers:
                 await sleep(LOCAL_FIRST_S)
                 sessions = self._sessions.in_group(group_id)
                 epochs = {

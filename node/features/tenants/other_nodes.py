@@ -1,23 +1,20 @@
 """Decides with whom a node exchanges the stored bytes of tenants, and adds up what the other nodes store. No I/O.
 
 One node, the *collector*, exchanges figures with all others. It tells each of them the sum of the rest, so they call only the
-collector. Below level 6, nodes do not know that sum, and each exchanges figures with all others.
+collector.
 """
 
 from collections import Counter
 from collections.abc import Mapping
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import LINKS
 from quorumlog.wire.ids import NodeId
 
 Sizes = Mapping[str, int]  # bytes by tenant
 
 
 def collector_of(image: Image) -> NodeId | None:
-    """Return the lowest live node, preferring one that is not slow and has no broken link. None below level 6."""
-    if image.level < LINKS:
-        return None
+    """Return the lowest live node, preferring one that is not slow and has no broken link."""
     cut_off = {node_id for link in image.links.broken for node_id in (link.source, link.target)}
     return min(image.live_nodes(), key=lambda node_id: (node_id in cut_off, image.is_on_probation(node_id)), default=None)
 

@@ -22,7 +22,6 @@ from quorumlog.metadata.configs.topic import TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.machine import dump_image
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.remote.backup import (
@@ -277,7 +276,7 @@ class Backups:
     def _may_lose_markers(self, partition: Partition) -> bool:
         """Return whether a restore must allow for commit markers that were removed from this partition."""
         image = self._cluster.image
-        return image.level >= DISASTER_RECOVERY and TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
+        return TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
 
     async def _newest_list(self, partition: Partition) -> BackupKey | None:
         """Return the key of the partition's newest backup list in the bucket, or None."""
@@ -300,14 +299,11 @@ class Backups:
             since_begun=Stopwatch(self._agreed_clock),
             compacted_ms=partition.compaction.last_run_ms,
             request_met=partition.compaction.request_met,
-            level=self._cluster.image.level,
         )
 
     def _is_outdated(self, saved: LastBackup, partition: Partition) -> bool:
         """Return whether the backup must be written again from the start of the log, instead of being extended."""
         backup = saved.backup
-        if saved.level != self._cluster.image.level:
-            return True
         if backup.end_offset < partition.log_start_offset:
             return True
         if backup.pieces and self._may_miss_deletions(partition, backup.end_offset, saved.since_current):
@@ -360,8 +356,6 @@ class Backups:
                 end = partition.high_watermark
                 dropped = _removal_bounds(partition)
         backup = PartitionBackup(min(partition.log_start_offset, offset), offset, wall_ms, tuple(pieces))
-        if saved.level < DISASTER_RECOVERY:
-            return backup
         if saved.backup.pieces and saved.backup.start_offset == backup.start_offset:
             event_ids = saved.backup.event_ids + await self._save_event_ids(led, first_offset, compacted_to)
         else:  # all of them: a log that was restored or copied does not know how far it is compacted

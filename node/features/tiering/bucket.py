@@ -16,7 +16,6 @@ from dataclasses import replace
 
 from quorumlog.host.objects import PAGE_KEYS_MAX, NoSuchObject, ObjectLocked, ObjectStore, ObjectStoreError
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.features.tiering import TIERS
 from quorumlog.metadata.image import Bucket as Claim
 from quorumlog.metadata.requests import ClaimBucket
 from quorumlog.partitions.remote.backup import BACKUPS, METADATA, parse_metadata_key
@@ -105,8 +104,6 @@ class ClaimedBucket:
 
     async def _check(self) -> None:
         """Verify once that the prefix is this cluster's; on the controller, claim it if it is unused. Raises BucketNotOwned."""
-        if self._cluster.image.level < TIERS.level:
-            return
         if self._cluster.image.bucket is None and self._is_controller():
             await self._record(Claim(self._new_uuid(), is_claimed=False))
         if (claim := self._cluster.image.bucket) is None:

@@ -1,17 +1,14 @@
 """Runs tiered storage if the node has an object store, and reports its state also if it has none."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from uuid import UUID
 
-from quorumlog.metadata.features.declaration import Declaration
-from quorumlog.metadata.features.delays import DELAYS
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition, ReplicaRole
-from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.acls import Operation
 from quorumlog.wire.actions import FLUSH_TO_BUCKET
-from quorumlog.wire.flushes import FLUSH, FlushState
+from quorumlog.wire.flushes import FlushState
 from quorumlog.wire.reports import BUCKET_CHECKS, STORE, TIERS, BucketCheck, ObjectStoreReport, ReplicaTier
 
 from ...leading.actions import Caller, Performer
@@ -92,23 +89,11 @@ class TieredStorage(NodeFeature):
             "remote.lost": of(lambda tiering: len(tiering.losses)),
         }
 
-    def state_in(self, partition: Partition) -> list[Declaration]:
-        """Return the declaration of delayed records if the partition's remote log may have their entries; otherwise nothing.
-
-        This prevents a downgrade: a version without level 4 cannot read such a remote log, even if all its delayed records are
-        delivered.
-        """
-        if not partition.config.remote_storage_enable or self._leading.cluster.image.level < DISASTER_RECOVERY:
-            return []
-        led = None if self.tiering is None else self.tiering.led.get(partition)
-        return [DELAYS] if led is None or led.may_have_delays or partition.has_delayed_records else []
-
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(TIERS, ResourceKind.TOPIC, self._tiers),
             Reporter(BUCKET_CHECKS, ResourceKind.TOPIC, self._checks),
             Reporter(STORE, ResourceKind.BROKER, self._store),
-            Reporter(FLUSH, ResourceKind.BROKER, self._flush_for_older_client),
         ]
 
     def performers(self) -> list[Performer]:
@@ -117,11 +102,6 @@ class TieredStorage(NodeFeature):
     async def _flush(self, _caller: Caller, flush_id: UUID) -> FlushState | None:
         """Advance the flush that a client requests, and return its state."""
         return None if self.tiering is None else await self.tiering.flushes.step(flush_id.hex)
-
-    def _flush_for_older_client(self, question: ReportRequest) -> Awaitable[FlushState] | None:
-        """Do what `_flush` does for a client of version 0.5 or earlier, which requests it as a report."""
-        question.authorizer.require(question.client, Operation.ALTER, ResourceType.CLUSTER)
-        return None if self.tiering is None else self.tiering.flushes.step(question.argument)
 
     def _tiers(self, question: ReportRequest) -> list[ReplicaTier]:
         """Report the local and remote offsets and sizes of this node's replicas of a topic."""

@@ -22,7 +22,6 @@ class LastBackup:
     compacted_ms: int  # the log's last compaction before that
     # The last completed compaction request. An operator who makes one wants the old records gone from the bucket, too.
     request_met: int
-    level: int  # of the cluster when it was begun
     list_key: str = ""
 
 

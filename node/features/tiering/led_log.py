@@ -82,11 +82,6 @@ class LedLog(PartitionTask):
         offsets = join_limited([f"{start} to {end - 1}" for start, end in lost])
         return f"{self.scrub.cause or 'an object is missing or damaged'}; {self.partition.tp} lacks the offsets {offsets}"
 
-    @property
-    def may_have_delays(self) -> bool:
-        """Whether the remote log uses the formats for delayed records. It is also true while the manifest is not loaded."""
-        return (manifest := self._manifest_store.current) is None or manifest.has_traces_of_delays
-
     # --- as an `Upload`
 
     @property
@@ -153,7 +148,7 @@ class LedLog(PartitionTask):
         if manifest is None or self._is_rebuilding:
             return False
         is_outdated = manifest.stamp != NO_STAMP and manifest.start_offset < self._tier.start_offset
-        is_outdated |= self._tier.stranded_from is not None or self._have_delays_ended(manifest)
+        is_outdated |= self._tier.stranded_from is not None
         return self._shared.bucket.is_ours and (is_outdated or self._should_upload(self._tier.upload_offset, now))
 
     def idle_until_ms(self, now: float) -> float | None:
@@ -183,13 +178,6 @@ class LedLog(PartitionTask):
         else:
             return True
         return False
-
-    def _have_delays_ended(self, manifest: Manifest) -> bool:
-        """Return whether delayed records are gone and switched off, so that the manifest can return to its older format.
-
-        A downgrade needs that format.
-        """
-        return manifest.committed_ms > 0 and not manifest.has_delays and not self.partition.config.quorumlog_delay_enable
 
     def _note_waiting(self, now: float) -> None:
         """Record in the backlogs how far the stable and the committed records reach now."""
@@ -258,8 +246,6 @@ class LedLog(PartitionTask):
             return
         moved_to = await self._move_stranded()
         new, expired = await self._manifest_store.without_deleted(old)
-        if self._have_delays_ended(new):
-            new = replace(new, committed_ms=0)
         objects = await self._read_objects(new.end_offset)
         if not objects and (new is old or old.stamp == NO_STAMP) and not 0 < moved_to <= new.end_offset:
             return

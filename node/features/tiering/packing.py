@@ -5,7 +5,6 @@ from contextlib import suppress
 from functools import partial
 
 from quorumlog.host.ports import Buffer
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers.aborted import AbortedTransaction
 from quorumlog.partitions.remote.layout import Stamp
@@ -26,8 +25,8 @@ async def pack_local(
     """
     buffers: list[Buffer] = []
     aborted: dict[AbortedTransaction, None] = {}
-    view = ScanMode.STABLE_STORED if shared.leading.cluster.image.level >= DISASTER_RECOVERY else ScanMode.STABLE
-    scan = shared.leading.scans.with_cold_reads(shared.thread).scan(partition, start, end, view, bytes_max=bytes_max)
+    scans = shared.leading.scans.with_cold_reads(shared.thread)
+    scan = scans.scan(partition, start, end, ScanMode.STABLE_STORED, bytes_max=bytes_max)
     with suppress(SlowRead):  # the object has what was read
         async for read in scan:
             buffers += read.buffers if read.next_offset <= end else await shared.thread.run(partial(_below, read.buffers, end))

@@ -12,7 +12,6 @@ from functools import partial
 
 from quorumlog.host.objects import NoSuchObject
 from quorumlog.host.ports import NEVER
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.partitions.remote.checks import OffsetRanges, ScrubFindings, decode_findings, is_scrub_due, span
 from quorumlog.partitions.remote.layout import CHECKS, parse_key
 from quorumlog.partitions.remote.manifest import NO_STAMP, RemoteSegment, size_of
@@ -27,8 +26,6 @@ from .manifest_store import ManifestStore, damage_text
 from .repair import repair
 
 logger = logging.getLogger(__name__)
-
-REQUEST_LASTS_MS = 86_400_000  # below level 4, where a new leader cannot know whether a request was met
 
 
 @dataclass(slots=True)
@@ -213,10 +210,7 @@ class ObjectScrub(MaintenanceJob):
     async def _read_findings(self) -> None:
         """Load the findings of the previous leader, and queue its lost offsets for another check."""
         findings = ScrubFindings()
-        request = self.partition.config.quorumlog_scrub_request
-        if self._shared.leading.cluster.image.level < DISASTER_RECOVERY:
-            findings = ScrubFindings(request if self._clock.wall_ms() - request > REQUEST_LASTS_MS else 0)
-        elif keys := [
+        if keys := [
             listed.key for listed in await self._store.list(self._manifest_store.directory + CHECKS) if parse_key(listed.key)
         ]:
             with suppress(NoSuchObject, CorruptObject):
@@ -227,9 +221,9 @@ class ObjectScrub(MaintenanceJob):
         self.suspected = self.suspected.plus(*findings.lost)
 
     async def _store_findings(self) -> None:
-        """Upload the findings for the next leader, if they have changed and the cluster has level 4."""
+        """Upload the findings for the next leader, if they have changed."""
         findings = self._findings
-        if findings != self._stored and self._shared.leading.cluster.image.level >= DISASTER_RECOVERY:
+        if findings != self._stored:
             await self._manifest_store.put(f"{CHECKS}{self._manifest_store.new_stamp()}", findings.encode())
         self._stored = findings
 

@@ -18,7 +18,6 @@ from functools import reduce
 from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.remote_logs import is_uploaded
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER, Decisions, UploadWatermarks, decode_watermarks
@@ -78,7 +77,7 @@ class WatermarkWriter:
         """
         image = self._cluster.image
         may_have_commits = TRANSACTIONS_TOPIC in image.topics or image.lineages or image.mirrored or self._mirrored
-        if image.level < DISASTER_RECOVERY or not (may_have_commits or is_flush) or not self._bucket.is_ours:
+        if not (may_have_commits or is_flush) or not self._bucket.is_ours:
             return
         async with self._lock:
             if is_flush or self._mirrored.difference(image.mirrored):

@@ -11,7 +11,6 @@ from quorumlog.coordinators.deliveries.acknowledgments import (
     acknowledgments_in,
 )
 from quorumlog.host.shield import shielded
-from quorumlog.metadata.levels import QUEUES, WORKERS
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.authorizer import not_permitted
 from quorumlog.wire import requests
@@ -64,7 +63,7 @@ def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession,
     for partition_id, batches in batches_in(call).items():
         try:
             if batches:
-                has_details = is_fetch and session.manages_own_locks and services.image.level >= WORKERS
+                has_details = is_fetch and session.manages_own_locks
                 details = _details_in(batches) if has_details else {}
                 outcomes[partition_id] = _acknowledge(services, call, session, partition_id, batches, details)
             elif not is_fetch:
@@ -109,7 +108,7 @@ def _acknowledge(
     shares = services.shares
     share = services.shares.find(session.group_id, partition_id)
     is_absent = share is None or share.deliveries is None
-    if is_absent and services.image.level >= QUEUES and shares.config_of(session.group_id).keeps_locks:
+    if is_absent and shares.config_of(session.group_id).keeps_locks:
         _readable_topic(services, call, partition_id)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
         forwarder = shares.acknowledgment_forwarder

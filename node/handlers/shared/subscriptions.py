@@ -2,7 +2,6 @@
 
 from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.configs.subscription import (
-    AUTHORIZATION,
     OWNER,
     RUNNING,
     SECRET,
@@ -11,7 +10,6 @@ from quorumlog.metadata.configs.subscription import (
     URL,
     describe_subscription_config,
 )
-from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
 from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges
 from quorumlog.security.client import Client
 from quorumlog.security.owners import owner_of
@@ -46,7 +44,7 @@ def authorized_subscription(services: Basics, client: Client, resource: Resource
     if OWNER in new_values:
         if new_values[OWNER] != owner:  # as a restore does; with this permission, a client can also create users and ACLs
             authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
-    elif topic and authorizer.is_enforced and services.image.level >= SUBSCRIPTION_ADDITIONS.level:
+    elif topic and authorizer.is_enforced:
         if URL in new_values or OWNER not in current:
             return _with(resource, ConfigChange(OWNER, ConfigOperation.SET, owner))
         if new_values.get(STATE) == RUNNING and (reason := why_denied(authorizer, name, current)):
@@ -73,9 +71,6 @@ def describe_subscription(
         services.authorizer.require(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         services.authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
         check_fresh(services)  # a gateway takes the response as confirmation that it may continue to push
-        if AUTHORIZATION in services.image.subscription_configs.get(name, ()) and AUTHORIZATION not in (names or ()):
-            # An older gateway would push without the header, until each record has used up its attempts.
-            raise ClusterError(ErrorCode.invalid_request, f"subscription {name!r} has {AUTHORIZATION}: upgrade this program")
     if (settings := services.image.subscription_configs.get(name)) is None:
         return []
     shown = settings.set(STATE, state_of(services.authorizer, name, settings))

@@ -1,7 +1,6 @@
 """Common functions of AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter."""
 
-from quorumlog.metadata.levels import ADDRESSES
-from quorumlog.raft.ports import UpdateVoter, VoterChange
+from quorumlog.raft.ports import VoterChange
 from quorumlog.wire import requests, responses
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
@@ -27,8 +26,6 @@ async def change_voters(
     if message.cluster_id not in (None, cluster_id):
         reason = f"this is cluster {cluster_id!r}, not {message.cluster_id!r}"
         return {"error_code": ErrorCode.inconsistent_cluster_id, "error_message": reason}
-    if isinstance(change, UpdateVoter) and services.image.level < ADDRESSES:  # its response has a code, and no message
-        return {"error_code": ErrorCode.unsupported_version, "error_message": None}
     try:
         await services.quorum.change(change, timeout_s=min(max(timeout_ms, 0), TIMEOUT_MS_MAX) / 1000)
     except ClusterError as error:

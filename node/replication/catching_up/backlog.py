@@ -70,7 +70,6 @@ class Backlog:
         self._release_timer: asyncio.TimerHandle | None = None
         self.cold: ColdQueue[FollowerProgress] = ColdQueue(replicas.cold_reads, self._resume)
         self._copies: CopyLane[FollowerProgress] = CopyLane(piece_bytes_max=message_bytes // 2)
-        self._accepts_pieces = False  # followers up to version 0.5 do not
 
     def close(self) -> None:
         if self._release_timer is not None:
@@ -99,8 +98,7 @@ class Backlog:
         self._copies.discard(progress)
 
     def on_pieces_received(self, total_bytes: int) -> None:
-        """Handle the follower's report of how many bytes of pieces it has received, which also shows that it accepts them."""
-        self._accepts_pieces = True
+        """Handle the follower's report of how many bytes of pieces it has received."""
         self._copies.window.on_received(total_bytes, self._loop.time())
         self._wakeup.set()
 
@@ -131,7 +129,7 @@ class Backlog:
                 bucket = self._bucket_for(progress)
                 if bucket is not None and bucket.room(self._clock.now()) <= 0:
                     self._hold(progress, bucket)
-                elif self._accepts_pieces and progress.next_offset < replica.high_watermark:
+                elif progress.next_offset < replica.high_watermark:
                     del self._due_records[progress]
                     progress.is_held = True
                     self._copies.waiting[progress] = None

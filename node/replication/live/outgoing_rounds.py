@@ -116,10 +116,6 @@ class OutgoingRounds:
             synced |= self._unacknowledged.popleft()[1]
         return synced
 
-    def forget_unacknowledged(self) -> None:
-        """Stop waiting for the rounds that were sent, because the follower acknowledges only single partitions."""
-        self._unacknowledged.clear()
-
 
 def unpinned(batch: AppendResult) -> AppendResult:
     """Return the batch, copied into one buffer if it would keep a much larger buffer alive."""

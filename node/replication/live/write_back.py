@@ -1,7 +1,6 @@
 """Does the slow work for the journal in a thread of its own, so that no flush round waits for it.
 
-It creates the file when the first small batch comes, syncs the segments to free its blocks, and removes it at a clean stop or
-when the cluster's level is lowered.
+It creates the file when the first small batch comes, syncs the segments to free its blocks, and removes it at a clean stop.
 """
 
 import asyncio
@@ -11,8 +10,6 @@ from contextlib import closing
 from functools import partial
 
 from quorumlog.host.ports import Disk, DiskFile, KVStore, Worker
-from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import JOURNAL
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.partitions.journal.file import NotCreated, create_journal, remove_journal
 from quorumlog.partitions.journal.journal import RING_SIZE_MIN, Journal
@@ -61,26 +58,18 @@ class WriteBack:
         self._settle_logs = settle_logs
         self._wakeup = Wakeup()
         self._task: asyncio.Task[None] | None = None
-        self._is_closing = False
         self._paused_until = float("-inf")  # by the loop's time
+        journal.is_wanted = self._ring_size > 0
         journal.on_due = self._on_due
-
-    def on_image(self, _old: Image, image: Image, _records: object) -> None:
-        self._set_wanted(is_wanted=self._ring_size > 0 and image.level >= JOURNAL and not self._is_closing)
 
     async def close(self) -> None:
         """Sync the journaled segments and remove the journal. Later flush rounds sync the segments themselves."""
-        self._is_closing = True
-        self._set_wanted(is_wanted=False)
+        self._journal.is_wanted = False
         if self._task is not None:
+            self._wakeup.set()
             await asyncio.wait({self._task})
         self._wakeup.close()
         self._worker.close()
-
-    def _set_wanted(self, *, is_wanted: bool) -> None:
-        self._journal.is_wanted = is_wanted
-        if not is_wanted and self._task is not None:
-            self._wakeup.set()
 
     def _on_due(self, within_s: float) -> None:
         """Schedule a write-back within `within_s`, or start to create the journal if there is none and the disk has room."""

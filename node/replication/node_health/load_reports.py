@@ -13,7 +13,6 @@ from weakref import WeakKeyDictionary
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.levels import ONLY_CHANGES, SERVICES
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads, TopicLoads
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.wire.errors import ClusterError
@@ -80,7 +79,7 @@ class LoadReports:
             target = self._session.controller
             if not self._session.is_fresh or (target == reported_to and self._clock.now() < due_at):
                 continue
-            is_done = await self._report(only_changes=is_done and target == reported_to and self._has_level(ONLY_CHANGES))
+            is_done = await self._report(only_changes=is_done and target == reported_to)
             reported_to = target
             due_at = self._clock.now() + (INTERVAL_S if is_done else RETRY_S)
 
@@ -100,7 +99,7 @@ class LoadReports:
         self._measured_at = self._clock.now()
         topics: list[TopicLoads] = []
         async for part in self._schedule.in_parts():
-            if topics and self._has_level(SERVICES):  # an older controller would take the first part for the whole report
+            if topics:
                 await self._send(topics, has_more=True, only_changes=only_changes)
                 topics = []
             topics += self._measure(part, last_report_at)
@@ -121,9 +120,6 @@ class LoadReports:
             if growth.is_idle:
                 self._schedule.postpone(partition)
         return [TopicLoads(topic_id, *map(tuple, zip(*rows, strict=True))) for topic_id, rows in topics.items()]
-
-    def _has_level(self, level: int) -> bool:
-        return self._replicas.image is not None and self._replicas.image.level >= level
 
     async def _send(self, topics: Iterable[TopicLoads], *, has_more: bool, only_changes: bool) -> None:
         request = ReportLoads(self._replicas.node_id, self._session.broker_epoch, tuple(topics), has_more, only_changes)

@@ -11,7 +11,6 @@ from itertools import islice
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Evidence, Symptom
-from quorumlog.metadata.levels import PROBATIONS
 from quorumlog.metadata.requests import ReportSlowNode
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError
@@ -95,7 +94,7 @@ class SlowNodes(PartitionListener):
         led_count = self._leader_side.led_count
         slow = self._delays.on_round(written, sent_bytes, took_s=took_s, waited_s=waited_s, led_count=led_count)
         for node_id, evidence in slow.items():
-            if now >= self._next_report_at.get(node_id, now) and self._cluster.image.level >= PROBATIONS:
+            if now >= self._next_report_at.get(node_id, now):
                 self._next_report_at[node_id] = now + REPORT_INTERVAL_S
                 lacks_cpu = evidence.symptom is Symptom.PAUSES and not self._delays.pauses_with_cpu
                 self._tasks.spawn(self._report(node_id, evidence, lacks_cpu=lacks_cpu), f"report slow node {node_id}")

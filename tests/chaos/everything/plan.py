@@ -7,7 +7,6 @@ from enum import StrEnum
 from quorumlog.metadata import features
 from quorumlog.metadata.features.conflicts import CONFLICTS
 
-LEVEL = 4
 TOPIC_COUNT = 6
 PREFIX = "everything-"  # of topics and groups
 
@@ -24,7 +23,7 @@ class Feature(StrEnum):
     SHARE_GROUPS = features.SHARE_GROUPS.name
 
 
-FORBIDDEN = [{one.feature.name, one.other.name} for one in CONFLICTS if one.applies_at_level(LEVEL)]
+FORBIDDEN = [{one.feature.name, one.other.name} for one in CONFLICTS]
 
 
 @dataclass(frozen=True, slots=True)

@@ -144,7 +144,7 @@ configs = st.builds(
 )
 def test_delivery_state_matches_a_model_with_one_state_per_record(config, keys, steps):
     batches = [batch_of(sum(map(len, keys[:at])), of_batch) for at, of_batch in enumerate(keys)]
-    storing, stored = StoredVersions(has_level=True), pb.Progress()
+    storing, stored = StoredVersions(), pb.Progress()
     deliveries, twin, now = DeliveryState(config, 0), DeliveryModel([key for of_batch in keys for key in of_batch], config), 0.0
     for step in steps:
         match step:
@@ -171,7 +171,7 @@ def test_delivery_state_matches_a_model_with_one_state_per_record(config, keys, 
                 for record in twin.records:
                     record.state = "finished" if record.state == "archiving" else record.state
             case ("reload",):
-                deliveries, storing = _load(stored, config, batches, now), StoredVersions(has_level=True)
+                deliveries, storing = _load(stored, config, batches, now), StoredVersions()
                 for record in twin.locked(bool):
                     record.state, record.until = "available", now
         unfinished = [offset for offset, record in enumerate(twin.records) if record.state != "finished"]

@@ -10,7 +10,6 @@ from quorumlog.coordinators.groups.streams.statuses import StatusCode
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS, Tasks, tasks_body
 from quorumlog.coordinators.results import GroupRequest, TransactionalWriter
 from quorumlog.metadata.configs.group import GroupConfig
-from quorumlog.metadata.levels import STREAMS_PROTOCOL
 from quorumlog.wire.codec import decode_request, decode_response, encode_request, encode_response
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError
@@ -56,7 +55,7 @@ class StreamsGroupHarness:
         self.parts = parts or [part("0", "in", logs="log")]
         self.config = GroupConfig(group_streams_initial_rebalance_delay_ms=0)
         self.configure(**settings)
-        self.image = replace(image_of({"in": 2, "log": 2} if topics is None else topics), level=STREAMS_PROTOCOL)
+        self.image = image_of({"in": 2, "log": 2} if topics is None else topics)
         self.now = 0.0
         self.log = []
         self.to_create = {}
@@ -70,7 +69,7 @@ class StreamsGroupHarness:
         self.config = replace(self.config, **{f"group_streams_{name}": value for name, value in settings.items()})
 
     def change(self, topics=None, **fields):
-        self.image = replace(self.image if topics is None else image_of(topics), **{"level": self.image.level} | fields)
+        self.image = replace(self.image if topics is None else image_of(topics), **fields)
         self.done(self.shard.on_image(self.image, self.now, deleted=()))
 
     def wait(self, seconds):

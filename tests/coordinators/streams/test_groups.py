@@ -4,7 +4,6 @@ import random
 
 import pytest
 
-from quorumlog.coordinators.groups.codec import decode_record
 from quorumlog.coordinators.groups.streams import update
 from quorumlog.coordinators.groups.streams.tasks import NO_TASKS
 from quorumlog.metadata.persistent import PersistentMap
@@ -210,17 +209,6 @@ def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
     assert StreamThread(stage, "b").beat() == "group_id_not_found"
     stage.fail_over()
     assert (stage.group.type_name, stage.offsets()) == ("classic", [7])
-
-
-def test_a_downgrade_leaves_only_the_offsets():
-    stage = StreamsGroupHarness()
-    (a,) = settle(StreamThread(stage, "a"))
-    stage.commit("a", a.epoch, 0, 7)
-    stage.change(level=4)
-    stage.wait(60)
-    assert (stage.offsets(), a.beat()) == ([7], "unsupported_version")
-    kinds = {type(decode_record(record.key, record.value)).__name__ for record in stage.compacted()}
-    assert kinds == {"OffsetCommit", "GroupMetadata"}
 
 
 def test_a_group_expires_only_without_members_and_leaves_no_record():

@@ -11,11 +11,9 @@ from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
-from quorumlog.admin.features import Direction
 from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
 from quorumlog.metadata.configs.subscription import TENANT_SUBSCRIPTIONS_MAX, check_subscription_config, with_paused_subscriptions
-from quorumlog.metadata.features.shares import SUBSCRIPTIONS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import ConfigRecord, ResourceKind
@@ -51,7 +49,7 @@ def test_a_tenant_cannot_take_all_subscriptions_of_the_cluster():
         check_subscription_config(before, image, name, settings)
         return image
 
-    image = replay(replace(Image("c"), level=SUBSCRIPTIONS.level), ConfigRecord(ResourceKind.TENANT, "shop", "prefix", "shop."))
+    image = replay(Image("c"), ConfigRecord(ResourceKind.TENANT, "shop", "prefix", "shop."))
     full = reduce(created, [f"shop.{number}" for number in range(TENANT_SUBSCRIPTIONS_MAX)], image)
     with pytest.raises(ClusterError, match="tenant 'shop' can have at most 100 subscriptions"):
         created(full, "shop.more")
@@ -69,21 +67,6 @@ def test_each_secret_keeps_its_own_overlap_and_none_is_described():
         assert "whsec" not in f"{admin.configs.describe(stored.resource_of('s'))} {held} {endpoint}"
         control.rotate(admin, "s", overlap_ms=60_000, warn=(warnings := []).append)
         assert "keeps 10 old secrets" in warnings[0]
-        with pytest.raises(AdminError, match="upgrade this program"):
-            admin.configs.describe(stored.resource_of("s"), [stored.SECRET])
-        with pytest.raises(AdminError, match="level 3 has no subscriptions with"):
-            admin.features.update(3, Direction.SAFE_DOWNGRADE)
-
-
-def test_level_3_refuses_what_it_cannot_store():
-    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        control.create(admin, spec("s", cluster.create_topic("orders")))
-        admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        warnings = []
-        secrets = [control.rotate(admin, "s", overlap_ms=3_600_000, warn=warnings.append) for _ in range(2)]
-        assert (stored.read_secrets(admin, ["s"])[0]["s"].valid_at(time.time()), len(warnings)) == (secrets[::-1], 1)
-        with pytest.raises(AdminError, match="needs level 4"):
-            control.alter(admin, "s", control.PushEndpoint(authorization="Bearer a"))
 
 
 @pytest.fixture
@@ -119,15 +102,6 @@ def test_a_failed_poll_of_many_subscriptions_is_repeated_soon(admin):
     assert [one.args for one in stopping.wait.call_args_list] == [(10,), (1,)]
 
 
-def test_an_unsafe_downgrade_drops_only_the_owner_and_the_outage(admin):
-    before = stored.read_subscription(admin, "s")
-    admin.configs.alter(stored.resource_of("s"), {"topic": "orders", "owner": "User:ann 127.0.0.1", "outage": "1 requests"})
-    with pytest.raises(AdminError, match="has no owners"):
-        admin.features.update(3, Direction.SAFE_DOWNGRADE)
-    admin.features.update(3, Direction.UNSAFE_DOWNGRADE)
-    assert stored.read_subscription(admin, "s") == before
-
-
 def test_the_controller_refuses_what_would_evade_the_checks():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         control.create(admin, spec("s", cluster.create_topic("orders")))
@@ -147,8 +121,6 @@ def test_the_controller_refuses_what_would_evade_the_checks():
             with pytest.raises(AdminError, match=reason):
                 admin.configs.alter(stored.resource_of("s"), changes)
         assert admin.configs.describe(stored.resource_of("s"))["signing.secret"].value is None
-        with pytest.raises(AdminError, match="has no push subscriptions"):
-            admin.features.update(2, Direction.SAFE_DOWNGRADE)
         for earlier in (replace(first, url=URL + "old"), replace(first, id="0" * 32)):
             with pytest.raises(AdminError, match="INVALID_CONFIG"):
                 stored.report_failure(admin, earlier, "a late 410", disables=True)

@@ -334,7 +334,7 @@ def test_allowing_unclean_election_elects(controller_of: ControllerOf) -> None:
     decision = controller_of(image).decide(AlterConfigs((topic_set("unclean.leader.election.enable", "true"),)), 0.1)
     assert decision.records == (
         topic_record("unclean.leader.election.enable", "true"),
-        PartitionChange(TOPIC_ID, 0, 1, isr=(1,), leader=1, leader_epoch=1),
+        PartitionChange(TOPIC_ID, 0, 1, isr=(1,), leader=1, leader_epoch=1, is_unclean=True),
     )
 
 

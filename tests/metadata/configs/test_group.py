@@ -130,13 +130,6 @@ def test_synonyms_have_the_values_of_brokers_and_end_with_the_default() -> None:
     assert [[synonym.value for synonym in entry.synonyms] for entry in entries] == [["10", "20", "30", "1000"], ["latest"]]
 
 
-@pytest.mark.parametrize("level", [4, 5])
-def test_an_assignment_interval_needs_level_5(controller_of: ControllerOf, level: int) -> None:
-    controller = controller_of(replace(image_of(), level=level))
-    controller.decide(group_set((INTERVAL, "0")), 0.1)
-    assert ("readers" in controller.image.group_configs) == (level == 5)
-
-
 @pytest.mark.parametrize(
     ("own", "of_brokers", "locks"),
     [

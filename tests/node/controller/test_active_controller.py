@@ -20,7 +20,6 @@ from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import LoopClock, run, turns
 from tests.metadata.given import image_of, wide
-from tests.metadata.held import NoLeaders
 from tests.metadata.large import cluster, isr_change, moving_states, setting
 from tests.node.controller.fake_quorum import FakeQuorum
 
@@ -42,7 +41,6 @@ class ControllerHarness:
             quorum,
             LoopClock(),
             config,
-            states=NoLeaders(),
             new_uuid=lambda: UUID(int=next(ids)),
             quorum_heartbeat_s=0.1,
         )

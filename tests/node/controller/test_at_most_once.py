@@ -9,8 +9,8 @@ import pytest
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata import receipts, recent_changes
 from quorumlog.metadata.controller import Controller, ControllerConfig
-from quorumlog.metadata.levels import RECEIPTS
 from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.old_levels import RECEIPTS
 from quorumlog.metadata.receipts import Origin, Receipts
 from quorumlog.metadata.recent_changes import RecentChanges, StaleRequest
 from quorumlog.metadata.records import LevelRecord, ResourceKind
@@ -19,13 +19,11 @@ from quorumlog.metadata.requests import (
     AlterReassignments,
     CreatePartitions,
     CreateTopics,
-    Direction,
     ElectLeaders,
     NewPartitions,
     NewTopic,
     Reassignment,
     TopicPartitions,
-    UpdateLevel,
 )
 from quorumlog.metadata.subjects import touched_by_request
 from quorumlog.node.controller.attempts import FirstAttempts
@@ -43,10 +41,6 @@ CREATE, DELETE = CREATE_AND_REMOVE["topic"]
 
 def request_controller(machine, request):
     return machine.node.controller_client.request(request, timeout_s=30)
-
-
-async def lower_level(cluster, level):
-    await request_controller(cluster[2], UpdateLevel(level, Direction.SAFE_DOWNGRADE))
 
 
 async def interrupted(cluster, sending, *meanwhile, loses_answer):
@@ -82,22 +76,20 @@ async def interrupted(cluster, sending, *meanwhile, loses_answer):
     return outcome
 
 
-@pytest.mark.parametrize("level", [4, 5, 6])
 @pytest.mark.parametrize("kind", CREATE_AND_REMOVE)
-def test_a_retry_undoes_nothing(kind, level):
+def test_a_retry_undoes_nothing(kind):
     create, remove = CREATE_AND_REMOVE[kind]
 
     async def play(cluster):
-        await lower_level(cluster, level)
         outcome = await interrupted(
             cluster, request_controller(cluster[2], create), request_controller(cluster[1], remove), loses_answer=True
         )
-        assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
+        assert not isinstance(outcome, StaleRequest)
         await request_controller(cluster[2], create)
         outcome = await interrupted(
             cluster, request_controller(cluster[2], remove), request_controller(cluster[1], create), loses_answer=True
         )
-        assert isinstance(outcome, StaleRequest) == (level < RECEIPTS)
+        assert not isinstance(outcome, StaleRequest)
 
     on_nodes(2)(play)()
 
@@ -128,8 +120,7 @@ def test_a_delayed_request_spares_what_was_created_again(kind, late):
 
 
 @on_nodes(2)
-async def test_a_delayed_deletion_spares_a_new_topic_at_level_5(cluster):
-    await lower_level(cluster, 5)
+async def test_a_delayed_deletion_spares_a_new_topic(cluster):
     await request_controller(cluster[2], CREATE)
     deleting = cluster[2].ask_as(CLIENT, ApiKey.DELETE_TOPICS, 5, {"topic_names": ["t"], "timeout_ms": 30_000})
     response = await interrupted(
@@ -216,7 +207,7 @@ def controller_of(image):
 @pytest.mark.parametrize("limit", ["RECEIPTS_MAX", "REPLIES_BYTES_MAX"])
 def test_old_receipts_are_dropped(limit):
     """A controller keeps recent request receipts across a snapshot, and refuses requests as old as the dropped ones."""
-    first = controller_of(replay(image_of(), LevelRecord(RECEIPTS)))
+    first = controller_of(image_of())
     origins = [Origin(1, request_id=number, seen_index=number) for number in range(10)]
     with patch.object(receipts, limit, {"RECEIPTS_MAX": 3, "REPLIES_BYTES_MAX": 100}[limit]):
         for origin in origins:
@@ -231,7 +222,7 @@ def test_old_receipts_are_dropped(limit):
 
 
 def test_a_request_whose_reply_was_too_large_is_not_repeated():
-    controller, origin = controller_of(replay(image_of(), LevelRecord(RECEIPTS))), Origin(1, 1, 1)
+    controller, origin = controller_of(image_of()), Origin(1, 1, 1)
     controller.decide(CreateTopics(tuple(NewTopic(f"{number:0240}", 1, 1) for number in range(300))), 0.0, origin=origin)
     with pytest.raises(StaleRequest, match="too large"):
         controller.earlier_reply(origin)

@@ -8,7 +8,6 @@ from uuid import UUID
 import pytest
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import REQUEST_IDS
 from quorumlog.metadata.requests import AllocateProducerIdsReply
 from quorumlog.node.controller import attempts
 from quorumlog.node.controller.answers import CommittedReply
@@ -21,7 +20,7 @@ from tests.node.controller.server_harness import REQUEST, run_with_server
 
 def client_of(made, incarnation=1):
     cluster = ClusterView("test")
-    cluster.publish(Image("test", index=4, level=REQUEST_IDS), None)
+    cluster.publish(Image("test", index=4), None)
     return ControllerClient(2, [1], cluster, made.broker, None, incarnation_id=UUID(int=incarnation << 32))
 
 

@@ -17,7 +17,6 @@ from quorumlog.node.controller.first_users import KEY, first_users, parse_users,
 from quorumlog.security.sasl.accounts import is_password_of
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import LoopClock, run
-from tests.metadata.held import NoLeaders
 from tests.node.controller.fake_quorum import FakeQuorum
 
 SHA_512 = ScramMechanism.SCRAM_SHA_512
@@ -74,9 +73,7 @@ def test_only_the_first_controller_creates_the_initial_users() -> None:
         cluster = ClusterView("test")
         cluster.publish(Image("test"), None)
         quorum = FakeQuorum(cluster)
-        made = ActiveController(
-            cluster, cast(Any, quorum), LoopClock(), CONFIG, states=NoLeaders(), new_uuid=uuid4, first_users=users
-        )
+        made = ActiveController(cluster, cast(Any, quorum), LoopClock(), CONFIG, new_uuid=uuid4, first_users=users)
         made.activate(1)
         quorum.commit()
         assert list(cluster.image.access.credentials) == [("admin", SHA_512)]

@@ -18,7 +18,7 @@ from quorumlog.metadata.access.entries import AccessImage
 from quorumlog.metadata.image import Broker, Endpoint, Image, Listener
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.config import load_config
-from quorumlog.node.controller.first_users import parse_users, save_first_users
+from quorumlog.node.controller.first_users import parse_users
 from quorumlog.node.controller.ignored_rules import LAST_START_KEY, IgnoredRules
 from quorumlog.node.storage.opening import open_storage
 from quorumlog.proto.peers_pb2 import Openness
@@ -27,11 +27,9 @@ from tests.fakes.store import SimStore
 
 NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
 SECURED = {"kafka_listen": "SASL_PLAINTEXT://127.0.0.1:1"}
-NAMED = {"kafka_listen": "HOST://127.0.0.1:1", "kafka_protocols": "HOST:PLAINTEXT"}
 FIRST_USER = "SCRAM-SHA-512=[name=admin,password=x]"
 USERS = parse_users([FIRST_USER])
 WITH_USER = AccessImage(credentials=PersistentMap({(one.user, one.mechanism): one.credential for one in USERS.changes}))
-OLD, NEW = 2, 3
 
 
 def image_of(process, listener, access):
@@ -40,17 +38,12 @@ def image_of(process, listener, access):
     return replace(Image("c", access=access), brokers=PersistentMap({1: broker}))
 
 
-def start(store, generation, settings, *, before="PLAINTEXT", access=WITH_USER, others=()):
-    """Run a node's startup check for unenforced users and ACLs, and return "refused", "warned" or "started".
-
-    `before` is the listener name of the node's previous process.
-    """
+def start(store, settings, *, access=WITH_USER, others=()):
+    """Run a node's startup check for unenforced users and ACLs, and return "refused", "warned" or "started"."""
     config = load_config(environment={}, overrides=NODE | settings)
-    rules = IgnoredRules(config, store, generation)
-    images = [image_of(1, before, access), image_of(2, config.listeners[0].name, access)]
-    for image in images:
-        rules.on_image(image, image, None)
-    return "refused" if rules.check(images[-1], others) else "warned" if rules.warning else "started"
+    rules = IgnoredRules(config, store)
+    image = image_of(1, config.listeners[0].name, access)
+    return "refused" if rules.check(image, others) else "warned" if rules.warning else "started"
 
 
 @pytest.fixture
@@ -59,38 +52,14 @@ def store():
 
 
 def test_a_new_node_is_refused_unless_it_enforces_the_rules_or_says_that_it_does_not(store):
-    assert start(store, NEW, {}) == "refused"
-    assert start(store, NEW, {}, access=AccessImage()) == "started"
+    assert start(store, {}) == "refused"
+    assert start(store, {}, access=AccessImage()) == "started"
     for settings in (SECURED, {"authorization": "none"}, {"authorization": "acl"}):
-        assert start(store, NEW, settings) == "started"
-
-
-@pytest.mark.parametrize(
-    ("before", "has_first_user", "settings", "expected"),
-    [
-        ("PLAINTEXT", True, {}, "warned"),
-        ("SASL_SSL", False, {}, "refused"),
-        ("SSL", False, {}, "refused"),
-        ("HOST", True, NAMED, "refused"),  # docker-compose.yml without docker-compose.secure.yml
-        ("HOST", False, NAMED, "warned"),
-    ],
-)
-def test_an_upgraded_node_stays_open_only_if_it_was(store, before, has_first_user, settings, expected):
-    """An upgraded node may start without authentication only if it had none before.
-
-    A second start has the same result, although the first one has replaced the registration.
-    """
-    if has_first_user:
-        save_first_users(store, USERS)
-    assert [start(store, OLD, settings, before=name) for name in (before, "PLAINTEXT")] == [expected] * 2
-
-
-def test_an_upgraded_node_that_was_secured_later_does_not_become_open_again(store):
-    assert [start(store, OLD, settings) for settings in ({}, SECURED, {})] == ["warned", "started", "refused"]
+        assert start(store, settings) == "started"
 
 
 def test_a_running_node_warns_of_new_users(store, caplog):
-    rules, empty = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW), Image("c")
+    rules, empty = IgnoredRules(load_config(environment={}, overrides=NODE), store), Image("c")
     assert rules.check(empty) is None
     rules.on_image(empty, Image("c", access=WITH_USER), None)
     assert "UNSAFE SETTING" in caplog.text and "authorization=none" in rules.warning
@@ -98,15 +67,15 @@ def test_a_running_node_warns_of_new_users(store, caplog):
 
 @pytest.mark.parametrize("between", [SECURED, {"authorization": "acl"}, {"authorization": "none"}])
 def test_users_of_an_open_node_stop_it_only_after_it_had_other_settings(store, between):
-    assert start(store, NEW, {}, access=AccessImage()) == "started"
-    results = [start(store, NEW, settings) for settings in ({}, {}, between)]
+    assert start(store, {}, access=AccessImage()) == "started"
+    results = [start(store, settings) for settings in ({}, {}, between)]
     assert results == ["warned", "warned", "started"]
-    assert start(store, NEW, {}, others=[Openness(is_open=True)]) == "refused"
+    assert start(store, {}, others=[Openness(is_open=True)]) == "refused"
 
 
 @pytest.mark.parametrize(("listener", "is_secured"), [("PLAINTEXT", False), ("SASL_SSL", True), ("CLIENTS", True)])
 def test_a_silent_node_is_classified_by_its_registered_listeners(store, listener, is_secured):
-    rules = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW)
+    rules = IgnoredRules(load_config(environment={}, overrides=NODE), store)
     image = image_of(1, listener, WITH_USER)
     image = replace(image, brokers=PersistentMap({2: replace(image.brokers[1], node_id=2)}))
     silent = Mock(call=AsyncMock(side_effect=PeerGone(2, "no response")))
@@ -124,7 +93,7 @@ def test_our_admin_client_can_list_acls_on_an_open_node_under_any_client_id():
 def test_a_new_disk_follows_the_other_nodes_and_a_forgotten_node_stays_refused(store):
     is_open, is_secured, is_silent = Openness(is_open=True), Openness(is_secured=True), Openness()
     answers = ([is_silent], [is_silent, is_open], [is_open, is_secured], [is_open, is_silent])
-    assert [start(store, NEW, {}, others=others) for others in answers] == ["refused", "warned", "refused", "refused"]
+    assert [start(store, {}, others=others) for others in answers] == ["refused", "warned", "refused", "refused"]
 
 
 @pytest.mark.process

@@ -8,13 +8,12 @@ import pytest
 
 from quorumlog.host.ports import PeerGone, PeerStream
 from quorumlog.metadata.codec import encode_records
-from quorumlog.metadata.levels import ONLY_CHANGES, SERVICES
 from quorumlog.metadata.machine import MetadataMachine, pieces_of
-from quorumlog.metadata.records import LevelRecord, ProducerIds, Record
+from quorumlog.metadata.records import ProducerIds, Record
 from quorumlog.node.config.address import Address
 from quorumlog.node.controller import metadata_stream
 from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.node.controller.metadata_stream import RESUME, SERVICE, MetadataObserver, MetadataPublisher
+from quorumlog.node.controller.metadata_stream import SERVICE, MetadataObserver, MetadataPublisher
 from quorumlog.node.controller.voter_addresses import VoterAddresses
 from quorumlog.node.tasks import Tasks
 from quorumlog.proto.peers_pb2 import MetadataUpdate
@@ -307,29 +306,16 @@ def test_observers_learn_where_the_voters_are() -> None:
     run_scenario(script)
 
 
-@pytest.mark.parametrize(
-    ("level", "missed", "is_served", "images"),
-    [
-        (ONLY_CHANGES, 0, True, [1, 2]),
-        (ONLY_CHANGES, 3, True, [1, 2, 3, 4, 5]),
-        (ONLY_CHANGES, 4, True, [1, 5, 6]),
-        (ONLY_CHANGES, 3, False, [1, 4, 5]),
-        (SERVICES, 3, True, [1, 4, 5]),
-    ],
-)
-def test_the_next_voter_sends_only_what_was_missed(
-    monkeypatch: pytest.MonkeyPatch, level: int, missed: int, is_served: bool, images: list[int]
-) -> None:
+@pytest.mark.parametrize(("missed", "images"), [(0, [1, 2]), (3, [1, 2, 3, 4, 5]), (4, [1, 5, 6])])
+def test_the_next_voter_sends_only_what_was_missed(monkeypatch: pytest.MonkeyPatch, missed: int, images: list[int]) -> None:
     """After an observer switches voters, the new voter sends only the missed changes.
 
-    It sends a snapshot if it has not kept these changes, or if it may run an older version.
+    It sends a snapshot if it has not kept these changes.
     """
     monkeypatch.setattr(metadata_stream, "RECENT_RECORDS_MAX", 3)
 
     async def script(stage: MetadataStreamHarness) -> None:
-        if not is_served:
-            del stage.network.find(2)._services[RESUME]
-        stage.apply(LevelRecord(level))
+        stage.apply(ProducerIds(1, 1))
         stage.observer.start()
         await turns()
         stage.network.kill(1)

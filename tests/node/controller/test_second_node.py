@@ -2,6 +2,7 @@
 
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -9,6 +10,8 @@ from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run
 from quorumlog.node.config import load_config
 from quorumlog.node.controller.second_node import FILE, SecondNodeCheck
+from quorumlog.node.links.monitor import SERVICE as PROBES
+from quorumlog.node.peers.last_release import ClusterTooOld
 from quorumlog.raft.errors import StorageRefused
 
 
@@ -18,13 +21,15 @@ def check_of(node_id, directory, voter_port=1):
 
 
 @asynccontextmanager
-async def running(check, node_id, registered):
+async def running(check, node_id, registered, *, is_old=False):
     """Serve a node's duplicate-id check on loopback, and yield the port.
 
     `registered` maps the ids of the brokers that the node knows to their ports.
     """
     brokers = {node: SimpleNamespace(peer=SimpleNamespace(host="127.0.0.1", port=port)) for node, port in registered.items()}
     peers = GrpcPeers(cluster_id="c", node_id=node_id)
+    if not is_old:
+        peers.serve_stream(PROBES, AsyncMock())
     check.serve(peers, SimpleNamespace(image=SimpleNamespace(broker=brokers.get)))
     try:
         yield await peers.start("127.0.0.1", 0)
@@ -41,6 +46,16 @@ def test_a_second_voter_stays_refused_after_the_first_has_stopped(tmp_path):
             await check_of(1, tmp_path, port).check()
         (tmp_path / FILE).unlink()
         await check_of(1, tmp_path, port).check()
+
+    run(main())
+
+
+def test_a_node_is_refused_only_while_a_voter_runs_a_version_before_the_last_release(tmp_path):
+    async def main():
+        async with running(check_of(1, tmp_path), 1, {}, is_old=True) as port:
+            with pytest.raises(ClusterTooOld, match=r"node 1 runs a version before 0\.6.* stop all nodes.* one by one"):
+                await check_of(2, tmp_path, port).check()
+        await check_of(2, tmp_path, port).check()
 
     run(main())
 

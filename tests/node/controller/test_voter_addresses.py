@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from quorumlog.host.ports import CallHandler, PeerGone, WriteBatch
-from quorumlog.metadata.levels import ADDRESSES
 from quorumlog.node.config.address import Address
 from quorumlog.node.controller.change_messages import (
     NotLeader,
@@ -86,14 +85,11 @@ class SearchingNode:
         self.addresses = VoterAddresses(node_id, Address("h", net.ports[node_id]), addresses, self.looks, store)  # type: ignore[arg-type]
         self.addresses.start()
         self.leader: int | None = None
-        self.level = ADDRESSES
         self.is_log_current = True
         self.refusals = 0
 
     def search(self, tasks: Tasks) -> None:
         async def register(address: Address) -> None:
-            if self.level < ADDRESSES:
-                raise ClusterError(ErrorCode.unsupported_version, "not yet")
             if self.refusals:
                 self.refusals -= 1
                 raise ClusterError(ErrorCode.invalid_request, "it does not respond there")
@@ -249,14 +245,11 @@ def test_a_leader_that_has_moved_is_found() -> None:
 
 
 def test_a_voter_without_an_address_in_the_log_registers_its_own() -> None:
-    """A voter whose address is not in the log registers it once the cluster's level supports addresses."""
+    """A voter whose address is not in the log registers it."""
     net = FakeNetwork(n1=1, n2=2)
     _present, added = SearchingNode(net, 1, n1=1), SearchingNode(net, 2, n1=1)
     added.addresses.on_voters((1, 2), {})
-    added.leader, added.level = 1, ADDRESSES - 1
-    run_search(2, added)
-    assert added.registered == []
-    added.level = ADDRESSES
+    added.leader = 1
     run_search(5, added)
     assert added.registered == ["h:2"]
 
@@ -332,7 +325,7 @@ def test_a_voter_keeps_its_address_if_the_probe_of_another_is_cancelled() -> Non
 
 @pytest.mark.parametrize("change", [AddVoter(4, "s"), RemoveVoter(3), UpdateVoter(3, "s", "h:1"), UpdateVoter(3, "", "h:1")])
 def test_a_voter_change_round_trips(change: VoterChange) -> None:
-    assert read_change(encode_change(change, 1.5)) == (change, 1.5)
+    assert read_change(encode_change(change, 1.5, 7)) == (change, 1.5)
     with pytest.raises(PeerGone):
         read_change(b"\x07" + bytes(8))
 

@@ -11,7 +11,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
 from tests.node.features.delayed_records import DELAYS, FULL, TAKEN, THREE_WAIT, later
 from tests.node.features.tenant_limit import limit
-from tests.node.recovery.disaster import TransactionalWriter, downgrade
+from tests.node.recovery.disaster import TransactionalWriter
 from tests.partitions.delays.stage import record
 
 AGAIN = ErrorCode.not_enough_replicas
@@ -110,14 +110,6 @@ async def test_retries_cancel_more_records_than_one_search_finds(cluster):
     with patch.multiple(cancellations, TARGETS_MAX=3, READ_AT_ONCE_MAX=2), patch.object(feature, "TARGETS_MAX", 3):
         assert [await cluster[1].produce("t", [cancel("a")], 1) for _ in range(2)] == [AGAIN, TAKEN]
     assert await waiting(cluster[1]) == ""
-
-
-@on_nodes(1)
-async def test_a_downgrade_does_not_end_the_search_silently(cluster):
-    await cluster.create("t", [1], settings=DELAYS)
-    await grow(cluster, [1])
-    await asyncio.sleep(1)
-    assert "remove quorumlog.delay.cancel.by.key" in await downgrade(cluster)
 
 
 @on_nodes(1)

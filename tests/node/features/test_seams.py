@@ -7,13 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.metadata.requests import Direction, UpdateLevel
 from quorumlog.node import features
 from quorumlog.node.leading.partition_tasks import PartitionTask
 from quorumlog.wire.codes import ApiKey
-from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import TopicPartition
-from tests.node.cluster import CLIENT, TOPIC, on_nodes
+from tests.node.cluster import TOPIC, on_nodes
 from tests.node.features.delayed_records import DELAYS, later
 from tests.partitions.delays.stage import batch_of, record
 
@@ -99,66 +98,6 @@ async def test_a_partition_task_lives_for_one_leadership_and_is_woken_by_commits
 
 
 # --- state that outlasts a setting
-
-
-async def at_level_3(cluster):
-    """Downgrade the cluster to level 3, at which delayed records conflict with tiered storage."""
-    await cluster[1].node.controller_client.request(UpdateLevel(3, Direction.SAFE_DOWNGRADE), timeout_s=5.0)
-
-
-async def refusal_of_tiering(cluster, settings=TIERED):
-    changes = [{"name": key, "config_operation": 0, "value": value} for key, value in settings.items()]
-    body = {"resources": [{"resource_type": TOPIC, "resource_name": "t", "configs": changes}]}
-    (result,) = (await cluster[1].ask_as(CLIENT, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"]
-    return result["error_code"]
-
-
-@on_nodes(2, remote_storage_url="s3://bucket")
-async def test_tiering_and_a_downgrade_are_refused_until_the_last_waiting_record_is_delivered(cluster):
-    await at_level_3(cluster)
-    await cluster.create("t", [1], [2], settings=DELAYS)
-    await cluster[2].produce("t", [later(after_ms=5_000)], index=1)
-    assert await refusal_of_tiering(cluster, OFF | TIERED) == ErrorCode.invalid_config
-    await cluster.configure(TOPIC, "t", OFF)
-    assert await refusal_of_tiering(cluster) == ErrorCode.invalid_config
-    with pytest.raises(ClusterError, match="level 2 has no delayed records"):
-        await cluster[1].node.controller_client.request(UpdateLevel(2, Direction.SAFE_DOWNGRADE), timeout_s=5.0)
-    await asyncio.sleep(6)
-    assert await refusal_of_tiering(cluster) == ErrorCode.none
-
-
-@on_nodes(2, remote_storage_url="s3://bucket")
-async def test_tiering_is_not_switched_on_while_a_partition_has_no_leader(cluster):
-    await at_level_3(cluster)
-    await cluster.create("t", [1], [2])
-    await cluster[2].stop()
-    assert await refusal_of_tiering(cluster) == ErrorCode.request_timed_out
-    await cluster[2].start()
-    await asyncio.sleep(1)
-    assert await refusal_of_tiering(cluster) == ErrorCode.none
-
-
-@on_nodes(2, remote_storage_url="s3://bucket")
-async def test_a_topic_without_a_leader_fails_no_other_resource_of_the_request(cluster):
-    await at_level_3(cluster)
-    await cluster.create("t", [2])
-    await cluster.create("u", [1])
-    await cluster[2].stop()
-    changes = [{"name": key, "config_operation": 0, "value": value} for key, value in TIERED.items()]
-    body = {"resources": [{"resource_type": TOPIC, "resource_name": name, "configs": changes} for name in "tu"]}
-    results = (await cluster[1].ask_as(CLIENT, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"]
-    assert [one["error_code"] for one in results] == [ErrorCode.request_timed_out, ErrorCode.none]
-    await cluster[2].start()
-
-
-@on_nodes(2, remote_storage_url="s3://bucket")
-async def test_a_leader_that_is_stopping_still_reports_its_waiting_records(cluster):
-    await at_level_3(cluster)
-    await cluster.create("t", [2], settings=DELAYS)
-    await cluster[2].produce("t", [later(after_ms=60_000)])
-    await cluster.configure(TOPIC, "t", OFF)
-    await cluster[2].node.features.delays.stop()
-    assert await refusal_of_tiering(cluster) == ErrorCode.invalid_config
 
 
 @on_nodes(3)

@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from quorumlog.metadata.levels import FEATURE
 from quorumlog.node.features.tenants.feature import METHOD, TenantStorage
 from quorumlog.node.features.tenants.other_nodes import collector_of
 from quorumlog.wire.codes import ApiKey
@@ -72,18 +71,6 @@ async def test_a_broken_link_of_the_collector_hides_no_bytes_and_its_successor_f
     await cluster[4].produce("acme.t", LARGE, 2)
     await asyncio.sleep(2.1)
     assert [stored(machine) for machine in cluster.values()] == [pytest.approx(50_000, rel=0.1)] * 4
-
-
-@on_nodes(3)
-async def test_the_count_continues_below_the_level_of_the_collector_and_after_an_upgrade(cluster):
-    await limit(cluster, 1_000_000)
-    await cluster.create("acme.t", [2, 3])
-    for level, upgrade_type, collector, size in ((5, 3, None, 20_000), (6, 1, 1, 40_000)):
-        update = {"feature": FEATURE, "max_version_level": level, "upgrade_type": upgrade_type}
-        await cluster[1].ask(ApiKey.UPDATE_FEATURES, 1, {"timeout_ms": 1_000, "feature_updates": [update]})
-        await cluster[2].produce("acme.t", LARGE)
-        await check_stored(cluster, size, cluster[2], "acme.t")
-        assert collector_of(cluster[2].node.cluster.image) == collector
 
 
 @on_nodes(3)

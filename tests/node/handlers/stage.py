@@ -6,6 +6,7 @@ from contextvars import copy_context
 from typing import Any
 from uuid import UUID
 
+from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.api import Call
@@ -48,7 +49,7 @@ class Quorum(QuorumOnLoop):
 class NodeHarness:
     """A complete node on a simulated disk and virtual time, alone in its cluster. The test starts and stops it."""
 
-    def __init__(self, object_store=None, **more_settings: str) -> None:
+    def __init__(self, object_store=None, levels: Levels = SUPPORTED, **more_settings: str) -> None:
         self.fatal: list[BaseException] = []
         rng = random.Random(1)
         store = SimStore(rng)
@@ -62,6 +63,7 @@ class NodeHarness:
             make_worker=lambda _name: InlineWorker(),
             make_driver=lambda quorum, **settings: Quorum(quorum, round_trip=lambda: 0.0, **settings),
             object_store=object_store,
+            levels=levels,
         )
         settings = {"node_id": "1", "cluster_id": CLUSTER, "data_dir": "d", "voters": "1@localhost:19192"}
         few = {"offsets_topic_num_partitions": "1", "transaction_state_log_num_partitions": "1"}

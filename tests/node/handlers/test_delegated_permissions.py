@@ -171,7 +171,6 @@ def test_the_secrets_of_a_subscription_are_shown_only_by_name_to_a_client_that_c
         assert (
             await node.alter(ALICE, {"topic": "t", AUTHORIZATION: "Bearer a", AUTHORIZATION_REQUIRED: "true"}) == ErrorCode.none
         )
-        assert await node.describe(ALICE, [SECRET]) == ErrorCode.invalid_request  # an older gateway would omit the header
         assert await node.describe(ALICE, [SECRET, AUTHORIZATION]) == {SECRET: SIGNING_SECRET, AUTHORIZATION: "Bearer a"}
         for acls in ([CONFIGURE], [READ_GROUP, acl_for(Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, "s")]):
             await node.permit(*acls)

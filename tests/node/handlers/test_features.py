@@ -1,36 +1,42 @@
 """Tests of the UpdateFeatures handler, which can change only `quorumlog.version`."""
 
-from quorumlog.metadata.levels import FEATURE, FIRST, SUPPORTED
+from unittest.mock import patch
+
+from quorumlog.metadata import brokers
+from quorumlog.metadata.levels import FEATURE, SUPPORTED, Levels
 from quorumlog.node.handlers.api_versions import features_of
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import run
 from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
 from tests.node.handlers.stage import NodeHarness
 
+NEXT = SUPPORTED.most + 1
+
 
 def levels(stage: NodeHarness) -> dict[str, int]:
     return {one.name: one.level for one in features_of(stage.node.services.image)}
 
 
-def test_update_features_changes_the_cluster_level() -> None:
-    """UpdateFeatures lowers and raises the cluster's level, but not in a dry run or if any feature is invalid."""
+def test_update_features_raises_the_cluster_level() -> None:
+    """UpdateFeatures raises the cluster's level, but not in a dry run or if any feature is invalid. It never lowers it."""
 
     async def main() -> None:
-        stage = NodeHarness()
-        await stage.start()
-        newest = levels(stage)
-        assert newest[FEATURE] == SUPPORTED.most
-        assert (await update(stage, (FEATURE, FIRST)))[0] == ErrorCode.invalid_update_version
-        assert await update(stage, (FEATURE, FIRST), kind=SAFE_DOWNGRADE, validate_only=True) == AGREED
-        code, message = await update(stage, (FEATURE, FIRST), ("group.version", 0), kind=SAFE_DOWNGRADE)
+        stage = NodeHarness(levels=Levels(SUPPORTED.most, NEXT))
+        with patch.object(brokers, "FIRST_BROKER_EPOCH", -1):  # as if the last release had begun the cluster
+            await stage.start()
+        today = levels(stage)
+        assert today[FEATURE] == SUPPORTED.most
+
+        assert await update(stage, (FEATURE, NEXT), validate_only=True) == AGREED
+        assert "a downgrade cannot raise" in (await update(stage, (FEATURE, NEXT), kind=SAFE_DOWNGRADE))[1]
+        code, message = await update(stage, (FEATURE, NEXT), ("group.version", 0))
         assert code == ErrorCode.invalid_update_version and "group.version has level 1 in this version" in message
         assert "no feature 'made.up'" in (await update(stage, ("made.up", 1)))[1]
-        assert levels(stage) == newest
-        assert await update(stage, (FEATURE, FIRST), kind=SAFE_DOWNGRADE) == AGREED
-        assert levels(stage) == newest | {FEATURE: FIRST, "share.version": 0, "streams.version": 0}
-        assert await update(stage, (FEATURE, SUPPORTED.most), ("group.version", 1)) == AGREED
-        assert levels(stage) == newest
-        assert stage.node.quorum.status().snapshot_index > 0, "an older version could start with it"
+        assert levels(stage) == today
+
+        assert await update(stage, (FEATURE, NEXT), ("group.version", 1)) == AGREED
+        assert "a level never falls" in (await update(stage, (FEATURE, SUPPORTED.most), kind=SAFE_DOWNGRADE))[1]
+        assert levels(stage) == today | {FEATURE: NEXT}
         await stage.node.stop()
         assert stage.fatal == []
 

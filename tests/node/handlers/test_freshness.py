@@ -13,6 +13,7 @@ import pytest
 
 from quorumlog.metadata.controller import ControllerConfig
 from quorumlog.metadata.image import Broker, Endpoint, Image
+from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.requests import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply, Request
 from quorumlog.node.config import NodeConfig
@@ -36,7 +37,6 @@ from quorumlog.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from quorumlog.wire.ids import NO_TOPIC_ID, TopicPartition
 from quorumlog.wire.produce import ProducedPartition
 from tests.fakes.clock import SimClock
-from tests.metadata.held import NoLeaders
 from tests.node.asking import UNCHECKED
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import TP, Host, batch_of
@@ -48,7 +48,7 @@ TIMEOUT_S = 2.0
 
 def image_with_broker(index: int = 5) -> Image:
     broker = Broker(1, 7, UUID(int=1), UUID(int=2), PLACE, PLACE, None, fenced=False, in_shutdown=False)
-    return Image("c", index=index, brokers=PersistentMap({1: broker}))
+    return Image("c", index=index, level=SUPPORTED.least, brokers=PersistentMap({1: broker}))
 
 
 async def turns(count: int = 20) -> None:
@@ -71,7 +71,7 @@ def active_controller(quorum: FakeQuorum) -> ActiveController:
     cluster = ClusterView("c")
     cluster.publish(image_with_broker(), None)
     config = ControllerConfig(session_timeout_s=TIMEOUT_S, leader_rebalance_interval_s=0, broker_defaults={})
-    made = ActiveController(cluster, quorum, SimClock(), config, states=NoLeaders(), new_uuid=lambda: UUID(int=3))  # type: ignore[arg-type]
+    made = ActiveController(cluster, quorum, SimClock(), config, new_uuid=lambda: UUID(int=3))  # type: ignore[arg-type]
     made.activate(1)
     return made
 

@@ -1,12 +1,10 @@
-"""Tests of how streams groups create their internal topics and prevent a level downgrade."""
+"""Tests of how streams groups create their internal topics."""
 
 import asyncio
 
-from quorumlog.metadata.levels import FEATURE
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.coordinators.streams.stage import HEARTBEAT, joining, part
-from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
 from tests.node.handlers.two_tenants import GROUP, TENANT, alter, create, run_with_tenants, user
 
 ANN = user("ann")
@@ -54,21 +52,11 @@ def test_internal_topics_need_the_members_permissions_and_room_in_its_tenant():
     run_with_tenants(scenario)
 
 
-def test_members_and_settings_prevent_a_downgrade():
+def test_the_settings_of_a_streams_group_are_checked():
     async def scenario(stage):
         await prepare(stage)
-        join = joining("app", "m", part("0", "acme.in"))
-        await stage.ask(HEARTBEAT, 0, join)
-        assert "no streams groups" in (await update(stage, (FEATURE, 4), kind=SAFE_DOWNGRADE))[1]
-        await stage.ask(HEARTBEAT, 0, {"group_id": "app", "member_id": "m", "member_epoch": -1})
         assert "0 to 2" in await alter(stage, GROUP, "app", {"streams.num.standby.replicas": "3"})
         settings = {"streams.num.standby.replicas": "2", "streams.rack.aware.assignment.tags": "zone, rack"}
         assert await alter(stage, GROUP, "app", settings) is None
-        assert (await update(stage, (FEATURE, 4), kind=SAFE_DOWNGRADE))[1].endswith(" app")
-        await alter(stage, GROUP, "app", dict.fromkeys(settings))
-        assert await update(stage, (FEATURE, 4), kind=SAFE_DOWNGRADE) == AGREED
-        assert "features upgrade" in (await stage.ask(HEARTBEAT, 0, join))["error_message"]
-        assert "features upgrade" in await alter(stage, GROUP, "app", settings)
-        assert [group["group_type"] for group in (await stage.ask(ApiKey.LIST_GROUPS, 5, {}))["groups"]] == ["classic"]
 
     run_with_tenants(scenario)

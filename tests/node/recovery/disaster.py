@@ -4,11 +4,17 @@ import asyncio
 import random
 from collections import Counter
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock, patch
 
 from quorumlog.coordinators.transactions.state import ProducerIdAndEpoch
 from quorumlog.host.sleep import sleep
 from quorumlog.local.memory.objects import MemoryObjects
+from quorumlog.metadata import brokers
+from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.metadata.requests import UpdateLevel
 from quorumlog.node.config import load_config
+from quorumlog.node.coordination.transactions import TransactionCoordinator
+from quorumlog.node.features.tiering.watermark_writer import WatermarkWriter
 from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.codes import ApiKey
@@ -180,16 +186,14 @@ class TransactionalWriter:
         return self._cluster[self._cluster[1].node.cluster.image.partition(topic, 0).leader]
 
 
-async def downgrade(cluster):
-    return await _change_level(cluster, max_version_level=3, upgrade_type=2)
+@asynccontextmanager
+async def without_watermarks(cluster):
+    """Write neither notes nor upload watermarks in the block, as level 3 did. Then log a downgrade, which the controller ends.
 
-
-async def upgrade(cluster):
-    return await _change_level(cluster, max_version_level=4, upgrade_type=1)
-
-
-async def _change_level(cluster, **update):
-    """Change the cluster's feature level, and return the error message, or None on success."""
-    body = {"timeout_ms": 5_000, "feature_updates": [{"feature": "quorumlog.version", **update}]}
-    response = await cluster[1].ask_as(CLIENT, ApiKey.UPDATE_FEATURES, 2, body)
-    return response["error_message"] if response["error_code"] else None
+    Old metadata logs can have such a period. tests/upgrade has the real buckets of version 0.3.
+    """
+    with patch.object(TransactionCoordinator, "_note", return_value=b""), patch.object(WatermarkWriter, "save", AsyncMock()):
+        yield
+        with patch.object(brokers, "_why_not", return_value=None):
+            await cluster[1].node.controller_client.request(UpdateLevel(3), timeout_s=5.0)
+        assert await cluster[1].node.cluster.wait_until(lambda image: image.level == SUPPORTED.least, timeout_s=5.0)

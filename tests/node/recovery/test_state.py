@@ -19,7 +19,7 @@ from quorumlog.wire.lineage import STILL_COPIED, Fork
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, TOPIC, cluster_of, on_nodes
 from tests.node.features.delayed_records import DELAYS, delete_records, later
-from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, TransactionalWriter, block, committed, downgrade, restored
+from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, TransactionalWriter, block, committed, restored
 from tests.partitions.delays.stage import record
 
 HOUR_MS = 3_600_000
@@ -133,7 +133,7 @@ def test_an_unclean_leader_fires_the_timers_of_the_bucket_once(is_interrupted):
 
 
 @on_nodes(1, **BUCKET)
-async def test_entries_in_objects_are_hidden_and_prevent_a_downgrade(cluster):
+async def test_entries_in_objects_are_hidden(cluster):
     await cluster.create("t", [1], settings=TIERED | DELAYS)
     await cluster[1].produce("t", [timer("early", 100)])
     await fill(cluster[1], 10)
@@ -142,10 +142,6 @@ async def test_entries_in_objects_are_hidden_and_prevent_a_downgrade(cluster):
     assert not cluster[1].partition("t").has_delayed_records
     body = {"replica_id": -1, "topics": [{"name": "t", "partitions": [{"partition_index": 0, "timestamp": 1}]}]}
     assert (await cluster[1].ask_as(CLIENT, ApiKey.LIST_OFFSETS, 1, body))["topics"][0]["partitions"][0]["offset"] == 2
-    assert "the topics t have both" in await downgrade(cluster)
-    assert await delete_records(cluster[1], "t") == 0
-    await asyncio.sleep(3)
-    assert await downgrade(cluster) is None
 
 
 @each_kind

@@ -10,7 +10,6 @@ import pytest
 
 from quorumlog.node.features.tiering.feature import TieredStorage
 from quorumlog.node.recovery import restoration
-from quorumlog.partitions.remote.manifest import DELAYS_MAGIC
 from quorumlog.wire.lineage import inherited
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of, on_nodes
@@ -22,11 +21,10 @@ from tests.node.recovery.disaster import (
     TransactionalWriter,
     block,
     committed,
-    downgrade,
     offset_of,
     previewed,
     restored,
-    upgrade,
+    without_watermarks,
 )
 from tests.node.recovery.output_topics import OUTPUTS, begin, commit, outputs
 from tests.partitions.delays.stage import record
@@ -146,23 +144,6 @@ async def test_compaction_leaves_the_records_that_a_restore_may_remove(cluster):
 
 
 @on_nodes(1, **BUCKET)
-async def test_level_3_writes_no_new_format_and_its_restore_says_what_is_not_guaranteed(cluster):
-    await asyncio.sleep(1)
-    assert await downgrade(cluster) is None
-    _, writer = await begin(cluster)
-    await commit(writer, b"1", "ac")
-    signature = cluster[1].node.cluster.image.bucket.bucket_id.bytes[8:]
-    assert not [
-        key for key, data in cluster.objects.objects.items() if "horizons" in key or ("metadata" not in key and signature in data)
-    ]
-    async with restored(cluster.objects.objects) as new:
-        assert (await outputs(new), dict(new.node.cluster.image.lineages)) == ([[b"1"], [], [b"1"]], {})
-        (doubt,) = new.report.left_out
-        assert "a-0 (producer 0 at " in doubt and "b-0" in doubt and "level 3" in doubt
-    assert "can be restored in part" in (await previewed(cluster)).notes[0]
-
-
-@on_nodes(1, **BUCKET)
 async def test_uploads_that_are_switched_on_again_do_not_take_the_partners_back_to_the_pause(cluster):
     ids, writer = await begin(cluster)
     await commit(writer, b"1", "ab")
@@ -241,10 +222,9 @@ async def test_watermarks_from_before_a_downgrade_remove_nothing(cluster):
     await commit(writer, b"1", "ab")
     block(cluster.objects, "horizons")
     await commit(writer, b"2", "ab", wait_s=0)
-    assert await downgrade(cluster) is None
-    assert await delete_records(cluster[1], "b") == 0
-    await commit(writer, b"3", "ac")
-    assert await upgrade(cluster) is None
+    async with without_watermarks(cluster):
+        assert await delete_records(cluster[1], "b") == 0
+        await commit(writer, b"3", "ac")
     await asyncio.sleep(10)
     async with restored(cluster.objects.objects) as new:
         assert await outputs(new) == [[b"1", b"2", b"3"], [], [b"3"]]
@@ -254,10 +234,9 @@ async def test_watermarks_from_before_a_downgrade_remove_nothing(cluster):
 async def test_transactions_of_level_3_are_in_doubt_until_later_watermarks_confirm_them(cluster):
     ids, writer = await begin(cluster)
     await commit(writer, b"1", "ab")
-    assert await downgrade(cluster) is None
-    freed = block(cluster.objects, ids["b"])
-    await commit(writer, b"2", "ab")
-    assert await upgrade(cluster) is None
+    async with without_watermarks(cluster):
+        freed = block(cluster.objects, ids["b"])
+        await commit(writer, b"2", "ab")
     await commit(writer, b"3", "ab")
     async with restored(cluster.objects.objects) as new:
         assert await outputs(new) == [[b"1", b"2"], [b"1"], []]
@@ -280,36 +259,6 @@ async def test_a_dry_run_names_the_partitions_that_are_behind_and_a_time_before_
     assert behind.endswith(f": b-0 ({since})") and cut == before
     async with restored(cluster.objects.objects) as new:
         assert since < re.search(r"from (\S+) on", new.report.left_out[0])[1]
-
-
-@on_nodes(1, **BUCKET)
-async def test_level_3_is_complete_without_a_commit(cluster):
-    _, writer = await begin(cluster)
-    assert await downgrade(cluster) is None
-    await writer.send("c", record(b"aborted"))
-    await writer.end(is_commit=False)
-    await asyncio.sleep(10)
-    async with restored(cluster.objects.objects) as new:
-        assert (new.report.is_complete, new.report.notes) == (True, [])
-
-
-@on_nodes(1, **BUCKET)
-async def test_a_deletion_of_level_3_that_has_no_marker_left_is_reported(cluster):
-    ids, writer = await begin(cluster)
-    assert await downgrade(cluster) is None
-    await cluster[1].produce("c", [record(b"1")])
-    block(cluster.objects, ids["a"])
-    await writer.send("c", record(None))
-    await commit(writer, b"2", "a")
-    await writer.send("c", record(b"aborted"))
-    await writer.end(is_commit=False)
-    for request in "1234":
-        await cluster.configure(TOPIC, "c", {"quorumlog.compaction.request": request, "delete.retention.ms": "1000"})
-        await asyncio.sleep(20)
-    async with restored(cluster.objects.objects) as new:
-        assert await outputs(new) == [[], [], []]
-        (doubt,) = new.report.left_out
-        assert "c-0 can have delayed records or deletions" in doubt
 
 
 async def commit_a_timer_and_delete_its_marker(cluster, writer):
@@ -335,9 +284,8 @@ async def test_watermarks_that_lack_a_later_commit_hide_no_expired_marker(cluste
 @on_nodes(1, **BUCKET)
 async def test_a_clean_stop_leaves_no_doubt_about_earlier_levels_or_expired_markers(cluster):
     _, writer = await begin(cluster)
-    assert await downgrade(cluster) is None
-    await commit(writer, b"1", "ac", wait_s=0)
-    assert await upgrade(cluster) is None
+    async with without_watermarks(cluster):
+        await commit(writer, b"1", "ac", wait_s=0)
     await commit_a_timer_and_delete_its_marker(cluster, writer)
     await cluster[1].stop()
     async with restored(cluster.objects.objects) as new:
@@ -422,15 +370,3 @@ async def test_a_new_leader_casts_no_doubt_on_markers_that_expired_after_their_w
     await asyncio.sleep(10)
     async with restored(cluster.objects.objects) as new:
         assert new.report.left_out == []
-
-
-@on_nodes(1, **BUCKET)
-async def test_a_manifest_returns_to_the_format_of_level_3_when_delays_end(cluster):
-    _, writer = await begin(cluster)
-    await cluster.configure(TOPIC, "b", DELAYS)
-    await leave_a_cancellation(cluster, writer, "b")
-    await asyncio.sleep(10)
-    await cluster.configure(TOPIC, "b", {"quorumlog.delay.enable": "false"})
-    await asyncio.sleep(10)
-    assert await downgrade(cluster) is None
-    assert not [key for key, data in cluster.objects.objects.items() if DELAYS_MAGIC in data]

@@ -6,9 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from quorumlog.host.ports import UnknownMethod
 from quorumlog.node.repair import range_repairs, segment_patcher
-from quorumlog.node.repair.range_sources import RangeSources
 from quorumlog.partitions.log.patching import PATCHED_PATH
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.giving_up import give_up_offset
@@ -185,20 +183,6 @@ def test_a_replica_without_room_for_a_copy_is_truncated_only_when_its_leader_is_
         assert [stored(machine) for machine in cluster.values()] == [VALUES, VALUES]
 
     scenario(2)(script, [1, 2])
-
-
-def test_among_nodes_of_an_older_version_a_damaged_leader_hands_over():
-    async def unknown(*_):
-        raise UnknownMethod
-        yield
-
-    async def script(cluster):
-        corrupt_batch_at(cluster[2], 9)
-        assert await consume(cluster) == VALUES
-        assert (leader(cluster).node_id, isr(cluster), stored(cluster[2])) == (1, {1, 2}, VALUES)
-
-    with patch.object(RangeSources, "_responses", unknown):
-        scenario(2)(script, [2, 1])
 
 
 def test_the_bucket_repairs_the_only_replica():

@@ -6,7 +6,6 @@ from unittest.mock import patch
 
 import pytest
 
-from quorumlog.host.ports import UnknownMethod
 from quorumlog.node.repair import digest_server, replica_comparer
 from quorumlog.partitions import differences, digests
 from quorumlog.proto.digests_pb2 import DigestRequest
@@ -129,28 +128,6 @@ def test_busy_replicas_agree(monkeypatch, settings):
             writing.cancel()
 
     run(main())
-
-
-@on_nodes(3, **SETTINGS)
-async def test_a_node_of_an_older_version_is_not_compared(cluster):
-    await cluster.create("t", [1, 2, 3], settings={"retention.ms": "-1"})
-    await write(cluster, VALUES)
-    peers = cluster[1].node.peers
-    call = peers.call
-
-    async def refuse_on_node_3(node_id, method, *rest):
-        if node_id == 3 and method in ("ReadDigest", "StoreComparison"):
-            raise UnknownMethod(method)
-        return await call(node_id, method, *rest)
-
-    peers.call = refuse_on_node_3
-    await verify(cluster)
-    assert [report(cluster).result_of(node_id) for node_id in cluster] == ["agrees", "agrees", "not compared"]
-    assert report(cluster).uncompared == {"3": "its node runs an older version"}
-    assert [(problem.topic, problem.is_overdue) for problem in cluster[1].node.replica_comparer.problems()] == [("t", True)]
-    peers.call = call
-    await verify(cluster, 2)
-    assert cluster[1].node.replica_comparer.problems() == []
 
 
 @on_nodes(2, **SETTINGS, scrub_interval_s="60")

@@ -87,23 +87,19 @@ async def test_a_leader_commits_nothing_while_it_waits_for_its_successor(cluster
     assert (state_of(cluster).isr, served(cluster)) == ((2, 3), EARLY + LATE)
 
 
-@pytest.mark.parametrize("cause", ["new commits", "new commits in an earlier epoch", "unclean elections", "an older controller"])
+@pytest.mark.parametrize("cause", ["new commits", "new commits in an earlier epoch", "unclean elections"])
 def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
     async def main():
         async with cluster_of(3, **SETTINGS) as cluster:
             if cause.startswith("new commits"):
                 await two_histories(cluster)
             else:
-                await outage(cluster, settings={"unclean.leader.election.enable": str(cause == "unclean elections")})
+                await outage(cluster, settings={"unclean.leader.election.enable": "true"})
                 assert not await cluster[2].produce("t", [Record(timestamp=1, value=NEW[0])], acks=1)
             if cause == "new commits in an earlier epoch":
                 await cluster[2].stop()
                 await cluster[2].start()
-            unknown = ClusterError(ErrorCode.invalid_request, "no such request")
-            with patch.object(
-                handovers, "hand_over", side_effect=unknown if cause == "an older controller" else handovers.hand_over
-            ):
-                await start_and_catch_up(cluster, 3)
+            await start_and_catch_up(cluster, 3)
             assert (state_of(cluster).leader, state_of(cluster).isr) == (2, (2, 3))
             assert served(cluster) == EARLY + (NEW if cause.startswith("new commits") else NEW[:1])
             assert set_aside(cluster[3], tmp_path) == LATE

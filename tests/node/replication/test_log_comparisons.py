@@ -6,7 +6,6 @@ import copy
 import pytest
 
 from quorumlog.partitions.log.rebuild import rebuild
-from quorumlog.partitions.replication.leading import Leader
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import Record
@@ -111,14 +110,6 @@ def test_a_log_that_continues_in_a_later_epoch_leads(is_emptied):
     run_without_journal(script, node_count=3)
 
 
-@pytest.fixture(params=["current", "0.5"])
-def leader_version(request, monkeypatch):
-    """Run a test also with leaders that send no uncompared epoch, as those of version 0.5."""
-    if request.param == "0.5":
-        monkeypatch.setattr(Leader, "uncompared_epoch_for", lambda *_: None)
-
-
-@pytest.mark.usefixtures("leader_version")
 def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
     async def script(cluster):
         await cluster.create("t", [3, 2], settings=ALONE)
@@ -133,16 +124,12 @@ def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
         await cluster[1].ask(ApiKey.ELECT_LEADERS, 2, election)
         await asyncio.sleep(0.1)
         await write(cluster, NEW)
-        await cluster[2].stop()  # in version 0.5, only the metadata remembers the election
+        await cluster[2].stop()
         await cluster[2].start()
         await start_and_catch_up(cluster, 3)
         assert cluster[3].partition("t").recovery.high_watermark <= len(EARLY)
         assert (served(cluster), set_aside(cluster[3], tmp_path)) == (EARLY + NEW, LATE)
         assert cluster[3].node.diverged_logs.count() == 1
-
-        downgrade = {"feature": "quorumlog.version", "max_version_level": 4, "upgrade_type": 2}
-        await cluster[1].ask(ApiKey.UPDATE_FEATURES, 1, {"feature_updates": [downgrade], "timeout_ms": 1000})
-        assert state_of(cluster).unclean_epoch == 0
 
     run_without_journal(script, node_count=3)
 
@@ -174,7 +161,6 @@ def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpo
     run_without_journal(script, node_count=3)
 
 
-@pytest.mark.usefixtures("leader_version")
 @pytest.mark.parametrize("lost", [(0,), (0, 2)], ids=["one", "two"])
 def test_hidden_batches_are_set_aside_if_the_leader_is_alone(lost, tmp_path):
     async def script(cluster):

@@ -156,24 +156,22 @@ def test_a_damaged_replica_is_not_truncated_while_its_leader_sees_it_in_the_elr(
 
 @pytest.mark.parametrize("is_acknowledged", [True, False])
 def test_small_batches_linger_until_the_follower_acknowledges(is_acknowledged: bool) -> None:
-    """Small batches after the first are sent in one message, also to a follower of version 0.5, which knows only sections."""
+    """Small batches after the first are sent in one message."""
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
         await stream.send([begin()])
         await stream.receive()  # the watermarks; the follower is now level
-        first = stage.append(b"first")
-        sent = sections_of(await stream.receive())[0].size
+        stage.append(b"first")
+        first, _ = decode_leader_message(await stream.receive())
         for _ in range(5):
             stage.append(b"company")
             await asyncio.sleep(0)
         if is_acknowledged:
-            answer = FollowerMessage()
-            answer.acknowledgments.add(handle=5, leader_epoch=0, flushed_offset=first)
-            await stream.send([answer.SerializeToString()])
-        (together,) = sections_of(await stream.receive())
-        assert together.size >= 5 * sent
+            await stream.send([FollowerMessage(synced_round=first.round).SerializeToString()])
+        together, _ = decode_leader_message(await stream.receive())
+        assert sum(together.sizes) >= 5 * sum(first.sizes)
         await stream.close()
 
     play(script)
@@ -226,7 +224,7 @@ def test_the_number_of_a_round_commits_it_unless_the_handle_has_ended(has_ended:
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
-        await stream.send([FollowerMessage(accepts_rounds=True).SerializeToString() + begin()])
+        await stream.send([begin()])
         await stream.receive()  # the watermarks; the follower is now level
         end = stage.append(b"one")
         message, _ = decode_leader_message(await stream.receive())
@@ -296,7 +294,7 @@ def test_large_batches_are_sent_without_lingering() -> None:
             for _ in range(3):
                 stage.append(b"x" * LINGER_BYTES)
                 async with asyncio.timeout(5):
-                    while sections_of(await stream.receive())[0].size < LINGER_BYTES:
+                    while sum(sizes_in(await stream.receive())) < LINGER_BYTES:
                         pass
         await stream.close()
 
@@ -311,6 +309,12 @@ def begin(**how: Any) -> bytes:
     defaults = {"handle": 5, "topic_id": TOPIC_ID.bytes, "partition": 0, "leader_epoch": 0, "fetch_offset": 0, "last_epoch": -1}
     message.begins.add(**(defaults | how))
     return message.SerializeToString()
+
+
+def sizes_in(data: bytes) -> list[int]:
+    """Return the sizes of the batches of a message's round, and of its sections."""
+    message, _ = decode_leader_message(data)
+    return [*message.sizes, *(section.size for section in message.sections)]
 
 
 def sections_of(data: bytes) -> list[Any]:

@@ -20,18 +20,11 @@ def test_each_declared_feature_is_simulated_or_explicitly_excluded() -> None:
     others = (
         declared.INTERNAL,
         declared.LOST_REPLICAS,  # only a restore to fewer nodes sets it
-        declared.TENANT_LIMITS,  # these two only refuse or allow requests
-        declared.STREAMS_EXEMPTION,
         declared.MIRRORS,
-        declared.MIRRORED_RULES,
         declared.FENCES,  # the workload `switch` has them
         declared.SUBSCRIPTIONS,
-        declared.SUBSCRIPTION_ADDITIONS,
         declared.CANCELLATIONS_BY_KEY,  # a growth switches it on
-        declared.ASSIGNMENT_INTERVALS,  # they have no effect
-        declared.PAUSES_AND_PURGES,  # commands of an operator, which the scripts of share groups cover
         declared.STREAMS_GROUPS,  # no setting of a topic; the workloads of groups, growth and compaction have them
         declared.CONTENT_COMPARISON,  # the second topic has it with its deduplication
-        declared.JOB_QUEUES,  # each share group draws its settings
     )
     assert {one.name for one in declared.FEATURES} - SETTINGS.keys() == {one.name for one in others}

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from quorumlog.metadata import features as declared
 from quorumlog.metadata.features.conflicts import CONFLICTS
-from quorumlog.metadata.levels import DISASTER_RECOVERY
 
 TRANSACTIONS, RETENTION, GROUPS = "transactions", "retention", "consumer groups"
 COMPACTION, DEDUPLICATION, DELAYS = declared.COMPACTION.name, declared.DEDUPLICATION.name, declared.DELAYS.name
@@ -66,10 +65,7 @@ def draw_topics(rng: random.Random) -> tuple[Topic, ...]:
 
 
 def is_permitted(features: Collection[str]) -> bool:
-    return not any(
-        conflict.applies_at_level(DISASTER_RECOVERY) and conflict.feature.name in features and conflict.other.name in features
-        for conflict in CONFLICTS
-    )
+    return not any(conflict.feature.name in features and conflict.other.name in features for conflict in CONFLICTS)
 
 
 def _draw_topic(rng: random.Random, number: int, features: list[str]) -> Topic:

@@ -44,7 +44,7 @@ class IndexEqualsSearch(Invariant):
 
 
 class ImagesGoForward(Invariant):
-    """Checks that a process never returns to an older metadata image, leader epoch or partition epoch."""
+    """Checks that a process never returns to an older metadata image, format level, leader epoch or partition epoch."""
 
     name = "images-go-forward"
 
@@ -55,6 +55,8 @@ class ImagesGoForward(Invariant):
         for life, old, image in news.images:
             if image.index < old.index:
                 raise self.broken(f"{life} went from index {old.index} back to {image.index}")
+            if image.level < old.level:
+                raise self.broken(f"{life} went from level {old.level} back to {image.level}")
         for copy in news.copies:
             before, stand = copy.before, copy.stand
             if before is None:

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import PSEUDONYMS
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -48,7 +47,7 @@ class TenantWatch:
                 self._check_pseudonym_key(node_id, image)
 
     def _check_pseudonym_key(self, node_id: int, image: Image) -> None:
-        if image.access.tenants and image.level >= PSEUDONYMS:
+        if image.access.tenants:
             self._pseudonym_keys.add(image.pseudonym_key)
             if len(self._pseudonym_keys) > 1:
                 raise Violation("tenants-survive", f"node {node_id} has another key of pseudonyms at index {image.index}")

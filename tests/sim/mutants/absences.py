@@ -15,7 +15,7 @@ ABSENCES: tuple[Mutant, ...] = (
         "keeps-a-log-that-missed-deletions",
         "A replica that has missed purged tombstones copies the log again.",
         "An absence, or a snapshot of a disk, that is older than `delete.retention.ms`.",
-        (edit(f"{PURGES}:missed_by", ("position.uncompared_epoch is None or", "True or")),),
+        (edit(f"{PURGES}:missed_by", ("position.fetch_offset >= log.compaction.purged_to", "True")),),
         seeds=60,
         judge="keyed-outages",
     ),

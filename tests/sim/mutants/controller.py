@@ -144,4 +144,12 @@ CONTROLLER: tuple[Mutant, ...] = (
         seeds=10,
         judge="levels",
     ),
+    Mutant(
+        name="keeps-an-old-level",
+        breaks="After a stop of all nodes, an old level rises by itself.",
+        needs="Data of an old level.",
+        edits=(edit("quorumlog.metadata.controller:Controller._new_draft", ("self.image.level <", "1 == self.image.level <")),),
+        seeds=4,
+        judge="old-data",
+    ),
 )

@@ -7,7 +7,15 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="mirror-drops-timers",
         breaks="A mirror copies the delayed records that wait.",
         needs="A mirrored topic with delays.",
-        edits=(edit("quorumlog.node.features.mirror.led:LedCopy.on_recorded", ("self.copy.takes_entries = ", "")),),
+        edits=(
+            edit(
+                "quorumlog.partitions.mirroring:PartitionMirror.append_fetched",
+                (
+                    "convert_delay_entries(self._held, batches)",
+                    "[next(_fillers(h.base_offset, h.next_offset)) if is_entry(h) else (h, b) for h, b in batches], None",
+                ),
+            ),
+        ),
         seeds=24,
         judge="everything",
     ),
@@ -65,7 +73,11 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="mirror-drops-tenants",
         breaks="A mirror with rules copies the tenants.",
         needs="Any mirror.",
-        edits=(edit("quorumlog.node.features.mirror.resources:tenants_at_source", (">= TENANTS.level", "== TENANTS.level")),),
+        edits=(
+            edit(
+                "quorumlog.node.features.mirror.resources:tenants_at_source", ("if await sync_round", "if not await sync_round")
+            ),
+        ),
         seeds=24,
         judge="everything",
     ),

@@ -73,14 +73,4 @@ JOURNAL: tuple[Mutant, ...] = (
         seeds=40,
         judge="journal",
     ),
-    Mutant(
-        name="keeps-the-journal-after-a-downgrade",
-        breaks="Below level 4, a node has no journal.",
-        needs="A downgrade of the level.",
-        edits=(
-            edit(f"{WRITE_BACK}.on_image", ("image.level >= JOURNAL", "(image.level >= JOURNAL or self._journal.is_wanted)")),
-        ),
-        seeds=40,
-        judge="journal",
-    ),
 )

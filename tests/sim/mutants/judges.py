@@ -61,6 +61,13 @@ def levels(seed: int) -> str | None:
     return _failure_of(world_of(seed).run)
 
 
+def old_data(seed: int) -> str | None:
+    """Simulate the upgrade of an old level after a stop of all nodes, and return the failure or None."""
+    from tests.sim.scenarios.levels import world_with_old_data
+
+    return _failure_of(world_with_old_data(seed).run)
+
+
 def requests(seed: int) -> str | None:
     """Simulate conflicting admin requests at all nodes, and return the failure or None."""
     from tests.sim.scenarios.admin_requests import world_of
@@ -126,6 +133,7 @@ JUDGES: dict[str, Judge] = {
     "balance": balance,
     "schemas": schemas,
     "levels": levels,
+    "old-data": old_data,
     "requests": requests,
     "journal": journal,
     "dead-machines": dead_machines,

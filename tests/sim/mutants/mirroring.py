@@ -89,7 +89,7 @@ MIRRORING: tuple[Mutant, ...] = (
                 "quorumlog.node.features.mirror.offsets:PositionCopier._write",
                 ("min(position.offset, ends.offsets[tp])", "position.offset"),
             ),
-            edit("quorumlog.node.features.mirror.offsets:PositionCopier._ends_after", ("not now.has_level", "True")),
+            edit("quorumlog.node.features.mirror.offsets:PositionCopier._ends_after", ("if has_records or", "if True or")),
         ),
         seeds=60,
         judge="mirror",

@@ -3,16 +3,14 @@
 import random
 from dataclasses import replace
 
-from tests.sim.plan import CHANGE_LEVEL, FLEETING, JOURNAL_FULL, JOURNAL_ROT, JOURNAL_TORN, RARE, Fault, Plan, draw_fault
+from tests.sim.plan import FLEETING, JOURNAL_FULL, JOURNAL_ROT, JOURNAL_TORN, RARE, Plan, draw_fault
 from tests.sim.run import draw_plan
-
-TO_THE_OLDEST = 0.0
 
 
 def plan_of(seed: int) -> Plan:
     """Return a random plan with many journal faults.
 
-    Segments are large, because a round with a new segment bypasses the journal. Odd seeds end with a downgrade.
+    Segments are large, because a round with a new segment bypasses the journal.
     """
     plan, rng = draw_plan(seed), random.Random(f"{seed} journal")
     settings = plan.options.settings | {"journal_bytes": rng.choice((1 << 16, 1 << 18)), "segment_bytes": 1 << 14}
@@ -22,7 +20,5 @@ def plan_of(seed: int) -> Plan:
     faults = [replace(fault, lasts_s=min(fault.lasts_s, 1.0)) for fault in faults]
     cuts = [draw_fault(rng, "isolate", plan.heal_at_s) for _ in range(2)]  # a deposed leader truncates without a restart
     faults += [replace(cut, victim="leader", lasts_s=1.5) for cut in cuts]
-    if seed % 2:
-        faults.append(Fault(plan.heal_at_s - rng.uniform(0.2, 1.5), CHANGE_LEVEL, "any", 0.1, TO_THE_OLDEST))
     faults.sort(key=lambda fault: fault.at_s)
     return replace(plan, options=replace(plan.options, settings=settings), faults=tuple(faults))

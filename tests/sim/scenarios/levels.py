@@ -3,8 +3,8 @@
 import random
 from dataclasses import replace
 
-from quorumlog.metadata.levels import OF_UNSTATED
-from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, Fault, Plan
+from quorumlog.metadata.levels import SUPPORTED, Levels
+from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, NEW_VERSION_OF_ALL, Fault, Plan
 from tests.sim.run import draw_plan
 from tests.sim.world import SimulatedCluster
 
@@ -13,7 +13,7 @@ TO_THE_NEWEST = 0.00001  # a chance of which the fifth digit is odd
 
 
 def plan_of(seed: int) -> Plan:
-    """Return a plan that upgrades each node in its first half, and changes the format level at random times."""
+    """Return a plan that upgrades each node in its first half, and requests changes of the format level at random times."""
     plan = draw_plan(seed)
     rng, nodes = random.Random(f"{seed} levels"), plan.options.nodes
     half_s = (FAULTS_BEGIN_S + plan.heal_at_s) / 2
@@ -29,8 +29,20 @@ def plan_of(seed: int) -> Plan:
 
 
 def world_of(seed: int) -> SimulatedCluster:
-    """Return a simulation of a rolling upgrade, in which all nodes start with the old version."""
-    world = SimulatedCluster(plan_of(seed))
+    """Return a simulation of a rolling upgrade from today's version to one with the next level."""
+    return SimulatedCluster(plan_of(seed))
+
+
+def world_with_old_data(seed: int) -> SimulatedCluster:
+    """Return a simulation that begins at an old level, and gets today's version after a stop of all nodes.
+
+    The nodes only record the old level, and write today's formats. tests/upgrade opens the real data of old releases.
+    """
+    plan = draw_plan(seed)
+    rng = random.Random(f"{seed} old data")
+    stop = Fault(rng.uniform(FAULTS_BEGIN_S, plan.heal_at_s - 0.5), NEW_VERSION_OF_ALL, "any", 0.3, rng.random())
+    world = SimulatedCluster(replace(plan, faults=tuple(sorted((*plan.faults, stop), key=lambda fault: fault.at_s))))
+    old_level = rng.randrange(2, SUPPORTED.least)
     for machine in world.machines.values():
-        machine.levels = OF_UNSTATED
+        machine.levels = Levels(old_level, old_level)
     return world

@@ -49,12 +49,6 @@ async def dead_letter_values(root):
     return [record.value for record in root.records("dlq.jobs")]
 
 
-async def set_level(root, level, upgrade_type):
-    """Change the cluster's level, and return the error message, if any."""
-    update = {"feature": "quorumlog.version", "max_version_level": level, "upgrade_type": upgrade_type}
-    return (await root.ask(ApiKey.UPDATE_FEATURES, 2, {"timeout_ms": 1_000, "feature_updates": [update]}))["error_message"]
-
-
 def owner(root):
     return root.node.cluster.image.group_configs["workers"].get(OWNER)
 
@@ -118,27 +112,12 @@ def test_only_an_administrator_removes_or_replaces_the_owner():
     run(scenario())
 
 
-def test_a_group_from_level_5_keeps_its_copies_when_its_settings_are_sent_again():
+def test_a_group_without_an_owner_keeps_its_copies_when_its_settings_are_sent_again():
     async def scenario():
         async with secured_group() as (root, alice):
-            assert not await set_level(root, 5, SAFE_DOWNGRADE)
-            assert await alice.configure(LETTERS) is None
-            assert await root.configure(LETTERS | {OWNER: ""}) is None
-            assert "needs level 6" in await root.configure({OWNER: ALICE})
-            assert not await set_level(root, 6, UPGRADE)
+            assert await root.configure(LETTERS | {OWNER: ""}) is None  # an upgraded cluster has groups without an owner
             assert await alice.configure(LETTERS | {OWNER: ""}) is None
             await reject_a_record(root)
             assert await dead_letter_values(root) == [b"value"]
-
-    run(scenario())
-
-
-def test_only_an_unsafe_downgrade_drops_the_owner():
-    async def scenario():
-        async with secured_group() as (root, alice):
-            await alice.configure(LETTERS)
-            assert "workers" in await set_level(root, 5, SAFE_DOWNGRADE)
-            assert not await set_level(root, 5, UNSAFE_DOWNGRADE)
-            assert owner(root) is None
 
     run(scenario())

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from quorumlog.coordinators.groups.codec import decode_record
-from quorumlog.coordinators.groups.share.records import ShareChange, SharePosition
+from quorumlog.coordinators.groups.share.records import ShareChange
 from quorumlog.node.recovery.batches import GroupRecords
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
@@ -58,13 +58,6 @@ async def run_jobs(queue, member, count):
         assert await member.fetch() == [(offset, offset, 1)]
         assert await member.acknowledge((offset, offset, ACCEPT)) == 0
     return sum(len(one.key) + len(one.value or b"") for one in stored(queue)[before:])
-
-
-async def set_level(queue, level):
-    update = {"feature": "quorumlog.version", "max_version_level": level, "upgrade_type": 1 if level == 4 else 2}
-    answer = await queue.ask(ApiKey.UPDATE_FEATURES, 2, {"feature_updates": [update], "timeout_ms": 1_000})
-    await asyncio.sleep(0.1)
-    return answer["error_message"]
 
 
 async def delete_before(queue, offset):
@@ -149,23 +142,6 @@ async def test_a_key_backlog_is_delivered_after_key_ordering_is_disabled(queue):
     assert await accept_all(member) == list(range(0, 100, 2))
 
 
-@on_a_queue(ORDERED)
-async def test_a_downgrade_leaves_only_what_older_versions_read_and_loses_nothing(queue):
-    member = await with_backlog(queue)
-    assert await set_level(queue, 3) is None
-    before = len(stored(queue))
-    (position,) = [one for one in compacted(queue) if isinstance(one, SharePosition | ShareChange)]
-    assert not position.value.progress.backlogs
-    assert [one for one in await accept_all(member) if one % 2 == 0] == list(range(0, 100, 2))
-    assert not any(isinstance(decode_record(one.key, one.value), ShareChange) for one in stored(queue)[before:])
-    assert "needs level 4" in await queue.configure(ONE)
-
-
-@on_a_queue(ONE)
-async def test_a_queue_prevents_a_downgrade(queue):
-    assert "workers" in await set_level(queue, 3)
-
-
 @pytest.mark.parametrize("deleted_to", [10, 60, 104])
 def test_unfinished_records_that_retention_deletes_are_counted(deleted_to):
     @on_a_queue(ORDERED)
@@ -211,16 +187,6 @@ async def test_a_lost_acknowledgment_does_not_keep_a_worker_from_working(queue):
     member = await queue.member()
     member.client.software = "librdkafka", "2"
     assert [await member.fetch(), await member.fetch()] == [[(0, 0, 1)], [(0, 0, 2)]]
-
-
-@on_a_queue({"share.record.lock.duration.ms": "600000"})
-async def test_an_upgrade_of_the_level_keeps_the_running_locks_and_stores_them(queue):
-    assert await set_level(queue, 3) is None
-    await queue.produce(1)
-    assert await (await queue.member("busy")).fetch() == [(0, 0, 1)]
-    assert await set_level(queue, 4) is None
-    queue.fail_over()
-    assert await (await queue.member("idle")).fetch() == []
 
 
 @on_a_queue(ORDERED)

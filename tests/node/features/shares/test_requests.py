@@ -318,19 +318,6 @@ def test_share_group_settings_out_of_bounds_are_refused(name, allowed, refused):
     scenario()
 
 
-@on_a_queue()
-async def test_share_groups_need_their_level(queue):
-    async def lower():
-        update = {"feature": "quorumlog.version", "max_version_level": 2, "upgrade_type": 2}
-        return (await queue.ask(ApiKey.UPDATE_FEATURES, 2, {"feature_updates": [update], "timeout_ms": 1_000}))["error_message"]
-
-    assert "delete the settings of the groups workers" in await lower()
-    await queue.configure({"share.auto.offset.reset": None})
-    assert await lower() is None
-    assert "needs level 3" in await queue.configure({"share.ordering": "key"})
-    assert (await (await queue.member(joins=False)).heartbeat(0))["error_code"] == ErrorCode.unsupported_version
-
-
 @on_a_queue(LETTERS)
 async def test_a_mirror_advances_a_position_whose_dead_letters_wait_but_not_one_that_is_being_read(queue):
     """A mirror advances an empty share group despite pending dead letters, but not a group that has members.

@@ -3,7 +3,6 @@
 import asyncio
 import functools
 import random
-from dataclasses import replace
 from types import SimpleNamespace
 
 from quorumlog.local.memory.objects import MemoryObjects
@@ -108,7 +107,7 @@ class TieringHarness:
         parts = SimpleNamespace(config=config, host=host, leading=leading, controller=self, is_controller=lambda: True)
         parts.changes = ChangedPartitions(self.replicas, self.clock, part_size=config.partitions_handled_at_once_max)
         self.tiering = Tiering(parts, self.objects)
-        self.cluster.publish(image or replace(image_of((1,)), level=3), None)
+        self.cluster.publish(image or image_of((1,)), None)
         self.tiering.start()
 
     def commit(self, records) -> None:
@@ -171,6 +170,10 @@ class TieringHarness:
 
     def keys(self, part: str = "topics/") -> list[str]:
         return sorted(key for key in self.objects.objects if part in key)
+
+    def log_keys(self) -> list[str]:
+        """Return the keys of the remote logs, without those of the scrubber's findings."""
+        return [key for key in self.keys() if "checks/" not in key]
 
     def listed(self, partition) -> list[str]:
         """Return the sorted object keys of the partition's recorded manifest and of all its pages and segments."""

@@ -13,7 +13,7 @@ from quorumlog.node.features.tiering.cache import DIRECTORY
 from quorumlog.node.replication.node_health.disk_space import DiskSpace
 from quorumlog.partitions.delays.schedule import Schedule
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.metadata.given import alteration, image_of
+from tests.metadata.given import alteration
 from tests.node.features.tiering.stage import MERGING, TIERED, TieringHarness, on_virtual_time
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.delays.stage import batch_of, record, replayed
@@ -44,9 +44,7 @@ async def no_controller(_request, *, timeout_s: float):
 
 
 async def uploaded(configs=TIERED, **settings):
-    stage = TieringHarness(
-        image=replace(image_of((1,)), level=4), **{"remote_page_objects": 4, "remote_cache_bytes": 1_024} | settings
-    )
+    stage = TieringHarness(**{"remote_page_objects": 4, "remote_cache_bytes": 1_024} | settings)
     stage.fill(partition := await stage.topic(configs=configs), 60)
     await stage.settle()
     return stage, partition, await stage.read_all(partition)
@@ -57,7 +55,7 @@ async def from_the_store(stage: TieringHarness, partition) -> bytes:
     stage.elect(partition)
     await stage.settle(3)
     assert partition.log.start_offset > 50
-    assert [key for key in stage.keys("topics/") if "checks/" not in key] == stage.listed(partition)
+    assert stage.log_keys() == stage.listed(partition)
     return await stage.read_all(partition)
 
 
@@ -215,7 +213,7 @@ async def test_the_parts_in_an_older_copy_of_the_bucket_replace_a_merged_object(
     assert stage.tiering.losses
     stage.objects.objects |= copy
     await stage.settle()
-    assert (await stage.read_all(partition), stage.tiering.state, stage.keys()) == (data, "ok", stage.listed(partition))
+    assert (await stage.read_all(partition), stage.tiering.state, stage.log_keys()) == (data, "ok", stage.listed(partition))
     assert not copy.keys() & stage.objects.objects.keys()  # a late deletion of these keys must do no harm
 
 
@@ -346,4 +344,4 @@ async def test_some_parts_of_a_lost_object_are_used_and_the_object_can_still_be_
     assert (await stage.read(partition, 5)).size
     stage.objects.objects[key] = whole
     await stage.settle()
-    assert (await stage.read_all(partition), stage.tiering.state, stage.keys()) == (data, "ok", stage.listed(partition))
+    assert (await stage.read_all(partition), stage.tiering.state, stage.log_keys()) == (data, "ok", stage.listed(partition))

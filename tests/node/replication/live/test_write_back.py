@@ -2,14 +2,11 @@
 
 import asyncio
 import errno
-import itertools
 from collections.abc import Awaitable, Callable
-from types import SimpleNamespace
 
 import pytest
 
 from quorumlog.host.ports import StorageError, Volume
-from quorumlog.metadata.levels import JOURNAL as LEVEL
 from quorumlog.node.replication.live.flusher import Flusher
 from quorumlog.node.replication.live.settling import Settling
 from quorumlog.node.replication.live.write_back import CREATED_AGAIN_AFTER_S, WriteBack
@@ -34,7 +31,7 @@ class LateWorker(InlineWorker):
 class Node(Storage):
     """The storage, flusher and write-back task of a freshly started node that has no journal file yet."""
 
-    def __init__(self, *, level: int = LEVEL, journal_bytes: int = 1, free: int = 1 << 30) -> None:
+    def __init__(self, *, journal_bytes: int = 1, free: int = 1 << 30) -> None:
         super().__init__()
         self.cut_power()
         self.start()
@@ -53,10 +50,6 @@ class Node(Storage):
             wait_for_round_end=self.flusher.wait_for_round_end,
             settle_logs=settling.settle_all,
         )
-        self.set_level(level)
-
-    def set_level(self, level: int) -> None:
-        self.writer.on_image(None, SimpleNamespace(level=level), ())
 
     async def produce(self, count: int = 2, *, pause_s: float = 0.1) -> None:
         for _ in range(count):
@@ -125,8 +118,8 @@ def test_the_records_that_a_write_back_releases_have_a_durable_checkpoint() -> N
     play(script)
 
 
-@pytest.mark.parametrize("options", [{"level": LEVEL - 1}, {"journal_bytes": 0}, {"free": 1 << 18}], ids=str)
-def test_without_the_level_or_space_each_segment_is_synced(options: dict[str, int]) -> None:
+@pytest.mark.parametrize("options", [{"journal_bytes": 0}, {"free": 1 << 18}], ids=str)
+def test_without_a_size_or_space_each_segment_is_synced(options: dict[str, int]) -> None:
     async def script(node: Node) -> None:
         await node.produce()
         assert node.is_without_journal
@@ -182,15 +175,11 @@ def test_the_file_is_removed_after_the_round_that_syncs_it() -> None:
     play(script)
 
 
-@pytest.mark.parametrize(("before", "between"), list(itertools.product((1, 3, 8), (0, 2, 5, 7, 12))))
-def test_the_level_can_fall_and_rise_at_any_time(before: int, between: int) -> None:
+@pytest.mark.parametrize("count", [1, 3, 8])
+def test_the_journal_can_be_closed_at_any_time(count: int) -> None:
     async def script(node: Node) -> None:
-        for count, level in ((before, LEVEL - 1), (between, LEVEL)):
-            await node.produce(count, pause_s=0.007)
-            node.set_level(level)
-        await node.produce(3)
-        assert node.disk.exists(JOURNAL)
-        node.set_level(LEVEL - 1)
+        await node.produce(count, pause_s=0.007)
+        await node.writer.close()
         await node.produce()
         assert node.is_without_journal
 

@@ -4,10 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
-import pytest
-
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import HOSTS, ONLY_CHANGES, SERVICES
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads
 from quorumlog.node.replication.node_health.load_reports import INTERVAL_S, RETRY_S, LoadReports
 from quorumlog.node.replication.schedule import ChangedPartitions
@@ -25,7 +22,7 @@ class LoadReportHarness:
         send(self.partition, [b"x" * 100] * 10)
         self.node_id = 7
         self.by_id = {0: self.partition}
-        self.image = Image("c", level=SERVICES)
+        self.image = Image("c")
         self.session = SimpleNamespace(is_fresh=False, controller=1, broker_epoch=5)
         self.received: list[tuple[float, ReportLoads]] = []
         self.is_refusing = False
@@ -84,37 +81,35 @@ def test_traffic_is_measured_over_some_seconds() -> None:
     run(main())
 
 
-@pytest.mark.parametrize(("level", "parts"), [(SERVICES, [(2, True), (2, True), (1, False)]), (HOSTS, [(5, False)])])
-def test_many_partitions_are_reported_in_parts_if_the_level_allows_it(level: int, parts: list[tuple[int, bool]]) -> None:
+def test_many_partitions_are_reported_in_parts() -> None:
     async def main() -> None:
         harness = LoadReportHarness()
-        harness.image = Image("c", level=level)
         for _ in range(4):
             harness.changes.note(Host().leader())
         harness.session.is_fresh = True
         task = asyncio.create_task(harness.reports.run())
         await asyncio.sleep(1)
-        assert [(sum(len(topic.partitions) for topic in one.topics), one.has_more) for _, one in harness.received] == parts
+        parts = [(sum(len(topic.partitions) for topic in one.topics), one.has_more) for _, one in harness.received]
+        assert parts == [(2, True), (2, True), (1, False)]
         task.cancel()
 
     run(main())
 
 
-@pytest.mark.parametrize("level", [SERVICES, ONLY_CHANGES])
-def test_an_idle_partition_is_left_out_if_the_level_allows_it(level: int) -> None:
-    """From level ONLY_CHANGES on, an idle partition is reported again only after a write, failover or failed report."""
+def test_an_idle_partition_is_left_out() -> None:
+    """An idle partition is reported again only after a write, failover or failed report."""
 
     async def main() -> None:
         stage = LoadReportHarness()
-        stage.image, stage.session.is_fresh = Image("c", level=level), True
+        stage.session.is_fresh = True
         task = asyncio.create_task(stage.reports.run())
 
         async def rates_after(seconds: float) -> list[int]:
             await asyncio.sleep(seconds)
             return [rate for topic in stage.received[-1][1].topics for rate in topic.bytes_per_s]
 
-        assert await rates_after(5 * INTERVAL_S + 1) == ([] if level == ONLY_CHANGES else [0])
-        assert stage.received[-1][1].only_changes == (level == ONLY_CHANGES)
+        assert await rates_after(5 * INTERVAL_S + 1) == []
+        assert stage.received[-1][1].only_changes
         size = stage.partition.size
         send(stage.partition, [b"x" * 100] * 10)
         stage.changes.note(stage.partition)

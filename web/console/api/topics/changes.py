@@ -150,7 +150,7 @@ def preview_partitions(viewer: Viewing, name: Name, wanted: MorePartitions) -> T
     topic = viewer.admin.topics.describe(name)
     viewer.admin.topics.check_partitions(name, wanted.count)
     settings = if_permitted(lambda: viewer.admin.configs.of_topic(name)) or {}
-    warnings = consequences.of_more_partitions(settings) + consequences.of_cancellations(viewer.admin, settings)
+    warnings = consequences.of_more_partitions(settings)
     return TopicShape(wanted.count, topic.replication_factor, warnings)
 
 
