@@ -233,6 +233,7 @@ def _make_schema_routes(node: Node, is_open: asyncio.Event) -> SchemaRoutes:
         node.services.authorizer,
         node.services.authenticator,
         LoginRules.of(node.config),
+        incarnation=lambda: node.cluster.image.incarnation,
         on_change=node.audit.changed_schemas,
         is_open=is_open,
     )

@@ -14,7 +14,7 @@ def find_registry(admin: Admin, program: str) -> Registry:
     if not servers.registry:  # any node in service will do, also if those that the program was started with are down
         servers = servers.at(broker.address for broker in admin.metadata(()).brokers.values())
     try:
-        return registry_of(None, servers, may_guess=False)
+        return registry_of(None, servers)
     except NotNamed:
         advice = f"start the {program} with `--registry URL` to name one"
         raise Unsupported(f"this cluster has no schema registry of its own; {advice}") from None

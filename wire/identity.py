@@ -18,6 +18,7 @@ from .ids import NO_TOPIC_ID
 from .wording import join_limited
 
 PINNED_TOPICS_MAX = 32
+INCARNATION_HEADER = "Quorumlog-Incarnation"  # in the response of a schema registry to `GET /`
 # The first word of an incarnation says how it began. A downgrade drops it, so an upgrade gives the same cluster a new one.
 FORMATTED, RESTORED, UPGRADED = "formatted", "restored", "upgraded"
 

@@ -29,8 +29,7 @@ class Target:
 
 def target_of(admin: Admin, registry_url: str | None = None, notify: Callable[[str], None] = lambda _text: None) -> Target:
     """Return a cluster as a target. Without a URL, the registry is the configured one, or the one that the nodes name."""
-    # A guessed port could belong to the registry of another cluster on the same machine.
-    return Target(admin, cache(partial(registry_of, registry_url, admin.servers, notify, may_guess=False)))
+    return Target(admin, cache(partial(registry_of, registry_url, admin.servers, notify)))
 
 
 def plan(target: Target, manifest: Manifest) -> list[Step]:

@@ -1,168 +1,152 @@
-"""Chooses the schema registry that a client uses.
+"""Finds the schema registry that a client uses, and decides which credentials it gets.
 
 --registry URL                          also one of another system
 QUORUMLOG_REGISTRY, or schema.registry.url of a profile or a file of properties
-the registry of the cluster's nodes     where a node says, or 200 above the port for Kafka clients
+the cluster's own                       at the HTTP address that a node advertises on the client's Kafka listener
 
-The password or token for the cluster is only sent to hosts of the cluster, never in the clear over a network, and never to
-a port that was guessed, unless it proves with the node's certificate that it is the node.
+Any program can listen at an address, and two clusters can have the same id. So a registry counts as the cluster's own only if it
+shows the cluster's random incarnation (wire/identity.py), which the client requests without credentials. Only such a registry
+gets the password or the token for the cluster, and never in the clear over a network.
 """
 
 import functools
-import json
 import os
 import ssl
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
-from typing import Any
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from quorumlog.admin.configs import Kind, state_in
 from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
-from quorumlog.admin.contact import HTTP_PORT_OFFSET
 from quorumlog.admin.errors import Unavailable, WrongLogin
-from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
+from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Registry, Unreachable
 from quorumlog.admin.settings.oauth import ProviderUnavailable, TokenError
 from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
-from quorumlog.host.network.race import dial_blocking
-from quorumlog.wire import reports
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.reports import INCARNATION
 
-FACTS = reports.FACTS.name
-BROKER = 4  # a kind of resource
 REGISTRY = 100  # a kind of coordinator that only quorumlog has
+FIND_REGISTRY = OutgoingRequest(ApiKey.FIND_COORDINATOR, {"key_type": REGISTRY}, range(1, 4))
+READ_INCARNATION = OutgoingRequest(
+    ApiKey.DESCRIBE_CONFIGS,
+    {"resources": [{"resource_type": Kind.TENANT, "resource_name": "", "configuration_keys": [INCARNATION.name]}]},
+)
+ADVERTISE = "Set the nodes' http_advertised to an address that this client can reach, or name the registry with --registry URL"
+UPGRADE = "Upgrade the node, or name the registry with --registry URL, and a login for it in QUORUMLOG_REGISTRY_LOGIN"
 
 
 class NotNamed(Unreachable):
-    """No node names a registry: none responds, or the cluster is not quorumlog."""
+    """The cluster has no registry of its own, because it is not quorumlog."""
 
 
-def registry_of(
-    url: str | None, servers: Servers, notify: Callable[[str], None] = lambda _text: None, *, may_guess: bool = True
-) -> Registry:
+class Advertisement(NamedTuple):
+    """The URL of a node's registry, and the incarnation of the node's cluster."""
+
+    url: str
+    incarnation: str
+
+
+def registry_of(url: str | None, servers: Servers, notify: Callable[[str], None] = lambda _text: None) -> Registry:
     """Return a client for the registry at `url` (a comma-separated list), or else for the configured one or the cluster's own.
 
     Raises AdminError if there is none.
-
-    Unless `may_guess` is set, only ports that the nodes name are tried.
     """
     if url is not None:
-        return _opened(url, replace(servers, registry_login=os.environ.get("QUORUMLOG_REGISTRY_LOGIN", "")))
-    if servers.registry:
-        return _opened(servers.registry, servers)
-    problem = ""
-    for candidate, is_guess in _candidate_urls(servers) if may_guess else _named(servers):
-        anonymous = Registry(
-            [candidate], _tls([candidate], servers), is_direct=True
-        )  # without a proxy, as the clients of the nodes
+        servers = replace(servers, registry=url, registry_login=os.environ.get("QUORUMLOG_REGISTRY_LOGIN", ""))
+        return _named_registry(servers, notify)
+    return _named_registry(servers, notify) if servers.registry else _own_registry(servers, notify)
+
+
+def _own_registry(servers: Servers, notify: Callable[[str], None]) -> Registry:
+    """Return a client for the first registry that a node advertises, and that belongs to the cluster. Raises AdminError."""
+    problems = []
+    for url, incarnation in _advertisements(servers):
+        registry = _client([url], servers, incarnation, may_log_in=_is_private(url), is_direct=True)  # as for Kafka: no proxy
         try:
-            anonymous.check_reachable()
+            registry.check_reachable()
         except Unreachable as error:
-            problem = problem or str(error)
+            problems.append(str(error))
             continue
-        except Refusal:
-            pass  # it wants a login
-        registry = anonymous if is_guess else _opened(candidate, servers, is_direct=True)
-        if _has_secrets(servers) and not registry.has_login:
-            reason = "no node has named this port; see --registry" if is_guess else "that needs TLS on the way (http_tls)"
-            notify(f"{registry} gets no login: {reason}")
+        if servers.security.uses_sasl and not registry.has_login:
+            notify(f"{registry} gets no login: that needs TLS on the way (http_tls)")
         return registry
-    if not problem:
-        raise NotNamed("no node names a schema registry; name one with --registry")
-    raise Unreachable(f"{problem}; name the schema registry with --registry")
+    raise Unreachable(f"{'; '.join(dict.fromkeys(problems))}. {ADVERTISE}")
 
 
-def _has_secrets(servers: Servers) -> bool:
-    return servers.security.uses_sasl or bool(servers.registry_login)
+def _named_registry(servers: Servers, notify: Callable[[str], None]) -> Registry:
+    """Return a client for the registry that the user has named. It may be that of any cluster or system. Raises AdminError."""
+    urls = servers.registry.split(",")
+    registry = Registry(urls, _tls(urls, servers), servers.registry_login)
+    # The incarnation is no secret, so a server elsewhere could repeat it.
+    are_on_cluster_hosts = all(urlsplit(url).hostname in _hosts(servers) and _is_private(url) for url in urls)
+    if registry.has_login or not servers.security.uses_sasl or not are_on_cluster_hosts:
+        return registry
+    shown = registry.shown_incarnation()
+    with suppress(NotNamed):
+        if shown and shown == next(_advertisements(servers)).incarnation:
+            return _client(urls, servers, shown, may_log_in=True, is_direct=False)
+    notify(f"{registry} gets no login: it does not show that it belongs to this cluster; see QUORUMLOG_REGISTRY_LOGIN")
+    return registry
 
 
-def _candidate_urls(servers: Servers) -> Iterator[tuple[str, bool]]:
-    """Yield the URLs at which the nodes may serve the registry, each with whether it is a guess.
+def _advertisements(servers: Servers) -> Iterator[Advertisement]:
+    """Ask one bootstrap node after the other for its registry, and yield the answers of the cluster that responds first.
 
-    A guess saves a request, but gets no login.
+    Raises AdminError if there is no answer.
     """
-    addresses = _places(servers)
-    schemes = _schemes(servers)
-    guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in addresses]
-    if not _has_secrets(servers):
-        yield from guesses
-    for host, port in addresses if _has_secrets(servers) and servers.security.uses_tls else ():
-        certificate = _certificate_at(host, port + HTTP_PORT_OFFSET, servers)
-        if certificate is not None and certificate == _certificate_at(host, port, servers):  # so it is the node itself
-            yield _url("https", host, port + HTTP_PORT_OFFSET), False
-    yield from _named(servers)
-    if _has_secrets(servers):
-        yield from guesses
+    incarnation = ""
+    problems = []
+    for address in servers.addresses.split(","):
+        try:
+            advertisement = _ask_node(address.strip(), servers)
+        except NotNamed:
+            raise
+        except (NodeUnavailable, Unreachable) as error:
+            if not error.is_retriable:  # such as a refused login
+                raise
+            problems.append(str(error))
+            continue
+        incarnation = incarnation or advertisement.incarnation
+        if advertisement.incarnation == incarnation:
+            yield advertisement
+    if not incarnation:
+        raise Unreachable(f"no node names its schema registry (see --registry): {'; '.join(problems)}")
 
 
-def _named(servers: Servers) -> Iterator[tuple[str, bool]]:
-    """Yield the registry URLs that the nodes report, each with False for "not a guess"."""
-    for host, port in _places(servers):
-        if http := _http_of(servers.at([join_address(host, port)])):
-            schemes = ("https",) if http.get("tls") else (*_schemes(servers), "https")
-            yield from ((_url(scheme, host, http["port"]), False) for scheme in schemes)
+def _ask_node(address: str, servers: Servers) -> Advertisement:
+    """Request the registry that the node at a Kafka address advertises. No permission is needed. Raises AdminError."""
+    with closing(Connection(address, servers.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:
+        found = connection.send(FIND_REGISTRY, PROBE_TIMEOUT_S)
+        if found.error_code:
+            raise NotNamed("the cluster has no schema registry of its own; name one with --registry")
+        (result,) = connection.send(READ_INCARNATION, PROBE_TIMEOUT_S).results
+    report = state_in({entry.name: entry.value for entry in result.configs}, INCARNATION.name)
+    scheme, is_url, host = found.host.partition("://")
+    if not (is_url and report and report["incarnation"]):
+        raise Unreachable(
+            f"the node at {address} is of release 0.6 or older, and cannot show which registry is its own. {UPGRADE}"
+        )
+    contacted_host, _ = split_address(address) or ("", 0)
+    return Advertisement(f"{scheme}://{join_address(host or contacted_host, found.port)}", report["incarnation"])
 
 
-def _places(servers: Servers) -> list[tuple[str, int]]:
-    """Return the host and the port of each bootstrap address."""
-    return [host_and_port for address in servers.addresses.split(",") if (host_and_port := split_address(address.strip()))]
+def _client(urls: list[str], servers: Servers, incarnation: str, *, may_log_in: bool, is_direct: bool) -> Registry:
+    """Create a client that uses these URLs only while they show the incarnation.
 
-
-def _schemes(servers: Servers) -> tuple[str, ...]:
-    return ("https", "http") if servers.security.uses_tls else ("http",)  # a node with TLS for Kafka accepts it for HTTP, too
-
-
-def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
-    """Return the TLS certificate of the server at this address, or None if no trusted server is there."""
-    try:
-        with (
-            dial_blocking(host, port, PROBE_TIMEOUT_S) as plain,
-            servers.security.tls_context().wrap_socket(plain, server_hostname=host) as secured,
-        ):
-            return secured.getpeercert(binary_form=True)
-    except OSError, OverflowError, UnicodeError:
-        return None
-
-
-def _http_of(node: Servers) -> dict[str, Any]:
-    """Request a node's HTTP port and TLS setting. The result is empty if it does not respond, or is another kind of server.
-
-    Raises AdminError if the node refuses the login.
+    With `may_log_in`, it sends the credentials for the cluster, unless the registry has a login of its own.
     """
-    body = {"resources": [{"resource_type": BROKER, "resource_name": "", "configuration_keys": [FACTS]}]}
-    try:
-        with closing(Connection(node.addresses, node.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:
-            results = connection.send(OutgoingRequest(ApiKey.DESCRIBE_CONFIGS, body), PROBE_TIMEOUT_S).results
-            if facts := [entry.value for result in results for entry in result.configs if entry.name == FACTS]:
-                return dict(json.loads(facts[0]).get("http", {}))
-            # For a user who may not describe the settings. Nodes before version 0.3 refuse it.
-            coordinator = connection.send(
-                OutgoingRequest(ApiKey.FIND_COORDINATOR, {"key_type": REGISTRY}, range(1, 4)), PROBE_TIMEOUT_S
-            )
-    except NodeUnavailable as error:
-        if error.is_retriable:
-            return {}
-        raise
-    return {} if coordinator.error_code else {"port": coordinator.port}
-
-
-def _url(scheme: str, host: str, port: int) -> str:
-    return f"{scheme}://{join_address(host, port)}"
-
-
-def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry:
-    """Create a client for these comma-separated URLs, with the cluster's credentials only if they may be sent there."""
-    chosen = urls.split(",")
     security = servers.security
     login = servers.registry_login
     token = None
-    if not login and security.uses_sasl and _may_get_secrets(chosen, servers):
+    if not login and security.uses_sasl and may_log_in:
         if security.mechanism == OAUTHBEARER:
             token = functools.partial(_token, servers)
         else:
             login = f"{security.user}:{security.password}"
-    return Registry(chosen, _tls(chosen, servers), login, is_direct=is_direct, token=token)
+    return Registry(urls, _tls(urls, servers), login, is_direct=is_direct, token=token, incarnation=incarnation)
 
 
 def _token(servers: Servers) -> str:
@@ -173,15 +157,15 @@ def _token(servers: Servers) -> str:
 
 
 def _hosts(servers: Servers) -> set[str]:
-    """Return the host names of the cluster. If one is a loopback name, all loopback names are included."""
-    hosts = {host for host, _ in _places(servers)}
+    """Return the hosts of the bootstrap addresses. If one is a loopback name, all loopback names are included."""
+    hosts = {place[0] for address in servers.addresses.split(",") if (place := split_address(address.strip()))}
     return hosts | set(LOOPBACK) if hosts & set(LOOPBACK) else hosts
 
 
 def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
     """Return the cluster's TLS context for these URLs, or None if none uses HTTPS.
 
-    For hosts outside the cluster, the context also accepts every CA that this machine trusts.
+    For hosts other than those of the bootstrap addresses, the context also accepts every CA that this machine trusts.
     """
     if not any(url.startswith("https:") for url in urls):
         return None
@@ -191,7 +175,7 @@ def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
     return context
 
 
-def _may_get_secrets(urls: list[str], servers: Servers) -> bool:
-    """Return whether credentials may be sent to all these URLs: they are hosts of the cluster, over HTTPS or loopback."""
-    parsed_urls = map(urlsplit, urls)
-    return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in parsed_urls)
+def _is_private(url: str) -> bool:
+    """Return whether nobody on a network can read a request to this URL: it uses HTTPS or loopback."""
+    parts = urlsplit(url)
+    return parts.scheme == "https" or parts.hostname in LOOPBACK

@@ -4,6 +4,7 @@ import base64
 import json
 import re
 import ssl
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
@@ -11,14 +12,17 @@ from urllib.parse import quote, unquote, urlencode, urlsplit, urlunsplit
 
 from quorumlog.admin.errors import AdminError, InvalidInput, Unavailable
 from quorumlog.admin.settings.properties import without_password
+from quorumlog.wire.identity import INCARNATION_HEADER
 
 if TYPE_CHECKING:
     import urllib.error
     import urllib.request
+    from email.message import Message
 
 __all__ = ["Refusal", "Registry", "Unreachable"]
 
 PROBE_TIMEOUT_S = 3.0
+CHECKED_S = 1.0  # for which a server that has shown the incarnation is not asked again
 TIMEOUT_S = 30.0  # longer than a node waits for the next leader
 AT_ONCE_MAX = 8
 ANSWER_BYTES_MAX = 64 << 20
@@ -69,11 +73,14 @@ class Registry:
         *,
         is_direct: bool = False,
         token: Callable[[], str] | None = None,
+        incarnation: str = "",
     ) -> None:
         """Create the client, without connecting.
 
         `login` is USER:PASSWORD. A login in a URL (https://USER:PASSWORD@HOST) takes precedence. Without any, the bearer token
         from `token` is sent. With `is_direct`, the proxy that the environment names is not used.
+
+        With the `incarnation` of a cluster, a URL gets requests and credentials only while its server shows that incarnation.
         """
         import urllib.request  # most commands that have --registry do not use one, and it costs a tenth of their start
 
@@ -81,6 +88,8 @@ class Registry:
 
         self._endpoints = [_endpoint(url, login) for url in urls]
         self._token = token
+        self._incarnation = incarnation
+        self._checked_until: dict[str, float] = {}  # by URL
         https = urllib.request.HTTPSHandler(context=context or client_context())
         self._opener = urllib.request.build_opener(_redirects(), https, *([urllib.request.ProxyHandler({})] if is_direct else []))
 
@@ -125,6 +134,7 @@ class Registry:
         problems = []
         for endpoint in self._endpoints:
             try:
+                self._check_cluster_at(endpoint[0])
                 return self._send(method, endpoint, target, data, timeout_s)
             except Unreachable as error:
                 problems.append(error)
@@ -133,9 +143,7 @@ class Registry:
         raise Unreachable("; ".join(map(str, problems)), status=problems[-1].status)
 
     def _send(self, method: str, endpoint: tuple[str, str], target: str, data: bytes | None, timeout_s: float) -> Any:
-        import urllib.error
         import urllib.request
-        from http.client import HTTPException
 
         url, login = endpoint
         request = urllib.request.Request(url + target, data, HEADERS, method=method)
@@ -143,9 +151,16 @@ class Registry:
             request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
         elif self._token is not None:
             request.add_unredirected_header("Authorization", f"Bearer {self._token()}")
+        return self._exchange(url, request, timeout_s)[0]
+
+    def _exchange(self, url: str, request: "urllib.request.Request", timeout_s: float) -> "tuple[Any, Message]":
+        """Send a request to the registry at `url`, and return the JSON and the headers of its response."""
+        import urllib.error
+        from http.client import HTTPException
+
         try:
             with self._opener.open(request, timeout=timeout_s) as response:
-                return json.loads(response.read(ANSWER_BYTES_MAX))
+                return json.loads(response.read(ANSWER_BYTES_MAX)), response.headers
         except urllib.error.HTTPError as error:
             with error:
                 raise _refusal(error, url) from None
@@ -161,6 +176,39 @@ class Registry:
         Nodes respond to the probe even while the registry has no leader.
         """
         self._request("GET", (), None, {}, timeout_s=PROBE_TIMEOUT_S)
+
+    # --- whose registry it is; these requests have no credentials
+
+    def shown_incarnation(self) -> str:
+        """Return the cluster incarnation that the first responding URL shows, or "" if it has none. Raises Unreachable."""
+        problems = []
+        for url, _ in self._endpoints:
+            try:
+                return self._incarnation_at(url)
+            except Unreachable as error:
+                problems.append(str(error))
+        raise Unreachable("; ".join(problems))
+
+    def _check_cluster_at(self, url: str) -> None:
+        """Raise Unreachable if the server is not of the expected cluster. Another one can take over the port at any time."""
+        if not self._incarnation or time.monotonic() < self._checked_until.get(url, 0.0):
+            return
+        shown = self._incarnation_at(url)
+        if shown != self._incarnation:
+            finding = "is the schema registry of another cluster" if shown else "does not show that it belongs to this cluster"
+            raise Unreachable(f"{url} {finding}")
+        self._checked_until[url] = time.monotonic() + CHECKED_S
+
+    def _incarnation_at(self, url: str) -> str:
+        import urllib.request
+
+        try:
+            _, headers = self._exchange(url, urllib.request.Request(f"{url}/", headers=HEADERS), PROBE_TIMEOUT_S)
+        except (Refusal, Unreachable) as error:
+            if error.status is None:
+                raise
+            return ""  # other registries can want a login for this path, or lack it
+        return headers.get(INCARNATION_HEADER, "")
 
     # --- requests that several commands need
 

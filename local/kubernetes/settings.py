@@ -97,6 +97,7 @@ def _chart_settings(release: Release, node: int, shared: SharedPaths, any_addres
         "kafka_advertised": ",".join(f"{name}://{address}" for name, _, address in listeners),
         "kafka_protocols": ",".join(f"{name}:SASL_SSL" for name, _, _ in listeners),
         "http_listen": f"{any_address}:{http_port}",
+        "http_advertised": f"INTERNAL://{release.host(node)}:{http_port}",  # the clients' Service may lack this port
         "http_tls": "true",
         "http_users_file": str(shared.http_users) if release.has_metrics_user else "",
         "certs_dir": str(shared.certs),

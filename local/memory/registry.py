@@ -25,6 +25,7 @@ def registry_protocol(node: Node, logger: logging.Logger) -> asyncio.Protocol:
         services.authorizer,
         services.authenticator,
         replace(LoginRules.of(node.config), needs_tls=False),
+        incarnation=lambda: node.cluster.image.incarnation,
         on_change=node.audit.changed_schemas,
     )
     config = server_config(Starlette(routes=schemas.routes))

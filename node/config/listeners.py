@@ -3,11 +3,13 @@
     kafka_listen      INTERNAL://0.0.0.0:9092,EXTERNAL://0.0.0.0:9094
     kafka_advertised  INTERNAL://node-1:9092,EXTERNAL://logs.example:9094
     kafka_protocols   INTERNAL:PLAINTEXT,EXTERNAL:SASL_SSL
+    http_advertised   INTERNAL://node-1:9292,EXTERNAL://logs.example:9294
 
 `host:port` without a name is `PLAINTEXT://host:port`. A name that is a protocol needs no entry in `kafka_protocols`.
 """
 
 import ipaddress
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -55,6 +57,18 @@ def parse_listeners(*, listen: str, advertised: str, protocols: str) -> tuple[Li
         ListenerConfig(name, _protocol_of(name, by_name), address, advertised_addresses.get(name, address))
         for name, address in listening.items()
     )
+
+
+def parse_http_advertised(text: str, listeners: Sequence[ListenerConfig]) -> dict[str, Address]:
+    """Parse the setting http_advertised into addresses by the name of the Kafka listener. Raises ConfigError."""
+    names = [listener.name for listener in listeners]
+    addresses = _named_addresses("http_advertised", text)
+    for name, address in addresses.items():
+        if name not in names:
+            raise ConfigError(f"http_advertised names the listener {name}; kafka_listen has {', '.join(names)}")
+        if _is_wildcard(address.host) or not address.port:
+            raise ConfigError(f"http_advertised has {address}, where no client can connect")
+    return addresses
 
 
 def _named_addresses(setting: str, text: str) -> dict[str, Address]:

@@ -295,6 +295,7 @@ def _check_audit_topic(name: str) -> None:
 
 
 def _check_http(config: NodeConfig) -> None:
+    _ = config.http_advertised_addresses  # raises ConfigError
     if config.http_tls and not (config.tls_certificate_file and config.tls_key_file):
         raise ConfigError("http_tls needs tls_certificate_file and tls_key_file")
     if config.http_users_file and sends_passwords_openly(config):

@@ -12,6 +12,7 @@ from .address import Address, parse_address, parse_voters
 from .broker_settings import parse_broker_settings
 from .described import security_values
 from .fields import as_text, broker_setting, setting
+from .listeners import parse_http_advertised
 from .streams import StreamsSettings
 
 LEADER_SELECTOR = "org.apache.kafka.common.replica.LeaderSelector"
@@ -46,6 +47,11 @@ class NodeConfig(StreamsSettings):
     http_listen: str = setting("Address of the schema registry, /healthz, /readyz and /metrics, `host:port`.", "127.0.0.1:19292")
     http_second_listen: str = setting(
         "A second address that serves the same as http_listen, `host:port`, for example on Docker's bridge.", ""
+    )
+    http_advertised: str = setting(
+        "Address at which the clients of each Kafka listener reach the schema registry, in the form of kafka_listen. Default: "
+        "the host to which the client has connected, and the port of http_listen.",
+        "",
     )
     http_tls: bool = setting("Whether HTTP uses TLS, with tls_certificate_file.", False)
     http_users_file: str = setting(
@@ -370,6 +376,11 @@ class NodeConfig(StreamsSettings):
         """The addresses of the HTTP server, by the names of their settings. Raises ConfigError."""
         names = ("http_listen", "http_second_listen") if self.http_second_listen else ("http_listen",)
         return {name: parse_address(name, getattr(self, name)) for name in names}
+
+    @property
+    def http_advertised_addresses(self) -> dict[str, Address]:
+        """The advertised addresses of the HTTP server, by the names of the Kafka listeners that have one. Raises ConfigError."""
+        return parse_http_advertised(self.http_advertised, self.listeners)
 
     @property
     def http_network_setting(self) -> str | None:

@@ -2,8 +2,10 @@
 # v1: key type, error messages    v3: flexible    v4: many keys    v6: Kafka's share coordinator, which only its brokers use
 """Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed.
 
-quorumlog adds two key types. REGISTRY returns this node with its HTTP port, so that any user can find the schema registry. USER
-returns the client's user name as `host`, because only the nodes know which claim of a token contains it.
+quorumlog adds two key types. REGISTRY returns the HTTP address that this node advertises on the client's listener, so that any
+user can find the schema registry. Its `host` is `http://HOST` or `https://HOST`, where an empty HOST stands for the one to which
+the client has connected. USER returns the client's user name as `host`, because only the nodes know which claim of a token
+contains it.
 """
 
 from quorumlog.metadata.image import Broker, Endpoint
@@ -13,7 +15,7 @@ from quorumlog.wire.acls import ResourceType
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-from ..config import parse_address
+from ..config import NodeConfig
 from ..coordination.groups import GroupCoordinator
 from ..coordination.transactions import TransactionCoordinator
 from ..kafka.api import Api, Call
@@ -33,9 +35,8 @@ async def handle_find_coordinator(
     message = call.message
     if message.key_type in (GROUP, TRANSACTION):
         check_not_outdated(services, [OFFSETS_TOPIC if message.key_type == GROUP else TRANSACTIONS_TOPIC])
-    await (
-        services.failure_detector.wait_until_no_suspects()
-    )  # otherwise a client whose coordinator has just died would be sent to it again
+        # Otherwise a client whose coordinator has just died would be sent to it again.
+        await services.failure_detector.wait_until_no_suspects()
     if call.version < MANY_KEYS_VERSION:
         return await _find(services, call, message.key, all_is_well="NONE")  # Kafka's message for success
     coordinators = {key: await _find(services, call, key, all_is_well="") for key in message.coordinator_keys}
@@ -47,8 +48,8 @@ async def _find(
 ) -> responses.FindCoordinatorCoordinator:
     """Return the node id and the address of one key's coordinator, or an error. `all_is_well` is the message for success."""
     if call.message.key_type == REGISTRY:
-        http = parse_address("http_listen", services.config.http_listen)
-        return {"error_message": all_is_well, "node_id": services.config.node_id, "port": http.port}
+        host, port = _registry_address(services.config, call.client.listener)
+        return {"error_message": all_is_well, "node_id": services.config.node_id, "host": host, "port": port}
     if call.message.key_type == USER:
         return {"error_message": all_is_well, "node_id": services.config.node_id, "host": call.client.principal.name}
     try:
@@ -63,6 +64,19 @@ async def _find(
         "host": endpoint.host,
         "port": endpoint.port,
     }
+
+
+def _registry_address(config: NodeConfig, listener_name: str) -> tuple[str, int]:
+    """Return the scheme with the host, and the port, at which the clients of a Kafka listener reach this node's HTTP server."""
+    # The HTTP port accepts TLS whenever a Kafka listener does.
+    uses_tls = config.http_tls or any(
+        listener.name == listener_name and listener.protocol.uses_tls for listener in config.listeners
+    )
+    scheme = "https" if uses_tls else "http"
+    advertised = config.http_advertised_addresses.get(listener_name)
+    if advertised is None:
+        return f"{scheme}://", config.http_addresses["http_listen"].port
+    return f"{scheme}://{advertised.host}", advertised.port
 
 
 def _endpoint(broker: Broker, listener: str) -> Endpoint:

@@ -24,6 +24,7 @@ from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.principal import ANONYMOUS
 from quorumlog.wire.acls import WILDCARD, ResourceType
+from quorumlog.wire.identity import INCARNATION_HEADER
 
 from ..kafka.authentication import Authenticator
 from ..tasks import wait_at_most
@@ -53,11 +54,13 @@ class SchemaRoutes:
         authenticator: Authenticator,
         rules: LoginRules,
         *,
+        incarnation: Callable[[], str],
         on_change: Callable[[Client, str, str | None], None] = lambda *_: None,
         is_open: asyncio.Event | None = None,
     ) -> None:
         """Create the routes, which pass permitted requests to `serve`.
 
+        `incarnation` returns that of the cluster, or "" while the node does not know it.
         `on_change` is called with the client of each request that changes something, the request, and the reason of a refusal.
         Requests wait for `is_open`: until then the node may not know the present users and ACLs.
         """
@@ -65,6 +68,7 @@ class SchemaRoutes:
         self._authorizer = authorizer
         self._authenticator = authenticator
         self._rules = rules
+        self._incarnation = incarnation
         self._on_change = on_change
         self._is_open = is_open
         self.answers = Counter[int]()  # by the status of HTTP
@@ -72,8 +76,8 @@ class SchemaRoutes:
         self.routes = [Route("/", self._root), Route("/{rest:path}", self._handle, methods=METHODS)]
 
     async def _root(self, _request: HttpRequest) -> Response:
-        """Answer `/` with an empty object. Clients request it to see whether the registry is there."""
-        return Response(b"{}", media_type=DEFAULT_TYPE)
+        """Answer `/` with an empty object. Clients request it to see whether the registry is there, and whose it is."""
+        return Response(b"{}", headers={INCARNATION_HEADER: self._incarnation()}, media_type=DEFAULT_TYPE)
 
     async def _handle(self, request: HttpRequest) -> Response:
         content_type = _content_type(request.headers.get("accept", ""))

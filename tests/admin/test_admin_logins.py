@@ -54,18 +54,14 @@ def test_the_error_names_the_missing_permission(secured):
                 request()
 
 
-def test_a_registry_with_the_certificate_of_the_node_gets_the_login(secured, monkeypatch):
-    """The client uses its Kafka credentials for a schema registry that presents the node's certificate.
-
-    This user lacks the permission to request the registry's port from the node.
-    """
-    ports = [
-        int(address.rpartition(":")[2]) for address in (secured.cluster.nodes[0].http, secured.cluster.bootstrap("SASL_SSL"))
-    ]
-    monkeypatch.setattr("quorumlog.admin.schemas.choice.HTTP_PORT_OFFSET", ports[0] - ports[1])
+@pytest.mark.parametrize("is_named", [False, True])
+def test_the_registry_of_the_cluster_gets_the_login(secured, is_named):
+    """A user without any permission on the cluster finds the registry, and logs in there over TLS."""
+    url = f"https://{secured.cluster.nodes[0].http}"
     with secured.admin("SASL_SSL", ALICE) as admin:
-        registry = registry_of(None, admin.servers)
-    assert str(registry) == f"https://{secured.cluster.nodes[0].http}" and registry.has_login
+        registry = registry_of(url if is_named else None, admin.servers)
+    assert str(registry) == url and registry.has_login
+    assert registry.subjects() == []
 
 
 def test_rules_quotas_and_users_are_described_as_they_were_set(secured):

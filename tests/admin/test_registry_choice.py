@@ -22,6 +22,12 @@ def server() -> Iterator[FakeRegistry]:
         yield running
 
 
+def show_incarnations(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let each node and each registry show the same incarnation, without any connection."""
+    monkeypatch.setattr(choice, "_ask_node", lambda *_: choice.Advertisement("http://localhost:9", "formatted-1"))
+    monkeypatch.setattr(Registry, "shown_incarnation", lambda _: "formatted-1")
+
+
 def login_at(url: str, servers: Servers) -> str:
     """Return the login that a command would send to the schema registry at `url`."""
     return registry_of(url, servers)._endpoints[0][1]
@@ -42,6 +48,7 @@ def test_the_cluster_password_is_sent_only_to_cluster_hosts_and_only_safely(
     url: str, login: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("QUORUMLOG_REGISTRY_LOGIN", raising=False)
+    show_incarnations(monkeypatch)
     assert login_at(url, replace(SECURED, registry_login="of:another")) == login
 
 
@@ -64,29 +71,19 @@ def test_the_first_registry_that_answers_is_used(server: FakeRegistry) -> None:
     assert "http://127.0.0.1:1:" in str(caught.value) and "a:b" not in str(caught.value)
 
 
-def test_the_registry_is_sought_at_the_default_port(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without a registry URL the client tries the default port, and suggests `--registry` if nothing responds."""
-    monkeypatch.setattr(choice, "HTTP_PORT_OFFSET", 0)
-    found = registry_of(None, Servers(server.url.removeprefix("http://")))
-    assert str(found) == server.url
-    with pytest.raises(Unreachable, match="--registry"):
+def test_a_cluster_that_does_not_respond_has_no_guessed_registry() -> None:
+    with pytest.raises(Unreachable, match="no node names its schema registry") as caught:
         registry_of(None, Servers("127.0.0.1:1"))
+    assert not isinstance(caught.value, choice.NotNamed), "an export would take that for a cluster without schemas"
 
 
 def test_the_cluster_token_is_not_sent_to_other_hosts_or_without_tls(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("QUORUMLOG_REGISTRY_LOGIN", raising=False)
+    show_incarnations(monkeypatch)
     servers = replace(SECURED, security=replace(SECURED.security, mechanism="OAUTHBEARER"))
     urls = ("https://node.example", "http://node.example", "https://other.example")
     assert [registry_of(url, servers).has_login for url in urls] == [True, False, False]
     assert login_at(urls[0], servers) == "", "the secret for the identity provider is no password for the registry"
-
-
-def test_a_guessed_port_gets_no_login(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(choice, "HTTP_PORT_OFFSET", 0)
-    monkeypatch.setattr(choice, "_http_of", lambda _node: {})
-    notes = []
-    found = registry_of(None, SECURED.at([server.url.removeprefix("http://")]), notes.append)
-    assert not found.has_login and notes == [f"{server.url} gets no login: no node has named this port; see --registry"]
 
 
 def test_a_login_follows_a_redirect_only_within_its_server() -> None:

@@ -215,9 +215,7 @@ def test_a_backup_notices_what_the_cluster_loses(run: Run, cluster: Cluster) -> 
     portable_scenarios.a_backup_notices_what_the_cluster_loses(run, cluster)
 
 
-def test_produce_and_consume_use_the_registry_of_the_nodes(
-    run: Run, cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_produce_and_consume_use_the_registry_of_the_nodes(run: Run, cluster: Cluster, tmp_path: Path) -> None:
     """`produce --schema` and `consume --schema` find the nodes' schema registry, even on a non-default port."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     created = run("topics", "create", "typed", *at)
@@ -225,7 +223,6 @@ def test_produce_and_consume_use_the_registry_of_the_nodes(
     (tmp_path / "typed-value.avsc").write_text('{"type": "record", "name": "T", "fields": [{"name": "n", "type": "int"}]}')
     imported = run("schema", "import", tmp_path, *at)
     assert imported.exit_code == 0, imported.output
-    monkeypatch.setattr("quorumlog.admin.schemas.choice.HTTP_PORT_OFFSET", 0)
     sent = run("produce", "typed", "--schema", *at, text='{"n": 1}\n{"n": 2}\n')
     assert sent.exit_code == 0, sent.output
     shown = run("consume", "typed", "--schema", "--until-end", "--match-field", "n=2", "--format", "{value}", *at)

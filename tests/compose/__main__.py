@@ -8,6 +8,8 @@ from contextlib import contextmanager
 
 import tenacity
 
+from quorumlog.admin import Servers
+from quorumlog.admin.schemas.choice import registry_of
 from tests.cluster.leaders import busiest_leader, in_sync_of
 from tests.compose.console import check_console
 from tests.compose.development import check_development_setup
@@ -82,6 +84,9 @@ def check_cluster(stack: Stack) -> None:
     with step("run commands without options in each container"):
         for node, command in zip(NODES, ("cluster health --wait 60", "schema list", "support-bundle cluster.zip"), strict=True):
             stack.execute(node, "quorumlog", *command.split())
+    with step("find the schema registry of each node from the host"):
+        for address in stack.bootstrap_servers.split(","):
+            registry_of(None, Servers(address)).subjects()
     ledger = Ledger(stack.bootstrap_servers, TOPIC)
     with step("create a topic and produce 2,000 records from the host"):
         create_topic(stack.bootstrap_servers, TOPIC, partitions=PARTITIONS)

@@ -10,6 +10,8 @@ from pathlib import Path
 import confluent_kafka
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.schemas.choice import registry_of
+from quorumlog.admin.settings.servers import Servers, read_security
 from tests.compose.console import check_console
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
 from tests.compose.stack import HOST, ROOT, Stack
@@ -41,6 +43,7 @@ def check_authentication(stack: Stack) -> None:
             "sasl.username": "admin",
             "sasl.password": password_match[1],
         }
+        registry_of(None, Servers(stack.bootstrap_servers, read_security(access))).subjects()
         ledger = Ledger(stack.bootstrap_servers, TOPIC, access)
         ledger.produce(500, per_second=1_000)
         ledger.verify()

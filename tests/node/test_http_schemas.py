@@ -87,6 +87,7 @@ class Browser:
             Authorizer(lambda: image, policy, lambda client, *_: self.denied.append(client)),
             Passwords(),
             rules,
+            incarnation=lambda: image.incarnation,
             on_change=lambda client, request, error: self.changes.append(f"{client.principal.name} {request} {error or 'ok'}"),
         ).routes
         tasks = Tasks(lambda error: None)

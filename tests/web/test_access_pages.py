@@ -124,7 +124,7 @@ def test_a_cluster_without_a_registry_and_an_authorizer_says_so(api, browse, mon
         raise Refused(ErrorCode.security_disabled)
 
     monkeypatch.setattr("quorumlog.admin.acls.Acls.describe", describe)
-    monkeypatch.setattr("quorumlog.admin.schemas.choice._http_of", lambda _node: {})
+    monkeypatch.setattr("quorumlog.node.handlers.find_coordinator.REGISTRY", -1)  # as Kafka, which refuses that key type
     tab = browse(api)
     expect(tab.open("schemas").get_by_text("--registry URL")).to_be_visible()
     expect(tab.open("access?tab=acls").get_by_text("This cluster has no authorizer")).to_be_visible()

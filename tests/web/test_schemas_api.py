@@ -7,7 +7,7 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.admin.acls import Operation, ResourceType
 from quorumlog.admin.grants import acls_for
-from quorumlog.admin.schemas import choice
+from quorumlog.node.handlers import find_coordinator
 from quorumlog.testing import Cluster
 from tests.support.waiting import wait_until
 
@@ -134,7 +134,7 @@ def test_a_read_only_console_checks_and_changes_nothing(serve, cluster):
 
 
 def test_a_cluster_without_a_registry_says_how_to_name_one(api, monkeypatch):
-    monkeypatch.setattr(choice, "_http_of", lambda _node: {})
+    monkeypatch.setattr(find_coordinator, "REGISTRY", -1)  # the node then refuses that key type, as Kafka does
     assert "--registry URL" in api.get("schemas", expect=501)["error"]["message"]
 
 
