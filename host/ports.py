@@ -221,7 +221,10 @@ class WriteBatch:
         self.operations.append(("delete", key, b""))
 
     def delete_range(self, start: bytes, end: bytes) -> None:
-        """Add to the batch the removal of every key with start <= key < end."""
+        """Add to the batch the removal of every key with start <= key < end.
+
+        The range may be empty, or overlap earlier ones. The write searches it, and deletes only the keys that exist.
+        """
         self.operations.append(("delete_range", start, end))
 
     def __bool__(self) -> bool:

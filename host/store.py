@@ -13,6 +13,8 @@ from quorumlog.host.store_integrity import StoreDamaged, Witness, mark_holes
 from quorumlog.host.store_tables import TablePrefetcher
 
 OPEN_FILES_MAX = 56  # a compaction or a search may need a few more
+DELETED_SINGLY_MAX = 30  # keys of a range; more get a range deletion, which slows down later reads
+_OPTIONS_DIRECTORY = str(Path(__file__).with_name("store_options"))
 _MIB = 1024 * 1024
 _FIRST_PAGE_COUNT = 32  # many scans want one pair
 _PAGE_COUNT_MAX = 2048
@@ -57,13 +59,12 @@ class RocksStore:
         return value
 
     def write(self, batch: WriteBatch) -> None:
-        changes = _to_rocks(batch)
         with self._write_lock:
             self._check_not_failed()
             try:
-                self._db.write(changes)
+                self._db.write(_to_rocks(batch, self._db))
             except Exception as error:
-                raise self._record_failure("write to", error) from error
+                raise self._record_failure("write to", error) from error.with_traceback(None)  # its frames may have an iterator
             self._written_count += 1
 
     def sync(self) -> None:
@@ -225,19 +226,49 @@ def _read_page(iterator: rocksdict.RdictIter, start: bytes, count_max: int) -> l
     return page
 
 
-def _to_rocks(batch: WriteBatch) -> rocksdict.WriteBatch:
+def _to_rocks(batch: WriteBatch, db: rocksdict.Rdict) -> rocksdict.WriteBatch:
+    """Translate a batch for RocksDB. Nothing else may be written to `db` before the result, which depends on its keys."""
     changes = rocksdict.WriteBatch(raw_mode=True)
+    put_keys = []
     for operation, first, second in batch.operations:
         match operation:
             case "put":
                 changes.put(first, second)
+                put_keys.append(first)
             case "delete":
                 changes.delete(first)
             case "delete_range":
-                changes.delete_range(first, second)
+                _delete_stored_keys(db, first, second, changes)
+                for key in put_keys:
+                    if first <= key < second:
+                        changes.delete(key)
             case _:
                 raise AssertionError(operation)
     return changes
+
+
+def _delete_stored_keys(db: rocksdict.Rdict, start: bytes, end: bytes, changes: rocksdict.WriteBatch) -> None:
+    """Add to `changes` the deletion of the keys that `db` has in a range: singly, or as the range from the first to the last.
+
+    Callers repeat ranges such as "all below this offset". If RocksDB got them as they are, they would nest, and its memory for
+    nested range deletions is quadratic in their number.
+    """
+    options = rocksdict.ReadOptions()
+    options.set_iterate_upper_bound(end)
+    iterator = db.iter(read_opt=options)
+    iterator.seek(start)
+    keys: list[bytes] = []
+    while iterator.valid() and len(keys) <= DELETED_SINGLY_MAX:
+        keys.append(iterator.key())
+        iterator.next()
+    iterator.status()  # raises what made the iterator invalid, unless that was the end
+    if len(keys) <= DELETED_SINGLY_MAX:
+        for key in keys:
+            changes.delete(key)
+        return
+    iterator.seek_to_last()
+    iterator.status()
+    changes.delete_range(keys[0], iterator.key() + b"\0")
 
 
 def peek(path: str, key: bytes) -> bytes | None:
@@ -261,7 +292,8 @@ def _open_for_writing(path: str) -> rocksdict.Rdict:
 
 def _options() -> rocksdict.Options:
     """Return RocksDB's options for a small store: about 44 MiB of memory, 64 open files, and two background threads."""
-    options = rocksdict.Options(raw_mode=True)
+    _, column_families = rocksdict.Options.load_latest(_OPTIONS_DIRECTORY)  # they are in raw mode
+    options = column_families["default"]
     options.create_if_missing(True)
     # A power failure may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the
     # witness refuses the store if that is before the last sync.

@@ -178,7 +178,7 @@ class Keys:
 
 
 def delete_kind(store: KVStore, keys: Keys, kind: bytes) -> None:
-    """Delete a partition's keys of one kind, if there are any: deleting an empty range would still slow down later reads."""
+    """Delete a partition's keys of one kind, and write nothing if there are none."""
     start, end = keys.of_kind(kind)
     if store.floor(start + b"\xff" * 32, start) is not None:
         batch = WriteBatch()

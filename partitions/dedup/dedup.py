@@ -38,7 +38,6 @@ from .index import IdIndex, delete_index
 
 SENT_IDS_MAX = 20_000  # in one message to a follower
 ID_MEMORY_BYTES = 150
-DELETED_SINGLY_MAX = 30  # expired chunks; more are deleted as a range, which slows down later reads of the store
 OFFSET_MAX = 1 << 62
 _KIND = b"d"
 
@@ -134,13 +133,7 @@ class Dedup:
         if floor <= self._deleted_to:
             return
         self._index.drop_expired(floor)
-        chunks = stored_chunks(self._store, self._keys, above=self._deleted_to, up_to=floor)
-        expired = [key_offset for key_offset, _ in islice(chunks, DELETED_SINGLY_MAX + 1)]
-        if len(expired) > DELETED_SINGLY_MAX:
-            batch.delete_range(self._keys.event_ids(self._deleted_to + 1), self._keys.event_ids(floor + 1))
-        else:
-            for key_offset in expired:
-                batch.delete(self._keys.event_ids(key_offset))
+        batch.delete_range(self._keys.event_ids(self._deleted_to + 1), self._keys.event_ids(floor + 1))
         self._deleted_to = floor
 
     def remembered(self, start: Offset = 0, end: Offset = OFFSET_MAX) -> Iterator[Pair]:
