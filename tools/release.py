@@ -105,7 +105,9 @@ def release(root: Path, version: str, *, dry_run: bool) -> None:
         _git(root, "tag", "--annotate", f"v{version}", "--message", message, "--cleanup=verbatim")
         shutil.copytree(built, root / "dist", dirs_exist_ok=True)
         _begin_next(root, planned)
-    print(f"released {version}: dist/{', dist/'.join(files)}, {image}\npublish it with: git push --follow-tags")
+    print(f"released {version}: dist/{', dist/'.join(files)}, {image}")
+    print(f"freeze its stored data, and commit tests/upgrade/archives: python -m tests.upgrade.freeze {version}")
+    print("then publish it with: git push --follow-tags")
 
 
 def export(root: Path, target: Path) -> None:

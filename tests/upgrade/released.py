@@ -1,7 +1,8 @@
 """Installs and runs released versions of quorumlog alongside the working tree.
 
 Each is built once from its commit, which needs a clone with the whole history, and kept in ~/.cache/quorumlog-releases
-(QUORUMLOG_RELEASES_CACHE). Its Python and its dependencies are those of the running environment, unless it pins a dependency.
+(QUORUMLOG_RELEASES_CACHE). Its Python and its dependencies are those of the running environment, unless it pins a dependency, or
+needs one that the working tree has dropped.
 """
 
 import os
@@ -16,18 +17,30 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from packaging.version import Version
+
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import ReservedPorts
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
+# What the releases before 0.6 need, and the running environment lacks.
+DROPPED_DEPENDENCIES = (
+    "antlr4-python3-runtime==4.13.2",
+    "immutables==0.21",
+    "opentelemetry-exporter-prometheus==0.67b2",
+    "proto-schema-parser==2.1.0",
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Release:
     version: str
     commit: str
+
+    def is_at_least(self, version: str) -> bool:
+        return Version(self.version) >= Version(version)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +102,7 @@ def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
 def _built(release: Release) -> Path:
     """Return the cache directory in which the release is installed, building it from its commit if needed."""
     cache = Path(os.environ.get("QUORUMLOG_RELEASES_CACHE") or "~/.cache/quorumlog-releases").expanduser()
-    target = cache / f"{release.commit}-{sys.implementation.cache_tag}"
+    target = cache / f"{release.version}-{release.commit}-{sys.implementation.cache_tag}"
     if target.exists():
         return target
     archive = subprocess.run(["git", "archive", release.commit], cwd=ROOT, capture_output=True, check=False, timeout=TIMEOUT_S)
@@ -102,6 +115,8 @@ def _built(release: Release) -> Path:
         subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True, timeout=TIMEOUT_S)
         dependencies = tomllib.loads((source / "pyproject.toml").read_text())["project"]["dependencies"]
         pins = [dependency for dependency in dependencies if "==" in dependency.partition(";")[0]]
+        if not release.is_at_least("0.6"):
+            pins += DROPPED_DEPENDENCIES
         options = ["--quiet", "--no-deps", "--no-build-isolation", "--ignore-requires-python", "--target", str(installed)]
         subprocess.run([sys.executable, "-m", "pip", "install", *options, source, *pins], check=True, timeout=TIMEOUT_S)
         try:

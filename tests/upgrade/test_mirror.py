@@ -1,40 +1,43 @@
-"""Tests that a mirror created by version 0.4 survives an upgrade and a downgrade."""
+"""Tests that a pair of clusters that a release has written continues with the working tree."""
 
 from pathlib import Path
 
 import pytest
 
-from quorumlog.admin import Admin
-from quorumlog.admin.mirrors.status import resource_of
-from quorumlog.testing import Cluster, LocalCluster
-from tests.mirror.operating import TIMEOUT_S, run, wait_for, write
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.mirrors.status import status_of
+from tests.mirror.operating import run, write
 from tests.support.waiting import wait_until
 
-from .released import RELEASES, install
+from .contents import TIMEOUT_S, read_values
+from .frozen import releases_since, set_source, unpacked
+from .released import Release
 
-pytestmark = [pytest.mark.process, pytest.mark.nightly, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-def test_an_old_mirror_continues_and_pins_its_source(tmp_path: Path) -> None:
-    [release] = (release for release in RELEASES if release.version == "0.4.0")
-    released, directory = install(release, tmp_path / "released"), tmp_path / "standby"
-    with Cluster(1) as source:
-        write(source, source.create_topic("orders"), "a")
-        with LocalCluster(1, directory, node_command=released.node_command) as old:
-            run(
-                old, "mirror", "create", "copy", "--source", source.bootstrap_servers, "--topic", "orders", "--sync-interval", 0.1
-            )
-            wait_for(old, "copy", high_watermark=1)
-        with LocalCluster(1, directory) as upgraded, Admin(upgraded.bootstrap_servers) as admin:
-            write(source, "orders", "b")
-            wait_for(upgraded, "copy", high_watermark=2)
-            run(upgraded, "features", "upgrade", "--yes")
-            wait_until(
-                lambda: admin.configs.describe(resource_of("copy"))["source.identity"].value, "the pin", timeout_s=TIMEOUT_S
-            )
-            write(source, "orders", "c")
-            wait_for(upgraded, "copy", high_watermark=3)
-            run(upgraded, "features", "downgrade", 4, "--yes")
-        with LocalCluster(1, directory, node_command=released.node_command) as old:
-            write(source, "orders", "d")
-            wait_for(old, "copy", high_watermark=4)
+@pytest.mark.parametrize("release", releases_since("0.5"))
+def test_a_pair_that_has_changed_its_roles_continues_and_fences_the_right_cluster(release: Release, tmp_path: Path) -> None:
+    """The primary still has the ended mirror of an earlier takeover."""
+    with (
+        unpacked(release, tmp_path) as frozen,
+        frozen.running("standby") as standby,
+        frozen.running("primary") as primary,
+        Admin(standby.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
+        Admin(primary.bootstrap_servers, timeout_s=TIMEOUT_S) as of_primary,
+    ):
+        assert write(primary, "orders", "c") == []
+        wait_until(lambda: read_values(standby, "orders") == ["a", "b", "c"], "the copy", timeout_s=TIMEOUT_S)
+        set_source(admin, "shop", primary)
+        set_source(of_primary, "shop", standby)
+        wait_until(lambda: "primary of the standby" in run(primary, "mirror", "list").output, "the pair", timeout_s=TIMEOUT_S)
+        wait_until(lambda: status_of(admin, "shop").can_take_over, "the standby", timeout_s=TIMEOUT_S)
+
+        run(standby, "mirror", "promote", "shop")
+        assert (write(primary, "orders", "late"), write(standby, "orders", "d")) == (["POLICY_VIOLATION"], [])
+        assert read_values(standby, "orders") == ["a", "b", "c", "d"]
+        assert admin.groups.offsets("billing") == {TopicPartition("orders", 0): 1}
+        settings = admin.configs.describe(Resource.topic("returns")).values()
+        kept = [setting.name for setting in settings if setting.source == "topic"]
+        assert kept == ["retention.ms"], "of the copied defaults, only the one in which the clusters differ stays"

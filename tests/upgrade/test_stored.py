@@ -1,162 +1,222 @@
-"""Tests that the working tree can use the data directories, settings and backups of released versions."""
+"""Tests that the working tree opens the data directory of each release whole, and continues to write to it.
 
-import json
-import os
-import signal
-import time
-from contextlib import ExitStack
+The tests of one release share a node, so each changes only the topics and groups of its own subject.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
-from confluent_kafka import Producer
+from celery import Celery
+from confluent_kafka import AcknowledgeType, ShareConsumer
+from confluent_kafka.admin import AdminClient
 
-from quorumlog.local.cluster import LocalProcesses
-from quorumlog.local.layout import LocalClusterError
-from quorumlog.wire.batches import iterate_headers
-from tests.cluster.segments import segment_files
-from tests.support.events import EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.mirrors.status import resource_of
+from quorumlog.admin.subscriptions.stored import read_subscription
+from quorumlog.testing import Cluster, LocalCluster
+from quorumlog.wire.codes import ApiKey
+from tests.clients.jobs.processes import worker
+from tests.mirror.operating import run
+from tests.support.waiting import wait_until
+from tests.tiering.shop import write
 
-from .feature_level import features
-from .released import RELEASES, WORKING_TREE, Program, install, running
+from .contents import TIMEOUT_S, call_registry, read_contents, read_transactions, read_values
+from .frozen import PASSWORD, SCHEMAS, FrozenData, differences, releases_since, set_source, unpacked
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
 
-VALUES = ("--format", "{value}")
+APPLICATION = """
+import pathlib
+from celery import Celery
+
+app = Celery(task_acks_late=True)
+
+@app.task(name="note")
+def note(word):
+    with pathlib.Path("notes").open("a") as notes:
+        notes.write(word + " ")
+"""
 
 
-def listen_everywhere(cluster: LocalProcesses) -> None:
-    """Stop the node, and configure its Kafka listener to bind to 0.0.0.0."""
-    cluster.signal(1, signal.SIGTERM)
-    [node] = cluster.nodes
-    lines = [line for line in node.config_file.read_text().splitlines() if not line.startswith("kafka_")]
-    node.config_file.write_text("\n".join([*lines, f'kafka_listen = "0.0.0.0:{node.kafka.rpartition(":")[2]}"\n']))
+@dataclass(frozen=True, slots=True)
+class OpenedNode:
+    """The cluster `main` of a release, which the working tree runs."""
+
+    frozen: FrozenData
+    cluster: LocalCluster
+    admin: Admin
+    login_address: str  # of a listener with SCRAM
+    contents: dict[str, Any]  # this and the next field were read before any test has written
+    transactions: dict[str, Any]
 
 
-def test_a_node_of_the_first_version_still_listens_on_all_addresses(tmp_path: Path) -> None:
-    first = install(RELEASES[0], tmp_path / "released")
-    with running(first, tmp_path / "cluster") as old:
-        at = ("--bootstrap-server", old.bootstrap_servers)
-        first.run("topics", "create", "orders", *at)
-        first.run("produce", "orders", *at, text="order 1\n")
-        listen_everywhere(old)
-        new = LocalProcesses(tmp_path / "cluster", die_with_parent=True)
-        try:
-            new.start(1, timeout_s=180)
-            assert read(WORKING_TREE, "orders", at) == "order 1\n"
-        finally:
-            new.kill_all()
-    warnings = [line for line in new.nodes[0].log_file.read_text().splitlines() if "UNSAFE SETTING" in line]
-    assert any("kafka_listen" in line and "allow_anonymous_network_access" in line for line in warnings)
+@pytest.fixture(scope="module")
+def node(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenedNode]:
+    with unpacked(request.param, tmp_path_factory.mktemp("frozen")) as frozen:
+        login_address = f"127.0.0.1:{frozen.ports['main'] + 1}"  # in the block that is reserved for the node
+        listeners = {
+            "kafka_listen": f"OPEN://{{kafka}},LOGIN://{login_address}",
+            "kafka_advertised": f"OPEN://{{kafka}},LOGIN://{login_address}",
+            "kafka_protocols": "OPEN:PLAINTEXT,LOGIN:SASL_PLAINTEXT",
+        }
+        with frozen.running("main", **listeners) as cluster, Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:
+            contents = read_contents(cluster, frozen.release)
+            transactions = read_transactions(cluster)
+            yield OpenedNode(frozen, cluster, admin, login_address, contents, transactions)
 
 
-def test_a_new_node_on_all_addresses_needs_an_advertised_address(tmp_path: Path) -> None:
-    with running(WORKING_TREE, tmp_path) as cluster:
-        listen_everywhere(cluster)
-        with pytest.raises(LocalClusterError, match="set kafka_advertised"):
-            cluster.start(1, timeout_s=180)
+def since(version: str) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("node", releases_since(version), indirect=True)
 
 
-def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_path: Path) -> None:
-    """Version 0.3 refuses a directory with journal records, and opens it after a level downgrade and a clean stop."""
-    [release] = (one for one in RELEASES if one.version == "0.3.0")
-    released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
-    with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
-        stack.callback(new.kill_all)
-        bootstrap, journal = old.bootstrap_servers, old.nodes[0].data_dir / "journal"
-        create_topic(bootstrap, "orders", partitions=1, replicas=1, config={"min.insync.replicas": "1"})
-        old.signal(1, signal.SIGTERM)
-        new.start(1, timeout_s=180)
-        features(bootstrap, "upgrade")
-        producer = EventProducer(bootstrap, "orders")
-        produce_until_journaled(producer, journal)
-        new.signal(1, signal.SIGKILL)
-        with pytest.raises(
-            LocalClusterError, match="the journal has records: start and stop the newer version of quorumlog once"
-        ):
-            old.start(1, timeout_s=180)
-        new.start(1, timeout_s=180)
-        features(bootstrap, "downgrade", "3")
-        new.signal(1, signal.SIGTERM)
-        assert not journal.exists()
-        old.start(1, timeout_s=180)
-        assert compare_with_acks(producer.promises, read_all(bootstrap, "orders")).is_clean
+@since("0.1")
+def test_topics_records_offsets_rules_and_schemas_are_as_the_release_reported_them(node: OpenedNode) -> None:
+    assert differences(node.frozen.expected["main"], node.contents) == {}
 
 
-@pytest.mark.parametrize("release", RELEASES[3:], ids=lambda release: release.version)  # earlier ones have no journal
-def test_the_journal_of_a_killed_release_is_replayed(release, tmp_path: Path) -> None:
-    """The working tree recovers a batch that exists only in the journal of a killed release, as after a power cut."""
-    released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
-    with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
-        stack.callback(new.kill_all)
-        bootstrap, data_dir = old.bootstrap_servers, old.nodes[0].data_dir
-        create_topic(bootstrap, "orders", partitions=1, replicas=1, config={"min.insync.replicas": "1"})
-        producer = EventProducer(bootstrap, "orders")
-        produce_until_journaled(producer, data_dir / "journal")
-        old.signal(1, signal.SIGKILL)
-        [segment] = segment_files(data_dir, "orders", 0)
-        *_, (last_batch_position, _) = iterate_headers(segment.read_bytes())
-        os.truncate(segment, last_batch_position)
-        new.start(1, timeout_s=180)
-        assert compare_with_acks(producer.promises, read_all(bootstrap, "orders")).is_clean
+@since("0.1")
+def test_the_last_acknowledged_records_are_recovered(node: OpenedNode) -> None:
+    """From 0.4 on, the last batch is only in the journal."""
+    write(node.cluster, "journaled", [(None, "new")])
+    assert read_values(node.cluster, "journaled") == [*node.frozen.expected["journaled"], "new"]
 
 
-def produce_until_journaled(producer: EventProducer, journal: Path) -> None:
-    """Send one record at a time, until the node has synced one in its journal."""
-    for key, value in numbered(synthetic_events(1000)):
-        producer.send(key, value)
-        assert producer.flush() == 0
-        if journal.exists() and value in journal.read_bytes():
-            return
-    pytest.fail("no record has reached the journal")
+@since("0.1")
+def test_producers_are_known_and_the_open_transaction_commits(node: OpenedNode) -> None:
+    assert node.transactions == node.frozen.expected["transactions"]
+    state, producer_id, producer_epoch = node.transactions["transactions"]["till"]
+    assert state == "Ongoing"
+    request = {"transactional_id": "till", "producer_id": producer_id, "producer_epoch": producer_epoch, "committed": True}
+    node.admin.transport.request(ApiKey.END_TXN, request, versions=range(4))
+    wait_until(lambda: read_values(node.cluster, "payments") == ["committed", "open"], "the commit")
+    wait_until(lambda: node.admin.groups.offsets("till") == {TopicPartition("orders", 0): 5}, "the transaction's offset")
 
 
-@pytest.mark.parametrize("release", RELEASES[1:], ids=lambda release: release.version)  # the first one has no backups
-@pytest.mark.timeout(900)  # it starts more than twenty programs, which takes two minutes on a busy machine
-def test_backups_are_continued_and_restored_by_either_version(release, tmp_path: Path) -> None:
-    released, directory = install(release, tmp_path / "released"), tmp_path / "backup"
-    with running(released, tmp_path / "origin") as origin:
-        at = ("--bootstrap-server", origin.bootstrap_servers)
-        released.run("configs", "alter", "broker", "--all-brokers", "--set", "log.retention.ms=-1", *at)
-        released.run("topics", "create", "ledger", "--partitions", 1, *at)
-        producer = Producer({"bootstrap.servers": origin.bootstrap_servers, "log_level": 0})
-        for value in (b"a", b"b"):
-            producer.produce("ledger", value, timestamp=round(1000 * time.time()) - 30 * 86_400_000)
-        assert producer.flush(60) == 0
-        released.run("groups", "reset", "billing", "--topic", "ledger", "--to", 1, "--create", "--execute", *at)
-        released.run("backup", "create", directory, *at)
-
-        with running(WORKING_TREE, tmp_path / "target") as target:
-            to = ("--bootstrap-server", target.bootstrap_servers)
-            assert "valid: 1 topic, 2 records" in WORKING_TREE.run("backup", "verify", directory).stdout
-            warnings = WORKING_TREE.run("backup", "restore", directory, "--rules", *to).stderr
-            has_settings = release.version != "0.2.0"  # with them, the cluster gets the retention, and not the topic
-            assert ("lacks the settings of brokers" not in warnings) == has_settings
-            described = json.loads(WORKING_TREE.run("topics", "describe", "ledger", "--output", "json", *to).stdout)
-            assert described["config"] == ({} if has_settings else {"retention.ms": "-1"})
-            assert read(WORKING_TREE, "ledger", to) == "a\nb\n"
-            assert WORKING_TREE.run("consume", "ledger", "--group", "billing", "--max", 1, *VALUES, *to).stdout == "b\n"
-
-        released.run("produce", "ledger", *at, text="c\n")
-        WORKING_TREE.run("backup", "create", directory, *at)
-        assert [path for path in directory.rglob("*") if path.stat().st_mode & 0o077] == []
-        released.run("backup", "restore", directory, "--prefix", "again-", *at)
-        assert read(released, "again-ledger", at) == "a\nb\nc\n"
-        released.run("backup", "create", directory, *at)
-        assert "again-ledger" in WORKING_TREE.run("backup", "restore", directory, "--prefix", "x", "--dry-run", *at).stdout
-
-        # Versions before 0.4 would delete the earlier copies of a compacted topic.
-        compacted = ("--config", "cleanup.policy=compact,delete", "--config", "delete.retention.ms=0")
-        released.run("topics", "create", "prices", "--partitions", 1, *compacted, *at)
-        released.run("produce", "prices", "--key-separator", ":", *at, text="a:1\nb:1\n")
-        WORKING_TREE.run("backup", "create", directory, *at)
-        released.run("topics", "delete-records", "prices:0", "--before", 1, *at)
-        WORKING_TREE.run("backup", "create", directory, *at)
-        if release.version in ("0.2.0", "0.3.0"):
-            assert "newer format" in released.run("backup", "create", directory, *at, status=1).stderr
-        else:
-            released.run("backup", "create", directory, *at)
-            assert "valid: " in WORKING_TREE.run("backup", "verify", directory).stdout
+@since("0.1")
+def test_a_group_commits_and_a_topic_is_compacted(node: OpenedNode) -> None:
+    offsets = {TopicPartition("late-orders", 0): 2}
+    node.admin.groups.commit("late-billing", offsets)
+    assert node.admin.groups.offsets("late-billing") == offsets
+    write(node.cluster, "prices", [("tea", "7"), ("milk", "8")], partition=0)
+    node.admin.logs.wait_for_compaction("prices", node.admin.logs.compact("prices"))
+    assert read_values(node.cluster, "prices") == ["6", "7", "8"]
 
 
-def read(program: Program, topic: str, at: tuple[str, str]) -> str:
-    return program.run("consume", topic, "--from", "beginning", "--until-end", *VALUES, *at).stdout
+@since("0.1")
+def test_event_ids_are_remembered(node: OpenedNode) -> None:
+    for event_id in ("second", "third"):
+        write(node.cluster, "events", [(None, event_id)], headers={"event-id": event_id})
+    assert read_values(node.cluster, "events") == ["first", "second", "third"]
+
+
+@since("0.2")
+def test_users_log_in_and_have_their_acls_and_quotas(node: OpenedNode) -> None:
+    for user in ("ann", "late-ann"):
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512"}
+        login |= {"sasl.username": user, "sasl.password": PASSWORD}
+        with AdminClient({"bootstrap.servers": node.login_address, **login}) as client:
+            assert list(client.list_topics(timeout=TIMEOUT_S).topics) == ["orders"]
+    quotas = [(dict(limit.entity), limit.key, limit.value) for limit in node.admin.quotas.describe()]
+    assert quotas == [({"user": user}, "producer_byte_rate", 1_000_000) for user in ("ann", "late-ann")]
+
+
+@since("0.2")
+def test_schemas_keep_their_ids_and_a_new_one_gets_the_next(node: OpenedNode) -> None:
+    schemas = SCHEMAS | {"new": {"schema": '"string"'}}
+    url = node.cluster.schema_registry_url
+    assert [call_registry(url, f"/subjects/{subject}/versions", schema)["id"] for subject, schema in schemas.items()] == [
+        1,
+        2,
+        3,
+        4,
+    ]
+
+
+@since("0.3")
+def test_tenants_and_subscriptions_are_kept(node: OpenedNode) -> None:
+    tenants = {tenant.name: (tenant.prefix, tenant.users, tenant.limits) for tenant in node.admin.tenants.all()}
+    limits = {"partitions.max": "7"}
+    assert tenants == {"shop": ("shop.", ["bob"], limits), "late-shop": ("late-shop.", ["late-bob"], limits)}
+    assert read_subscription(node.admin, "hook").url == "https://shop.invalid/orders"
+
+
+@since("0.3")
+def test_delayed_records_are_delivered_or_still_wait(node: OpenedNode) -> None:
+    wait_until(lambda: read_values(node.cluster, "alarms") == ["soon"], "the record that has become due")
+    assert [record.id for record in node.admin.delays.records("reminders")] == ["tomorrow"]
+    assert [record.id for record in node.admin.delays.cancel("reminders", "tomorrow").cancelled] == ["tomorrow"]
+
+
+@since("0.3")
+def test_a_share_group_gets_only_its_unfinished_records(node: OpenedNode) -> None:
+    assert finish_jobs(node.cluster, node.admin, "workers", "work") == ["released", "waiting"]
+
+
+@since("0.4")
+def test_a_queue_runs_only_its_unfinished_job_and_a_new_one(node: OpenedNode) -> None:
+    queue = node.admin.queues.describe("images")
+    assert (queue.attempts, queue.waiting, queue.is_paused) == (7, 1, node.frozen.release.is_at_least("0.5"))
+    node.admin.queues.resume("images")
+    drops_retries = "quorumlog.dedup.window.ms" in node.frozen.expected["main"]["topic settings"]["images"]
+    for job in ("accepted", "new") if drops_retries else ("new",):
+        write(node.cluster, "images", [(None, job)], headers={"event-id": job})
+    assert finish_jobs(node.cluster, node.admin, "images", "images") == ["new", "waiting"]
+
+
+@since("0.5")
+def test_the_tasks_in_a_queue_of_celery_run(node: OpenedNode, tmp_path: Path) -> None:
+    (tmp_path / "shop.py").write_text(APPLICATION)
+    notes = tmp_path / "notes"
+    notes.touch()
+    url = f"quorumlog://{node.cluster.bootstrap_servers}"
+    with Celery(broker=url, set_as_current=False) as app, worker(url, tmp_path, "threads"):
+        app.send_task("note", ["new"])
+        wait_until(lambda: len(notes.read_text().split()) >= 3, "the tasks", timeout_s=TIMEOUT_S)
+    assert sorted(notes.read_text().split()) == ["delayed", "new", "waiting"]
+
+
+@since("0.3")
+def test_a_mirror_continues_and_is_promoted(node: OpenedNode) -> None:
+    """The source is the cluster with a lowered level in its Raft log."""
+    with node.frozen.running("source") as source:
+        assert differences(node.frozen.expected["source"], read_contents(source, node.frozen.release)) == {}
+        write(source, "copied", [(None, "c")])
+        wait_until(lambda: read_values(node.cluster, "copied") == ["a", "b", "c"], "the copy", timeout_s=TIMEOUT_S)
+        wait_until(lambda: node.admin.configs.describe(resource_of("copy"))["source.identity"].value, "the source's identity")
+        set_source(node.admin, "copy", source)
+        run(node.cluster, "mirror", "promote", "copy", "--ignore-clients")
+    write(node.cluster, "copied", [(None, "d")])
+    assert read_values(node.cluster, "copied") == ["a", "b", "c", "d"]
+
+
+@since("0.2")
+def test_the_backup_is_continued(node: OpenedNode) -> None:
+    backup = node.frozen.directory / "backup"
+    write(node.cluster, "orders", [("ann", "new")], partition=0)
+    node.admin.groups.commit("billing", {TopicPartition("orders", 0): 12})
+    run(node.cluster, "backup", "create", backup, "--allow-loss")
+    with Cluster(1) as target, Admin(target.bootstrap_servers) as admin:
+        run(target, "backup", "restore", backup, "--topic", "orders", "--set", "retention.ms=-1")
+        assert read_values(target, "orders") == read_values(node.cluster, "orders")
+        assert admin.groups.offsets("billing") == {TopicPartition("orders", 0): 12}
+
+
+def finish_jobs(cluster: LocalCluster, admin: Admin, group: str, topic: str) -> list[str]:
+    """Accept the records of a share group until it has finished the topic, and return their values in sorted order."""
+    settings = {"group.id": group, "share.acknowledgement.mode": "explicit", "log_level": 0}
+    values = []
+    with ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings}) as consumer:
+        consumer.subscribe([topic])
+
+        def has_finished() -> bool:
+            for job in consumer.poll(0.2):
+                values.append(job.value().decode())
+                consumer.acknowledge(job, AcknowledgeType.ACCEPT)
+            consumer.commit_sync()
+            return admin.shares.unfinished(group) == {topic: 0}
+
+        wait_until(has_finished, lambda: f"the end of {topic}, after {values}", timeout_s=TIMEOUT_S)
+    return sorted(values)
