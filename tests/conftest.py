@@ -14,7 +14,7 @@ import quorumlog.wire
 from tests import sorting
 from tests.support import forked_nodes, machine, sharding
 
-QUICK_WORKERS = 5  # more than two cores would need, because tests also wait for clients and timers
+QUICK_WORKERS = 3  # tests also wait for clients and timers, but each worker imports the product and its libraries again
 GC_THRESHOLDS = (20_000, 5, 20)  # with Python's own, a sixth of the time for collecting the tests goes into searching for cycles
 
 # How long an example takes says something of the machine only, and machines are busy.
@@ -43,6 +43,7 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(*GC_THRESHOLDS)
+    config.addinivalue_line("filterwarnings", "error:cannot collect .* because it is not a function")  # the test would be lost
     refuse_other_checkout()
     hide_development_cluster(config)
     settings.load_profile("quick" if config.option.markexpr == "quick" else "quorumlog")

@@ -21,6 +21,7 @@ def test_a_client_certificate_authenticates_the_user(secured):
         admin.topics.all()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"])
 def test_a_password_authenticates_the_user(secured, mechanism):
     properties = ALICE | {"sasl.mechanism": mechanism}
@@ -38,6 +39,7 @@ def test_a_token_of_an_identity_provider_authenticates_the_user(secured):
         assert list(admin.topics.all()) == ["mine"]
 
 
+@pytest.mark.extended
 def test_a_delegation_token_authenticates_its_owner(secured):
     with secured.admin("SASL_SSL", ALICE) as owner:
         token = owner.tokens.create(renewers=["bob"])
@@ -64,6 +66,7 @@ def test_the_registry_of_the_cluster_gets_the_login(secured, is_named):
     assert registry.subjects() == []
 
 
+@pytest.mark.extended
 def test_rules_quotas_and_users_are_described_as_they_were_set(secured):
     root = secured.root
     root.quotas.alter({"user": None}, {"producer_byte_rate": 10**9})

@@ -204,6 +204,7 @@ def test_a_deletion_is_backed_up_after_a_run_whose_clock_was_ahead(cluster: Clus
     assert values(cluster, "restored") == "b2"
 
 
+@pytest.mark.extended
 def test_error_messages_explain_how_to_restore_a_deleted_topic(cluster: Cluster, tmp_path: Path) -> None:
     for name in ("kept", "orders"):
         send(cluster, cluster.create_topic(name, partitions=3), "a")

@@ -1,5 +1,6 @@
 """Which settings a copy and a restore give to their target."""
 
+import pytest
 from click.testing import CliRunner
 
 from quorumlog.admin import Admin
@@ -23,6 +24,7 @@ def test_a_copy_inherits_no_request_for_a_verification_or_compaction():
         assert own_settings(admin, "copied") == {"cleanup.policy": "compact"}
 
 
+@pytest.mark.extended
 def test_a_restore_tells_a_broker_that_is_down_from_a_missing_one(tmp_path):
     with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("orders")

@@ -77,6 +77,7 @@ def command(cluster, *words, text=None):
     return result.stdout
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("words", [("consume", "--until-end"), ("tail",)])
 def test_consume_and_tail_decode_every_framing(cluster, messages, words):
     lines = command(cluster, *words, "orders", "--schema", "--format", "[{key}, {value}]").splitlines()
@@ -91,6 +92,7 @@ def test_a_renamed_copy_is_decoded_in_the_context_of_its_setting(cluster, messag
     assert json.loads(command(cluster, "consume", topic, "--until-end", "--schema", "--raw")) == ORDER
 
 
+@pytest.mark.extended
 def test_a_record_that_is_encoded_again_loses_the_header_of_its_former_schema(cluster, registry):
     topic = cluster.create_topic()
     registry.send("POST", "subjects", f"{topic}-value", "versions", body={"schema": '"long"'})
@@ -110,6 +112,7 @@ def test_the_console_shows_searches_and_exports(registry, messages, context):
     assert [json.loads(row[5]) for row in csv.reader(csv_rows(messages, decoder).decode().splitlines())] == [ORDER] * FRAMINGS
 
 
+@pytest.mark.extended
 def test_the_gateway_decodes_every_framing(cluster, messages):
     with Admin(cluster.bootstrap_servers) as admin:
         records = [formats.format_record(one, "avro", CachedSchemas(admin)) for one in messages]
@@ -144,6 +147,7 @@ def test_the_gateway_encodes_with_the_schema_of_the_subject(cluster: Cluster, me
             schemas.named("payments-value", registered.id)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("messages")  # its schemas must get the first ids
 def test_produce_finds_references_in_the_context_of_the_schema(cluster: Cluster, registry: Registry) -> None:
     topic = cluster.create_topic()

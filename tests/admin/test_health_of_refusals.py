@@ -68,6 +68,7 @@ def test_a_node_that_does_not_describe_its_disk_is_unhealthy(cluster, admin):
     assert check_health(admin).reasons == ["node 1 does not say whether its disk has room"]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("report", "subject"),
     [

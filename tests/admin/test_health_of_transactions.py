@@ -124,6 +124,7 @@ def test_a_transaction_that_can_still_commit_after_a_long_outage_is_healthy(clus
     assert len(read(cluster, "orders")) == 3
 
 
+@pytest.mark.extended
 def test_a_standby_stays_healthy_with_the_open_transaction_of_a_source_that_is_down():
     with Cluster(nodes=1) as source, Cluster(nodes=1) as standby, Admin(standby.bootstrap_servers) as admin:
         source.create_topic("orders", partitions=1)

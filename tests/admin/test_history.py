@@ -53,6 +53,7 @@ def test_a_position_waits_for_a_mirror_and_is_lost_in_its_failover(old, new):
         assert "lost or replaced records from offset 1" in str(resume_outcome(new, topic, position))
 
 
+@pytest.mark.extended
 def test_without_a_lineage_a_copy_is_another_topic(old, new, monkeypatch):
     send(old, topic := old.create_topic(), "a")
     fail_over(new, old, topic)
@@ -119,6 +120,7 @@ def test_dead_letters_and_replay_notes_stay_valid_after_a_promotion(old, new):
     assert replay(new) == ["b"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_dead_letters_and_replay_notes_stay_valid_after_a_restore():
     with Cluster(1, settings=QUICK, object_store=(store := MemoryObjects())) as old:

@@ -29,6 +29,7 @@ def test_a_queue_and_its_restored_backup_drop_only_retries(tmp_path):
         assert stored_jobs(restored, "empty") == ["mail", "invoice"]
 
 
+@pytest.mark.extended
 def test_a_window_that_the_user_sets_compares_only_event_ids():
     settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
     with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
@@ -56,6 +57,7 @@ def test_the_queues_of_versions_0_4_and_0_5_keep_their_behaviour(caplog):
         assert caplog.text.count(f"--set {BY_CONTENT}=true") == 1
 
 
+@pytest.mark.extended
 def test_an_idempotency_key_identifies_a_job_whatever_its_headers_are(quorumlog, quorumlog_gateway):
     queue = quorumlog.create_queue()
     with httpx2.Client(base_url=quorumlog_gateway, headers={"Idempotency-Key": "17"}, trust_env=False, timeout=60) as client:

@@ -77,7 +77,7 @@ def target() -> Iterator[Cluster]:
         yield cluster
 
 
-@pytest.mark.essential
+@pytest.mark.slow
 def test_settings_metadata_and_event_ids_come_back(made: Path, target: Cluster) -> None:
     ask(target, f"backup restore {made} --rules")
     of_all = settings(target, "broker --all-brokers")

@@ -190,6 +190,7 @@ def test_the_fault_table_shows_the_longest_acknowledgment_gap_of_each_fault(page
     ]
 
 
+@pytest.mark.extended
 def test_a_clean_run_says_so(tmp_path: Path) -> None:
     """The report of a run without faults or anomalies says "no anomalies", and has no markers, lanes or anomaly table."""
     page = written(tmp_path, CLEAN, run())
@@ -199,6 +200,7 @@ def test_a_clean_run_says_so(tmp_path: Path) -> None:
     assert "Faults" not in page.labels()
 
 
+@pytest.mark.extended
 def test_a_single_anomaly_is_shown_in_the_headline(tmp_path: Path) -> None:
     """The report's headline marks a run with a single anomaly as broken."""
     page = written(tmp_path, Verdict(anomalies=BROKEN.anomalies[:1]), run())

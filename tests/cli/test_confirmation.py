@@ -134,6 +134,7 @@ def state_of(cluster: Cluster) -> list[object]:
         ]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("terminal")
 def test_a_dry_run_and_a_refusal_change_nothing(run: Run, cluster: Cluster) -> None:
     """Destructive commands change nothing with `--dry-run`, even with `--yes`, or if the user declines the prompt."""
@@ -162,6 +163,7 @@ def test_a_dry_run_prints_json_if_that_is_the_format(run: Run, cluster: Cluster,
     assert json.loads(result.stdout) == expected and "would" in result.stderr
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("words", "reason"), IMPOSSIBLE.items())
 def test_a_dry_run_finds_what_would_fail(run: Run, cluster: Cluster, words: str, reason: str) -> None:
     result = run(*words.split(), "--dry-run", "-b", cluster.bootstrap_servers)
@@ -201,6 +203,7 @@ def test_settings_and_times_take_units(run: Run, cluster: Cluster) -> None:
     assert "nor a duration" in run("topics", "list", *at, "--timeout", "soon").stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", ["cluster health --wait", "cluster health --wait 1m", "mirror list"])
 def test_new_spellings_run(run: Run, cluster: Cluster, words: str) -> None:
     result = run(*words.split(), "-b", cluster.bootstrap_servers, "--timeout", "1m")

@@ -39,6 +39,7 @@ def create_tables(url):
     engine.dispose()
 
 
+@pytest.mark.extended
 @pytest.mark.needs("postgres")
 def test_all_accept_each_form_of_a_url_of_postgres(commands):
     with postgres_server() as server:

@@ -74,6 +74,7 @@ def test_the_original_is_redelivered_once_per_failure_also_after_an_interruption
     assert (queue.waiting, queue.accepted, len(cluster.records("jobs"))) == (0, 2, 2)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("event", ["retention", "compaction", "new topic"])
 def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
     send(cluster, "jobs", "failed", key="k")
@@ -97,6 +98,7 @@ def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
     wait_until(lambda: [one.value for one in cluster.records("jobs")[-2:]] == [b"other", b"failed"], "the copy", timeout_s=30)
 
 
+@pytest.mark.extended
 def test_a_copy_is_not_deduplicated_expired_or_delayed(cluster, admin):
     admin.configs.alter(Resource.topic("jobs"), {"quorumlog.dedup.window.ms": 3_600_000})
     headers = {"event-id": "e1", "until": "1000", "deliver-after-ms": "3600000", "deliver-id": "d1"}
@@ -110,6 +112,7 @@ def test_a_copy_is_not_deduplicated_expired_or_delayed(cluster, admin):
         assert dict(finish(consumer, ACCEPT)[0].headers()) == {"event-id": b"e1", "deliver-id": b"d1"}
 
 
+@pytest.mark.extended
 def test_a_refused_copy_does_not_repeat_the_others_for_a_group_that_reads_aborted_records(cluster, admin):
     send(cluster, "jobs", "small", random.Random(0).randbytes(200_000))
     with worker(cluster, "jobs", "plain") as consumer:
@@ -122,6 +125,7 @@ def test_a_refused_copy_does_not_repeat_the_others_for_a_group_that_reads_aborte
         assert [job.value() for job in finish(consumer, ACCEPT, 2)] == [b"small", b"last"]
 
 
+@pytest.mark.extended
 def test_copies_keep_their_webhook_id_and_other_records_cannot_take_it(cluster, admin):
     secret = control.create(admin, control.SubscriptionSpec("billing", "jobs", control.PushEndpoint("http://127.0.0.1/unused")))
 
@@ -158,6 +162,7 @@ def test_a_discarded_letter_is_not_replayed_also_after_a_restore(cluster, admin,
             assert finish(consumer, ACCEPT)[0].value() == b"c"
 
 
+@pytest.mark.extended
 def test_a_record_that_fails_again_after_a_reset_can_be_replayed_again(cluster, admin):
     send(cluster, "jobs", "job")
     for _ in range(2):
@@ -176,6 +181,7 @@ def failed_job(cluster, admin, **fields):
     return open_letters(admin, 1)[0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("code", [ErrorCode.group_authorization_failed, ErrorCode.coordinator_not_available])
 def test_a_copy_does_not_depend_on_groups_that_cannot_be_described(cluster, admin, code):
     failed_job(cluster, admin)
@@ -183,6 +189,7 @@ def test_a_copy_does_not_depend_on_groups_that_cannot_be_described(cluster, admi
         assert "1 record replayed" in replay(cluster, "--to-source")
 
 
+@pytest.mark.extended
 def test_near_its_expiry_a_job_is_copied_and_another_record_causes_a_warning(cluster, admin):
     failed_job(cluster, admin, timestamp=round(time.time() - 13.5 * 86_400) * 1000)
     with worker(cluster, "jobs", "plain") as consumer:
@@ -192,6 +199,7 @@ def test_near_its_expiry_a_job_is_copied_and_another_record_causes_a_warning(clu
     wait_until(lambda: len(cluster.records("jobs")) == 2, "the copy", timeout_s=30)
 
 
+@pytest.mark.extended
 def test_a_duplicate_of_a_replayed_dead_letter_is_not_listed(cluster, admin):
     letter = failed_job(cluster, admin)
     replay(cluster)
@@ -200,6 +208,7 @@ def test_a_duplicate_of_a_replayed_dead_letter_is_not_listed(cluster, admin):
     assert open_letters(admin, 1)[0].message.value() == b"last"
 
 
+@pytest.mark.extended
 def test_a_selection_without_a_match_is_reported_and_stops_no_replay(cluster, admin):
     assert "0:9: not found" in replay(cluster, "--record", "0:9")
     running = Replay(admin, "dlq.jobs")
@@ -209,5 +218,6 @@ def test_a_selection_without_a_match_is_reported_and_stops_no_replay(cluster, ad
     assert running.discard([(0, 0)]) == 1
 
 
+@pytest.mark.extended
 def test_a_deletion_keeps_the_dead_letter_topic_of_a_group_with_only_settings(cluster, admin):
     assert admin.queues.check_delete("jobs") == ["jobs"]

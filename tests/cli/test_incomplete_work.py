@@ -13,6 +13,7 @@ from tests.support.waiting import wait_until
 COMMANDS = ["topics elect prices", "topics compact prices --wait", "partitions verify prices --wait"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("words", COMMANDS)
 def test_a_replica_that_is_down_gives_status_1(run, words):
     with Cluster() as cluster, Admin(cluster.bootstrap_servers) as admin:
@@ -27,6 +28,7 @@ def test_a_replica_that_is_down_gives_status_1(run, words):
         assert len(json.loads(result.stdout)) == (1 if "elect" in words else 2)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("is_replaced", "status", "said"), [(False, 0, "offsets 0 to 1 of orders-0 were deleted"), (True, 1, "created again")]
 )

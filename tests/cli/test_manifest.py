@@ -18,6 +18,8 @@ from quorumlog.admin.schemas.subjects import register_version, request_body
 from quorumlog.testing import Cluster
 from tests.admin.manifest.shop import MONEY, ORDER, SHOP, produce_one, write, write_shop
 
+pytestmark = pytest.mark.slow
+
 DAY_MS = 86_400_000
 
 
@@ -92,6 +94,7 @@ def test_nothing_is_changed_if_anything_is_refused(scene):
     assert scene.cluster.topics() == ["wide"] and scene.admin.quotas.describe() == []
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("before", "after", "risk"),
     [
@@ -142,6 +145,7 @@ def test_the_state_of_other_commands_stays(scene):
     assert scene.own_settings("t") == {"leader.replication.throttled.replicas": "*"}
 
 
+@pytest.mark.extended
 @on(authorization="acl", super_users="User:ANONYMOUS")
 def test_the_defaults_of_a_tenant_are_no_difference_and_are_the_fallback(scene):
     scene.admin.tenants.create("shop", limits={"retention.ms.max": "5d"}, defaults={"retention.ms": "1d"})
@@ -172,6 +176,7 @@ def test_only_claimed_topics_are_deleted_and_only_on_request(scene):
     assert before - set(scene.admin.topics.all()) == {"shop.old", "shopping"}
 
 
+@pytest.mark.extended
 @on(3)
 def test_each_kind_is_deleted(scene):
     scene.apply(SHOP)
@@ -188,6 +193,7 @@ def test_the_topics_of_a_queue_cannot_be_declared_as_topics(scene):
     assert "it is the topic of queue 'jobs'" in output and "it is the dead-letter topic of queue 'jobs'" in output
 
 
+@pytest.mark.extended
 def test_the_options_of_a_queue_are_changed_and_reset(scene):
     scene.apply("queues: {q: }")
     manifest = "queues: {q: {partitions: 2, backoff: 10m, ordered: true, jobs_per_worker: 4, retention: -1, delays: true}}"
@@ -200,6 +206,7 @@ def test_the_options_of_a_queue_are_changed_and_reset(scene):
     assert not scene.admin.queues.describe("q").is_ordered
 
 
+@pytest.mark.extended
 def test_a_queue_takes_over_an_early_topic_and_the_remains_of_an_earlier_queue(scene):
     scene.cluster.create_topic("early")
     scene.cluster.create_queue("again", attempts=3)
@@ -209,6 +216,7 @@ def test_a_queue_takes_over_an_early_topic_and_the_remains_of_an_earlier_queue(s
     assert scene.differences(manifest, 0) == [] and scene.admin.queues.describe("again").attempts == 10
 
 
+@pytest.mark.extended
 def test_a_schema_must_be_compatible_at_the_level_of_the_file(scene):
     scene.apply("schemas: {s: {text: '\"int\"'}}")
     breaking = "topics: {t: }\nschemas: {s: {text: '\"string\"'%s}}"
@@ -220,6 +228,7 @@ def test_a_schema_must_be_compatible_at_the_level_of_the_file(scene):
     assert (registry.versions("s"), registry.level("s")) == ([1, 2], "BACKWARD")
 
 
+@pytest.mark.extended
 @on(3)
 def test_a_run_that_has_failed_half_way_is_continued(scene, monkeypatch):
     perform = applying.perform
@@ -259,6 +268,7 @@ def test_a_topic_that_appears_meanwhile_is_corrected_unless_that_discards_record
     assert scene.own_settings("t") == ({} if status else {"retention.ms": str(30 * DAY_MS)})
 
 
+@pytest.mark.extended
 @on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
 def test_a_missing_permission_is_found_before_the_first_change(scene):
     scene.cluster.create_topic("shop.old")
@@ -277,6 +287,7 @@ def test_a_missing_permission_is_found_before_the_first_change(scene):
     assert "shop.old" in incomplete.stdout and "topic shop.jobs: it may belong to a queue" in incomplete.stderr
 
 
+@pytest.mark.extended
 @on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
 @pytest.mark.parametrize("hidden", ["topic:shop., prefix: true", "topic:shop.secret"])
 def test_topics_that_the_user_may_not_see_are_not_taken_for_absent(scene, hidden):
@@ -328,6 +339,7 @@ def test_a_new_denial_needs_a_confirmation(scene):
     assert scene.differences(denial, 0) == []
 
 
+@pytest.mark.extended
 @on(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found=True)
 def test_the_first_acl_of_an_open_resource_needs_a_confirmation(scene):
     manifest = "acls: [{user: %s, allow: read, resource: %s}]"
@@ -340,6 +352,7 @@ def test_the_first_acl_of_an_open_resource_needs_a_confirmation(scene):
     scene.apply(manifest % ("eve", "topic:t2, prefix: true"))
 
 
+@pytest.mark.extended
 @on(authorization="acl", super_users="User:root", allow_everyone_if_no_acl_found=True)
 @pytest.mark.parametrize(
     ("operation", "resource"), [("delete", "topic:q"), ("delete", "topic:dlq.q"), ("alter-configs", "group:q")]
@@ -357,6 +370,7 @@ def test_a_queue_keeps_its_progress_if_the_user_may_not_delete_all_of_it(scene, 
     assert scene.admin.groups.find("q") is not None and scene.cluster.topics() == ["dlq.q", "q"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", [("mode", "s"), ("mode",)])
 def test_a_read_only_subject_is_found_before_the_first_change(scene, path):
     manifest = "schemas: {s: {text: '\"int\"'}}"
@@ -368,6 +382,7 @@ def test_a_read_only_subject_is_found_before_the_first_change(scene, path):
     assert scene.cluster.topics() == []
 
 
+@pytest.mark.extended
 def test_the_other_configuration_of_a_subject_stays(scene):
     manifest = "schemas: {s: {text: '\"int\"'}}"
     scene.apply(manifest)
@@ -380,6 +395,7 @@ def test_the_other_configuration_of_a_subject_stays(scene):
     assert scene.differences(manifest, 0) == []
 
 
+@pytest.mark.extended
 @on(3)
 def test_each_partition_must_have_the_replication_factor(scene):
     scene.admin.topics.create("t", partitions=2, replication_factor=1)
@@ -420,6 +436,7 @@ def test_an_export_equals_its_cluster_and_creates_an_equal_one(scene, run):
         assert copy.command("export").stdout == text
 
 
+@pytest.mark.extended
 def test_an_export_of_some_names_claims_them(scene):
     scene.apply("topics: {shop.a: , other: }\nqueues: {shop.q: , jobs: }")
     expected = """\

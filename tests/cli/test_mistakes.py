@@ -25,6 +25,7 @@ def ask(run, cluster):
     return call
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("queue", ["jobs", "dlt-jobs"])
 def test_dlq_commands_refuse_a_queue_and_name_its_dead_letter_topic(ask, cluster, queue):
     send(cluster, cluster.create_queue(queue), "job")
@@ -33,6 +34,7 @@ def test_dlq_commands_refuse_a_queue_and_name_its_dead_letter_topic(ask, cluster
     assert len(cluster.records(queue)) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("topic", "headers"), [("sales", {}), ("billing.rents.retry.1", {"__connect.errors.topic": "rents"})])
 def test_a_live_topic_is_shown_with_a_warning_and_gets_no_note(ask, cluster, topic, headers):
     letters = cluster.create_topic("billing.rents.dlq" if headers else "billing.sales.dlq")
@@ -51,6 +53,7 @@ def test_the_dlq_of_another_program_needs_only_its_name_or_its_headers(ask, clus
     assert ask("dlq", "discard", "sink-dlq", "--yes").output == "1 record discarded\n"
 
 
+@pytest.mark.extended
 def test_delays_are_explained(ask, cluster):
     later = ("produce", cluster.create_queue("mails"), "--header", "Deliver-After-Ms=3600000")
     remedy = re.search("`quorumlog (.*?)`", ask(*later, text="a").stderr)[1]
@@ -62,6 +65,7 @@ def test_delays_are_explained(ask, cluster):
         assert "delays list mails" in shown.stderr and "total" in shown.stdout
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("options", "content"),
     [

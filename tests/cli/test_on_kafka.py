@@ -53,6 +53,7 @@ def test_a_command_test_also_passes_on_apache_kafka(run: Run, kafka: KafkaCluste
     test(in_step(run, kafka.bootstrap_servers, is_kafka=True), kafka)
 
 
+@pytest.mark.extended
 def test_offsets_quotas_and_users_on_apache_kafka(kafka: KafkaCluster) -> None:
     """`Admin` manages group offsets, quotas and SCRAM users on Apache Kafka.
 

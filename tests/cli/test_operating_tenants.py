@@ -24,6 +24,7 @@ def test_a_topic_that_needs_each_replica_is_a_warning_only_for_a_tenant():
         assert "without a spare replica" in run(at, "cluster safe-to-stop 1 --strict", status=1)
 
 
+@pytest.mark.extended
 def test_a_running_job_of_a_tenant_blocks_safe_to_stop_only_if_strict():
     with Cluster(settings=SETTINGS) as cluster:
         run(at := cluster.bootstrap_servers, "tenants create shop")
@@ -37,6 +38,7 @@ def test_a_running_job_of_a_tenant_blocks_safe_to_stop_only_if_strict():
             assert "belong to tenants" in run(at, f"cluster safe-to-stop {node} --strict", status=1)
 
 
+@pytest.mark.extended
 def test_a_topic_on_all_nodes_shrinks_with_the_cluster_down_to_three_replicas():
     with Cluster(nodes=4, settings=SETTINGS) as cluster, Admin(at := cluster.bootstrap_servers) as admin:
         send(cluster, cluster.create_topic("shop.all", partitions=4, replicas=4, configs={"min.insync.replicas": "4"}), "kept")

@@ -68,6 +68,7 @@ def test_a_running_job_blocks_safe_to_stop_only_for_a_drained_node():
             assert run(cluster, "cluster", "safe-to-stop", str(node), "--output", "json") == {"safe": True, "reasons": []}
 
 
+@pytest.mark.extended
 def test_a_job_that_has_ended_at_the_new_leader_does_not_block_safe_to_stop():
     with Cluster() as cluster:
         send(cluster, cluster.create_queue("jobs"), "hangs")
@@ -78,6 +79,7 @@ def test_a_job_that_has_ended_at_the_new_leader_does_not_block_safe_to_stop():
             assert "can be stopped" in run(cluster, "cluster", "safe-to-stop", node, "--wait", "30")
 
 
+@pytest.mark.extended
 def test_a_node_that_is_not_the_coordinator_accepts_worker_heartbeats():
     def heartbeat(epoch, topics=None):
         body = {"group_id": "jobs", "member_id": "a", "member_epoch": epoch, "subscribed_topic_names": topics}
@@ -93,6 +95,7 @@ def test_a_node_that_is_not_the_coordinator_accepts_worker_heartbeats():
         assert (answers[0].assignment, admin.queues.describe("jobs").workers) == (None, 0)
 
 
+@pytest.mark.extended
 def test_a_refused_creation_makes_nothing():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         topics = [cluster.create_topic("dlq.taken"), cluster.create_topic("orders")]
@@ -113,6 +116,7 @@ def test_a_refused_creation_makes_nothing():
         assert cluster.topics() == topics
 
 
+@pytest.mark.extended
 def test_delayed_and_aborted_jobs_do_not_count_as_waiting():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         send(cluster, cluster.create_queue("jobs", has_delays=True), *"abcde", headers={"deliver-after-ms": "4000000"})
@@ -128,6 +132,7 @@ def test_delayed_and_aborted_jobs_do_not_count_as_waiting():
         assert "deleted:     up to " in run(cluster, "queues", "describe", "jobs")
 
 
+@pytest.mark.extended
 def test_an_interrupted_creation_is_finished(monkeypatch):
     def interrupt(*_):
         raise KeyboardInterrupt
@@ -152,6 +157,7 @@ def test_a_queue_follows_prefixes_and_limits_but_no_default_that_loses_jobs():
             assert wanted.items() <= admin.configs.of_topic(topic).items()
 
 
+@pytest.mark.extended
 def test_a_limit_of_partitions_must_have_room_for_both_topics():
     settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
     with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
@@ -163,6 +169,7 @@ def test_a_limit_of_partitions_must_have_room_for_both_topics():
             assert admin.queues.create("shop.jobs", partitions=2) == "shop.dlq.jobs"
 
 
+@pytest.mark.extended
 def test_tests_that_share_a_cluster_can_use_one_name_with_other_options():
     with Cluster() as cluster:
         for attempts in (2, 3):
@@ -171,6 +178,7 @@ def test_tests_that_share_a_cluster_can_use_one_name_with_other_options():
                 assert described(cluster, "attempts", "waiting") == [attempts, 1]
 
 
+@pytest.mark.extended
 @pytest.mark.process
 def test_the_user_of_a_tenant_needs_no_acl():
     with cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:ANONYMOUS") as cluster:
@@ -197,6 +205,7 @@ def test_the_user_of_a_tenant_needs_no_acl():
         assert "shop.dlq.jobs stays" in run(secured, "queues", "delete", "shop.jobs", *login)
 
 
+@pytest.mark.extended
 def test_a_queue_without_delays_grows_without_the_search_for_cancellations():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_queue("jobs")

@@ -131,6 +131,7 @@ def test_the_name_of_a_projection_leads_to_its_groups(rewind, admin):
     assert "projection" not in rewind("plain").output
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", ["delete", "delete-offsets --topic orders"])
 @pytest.mark.parametrize(("note", "remedy"), [(ONCE_NOTE, "once.move_to"), (PROJECTION_NOTE, "`version`"), ("", "")])
 def test_deleting_offsets_warns_that_it_replays_nothing(run, cluster, admin, words, note, remedy):
@@ -140,6 +141,7 @@ def test_deleting_offsets_warns_that_it_replays_nothing(run, cluster, admin, wor
     assert ("replays nothing" in result.stderr, remedy in result.stderr) == (bool(note), True), result.stderr
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("position", "warning"),
     [

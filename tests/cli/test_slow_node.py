@@ -3,6 +3,7 @@
 import json
 import time
 
+import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
@@ -11,6 +12,7 @@ from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster
 
 
+@pytest.mark.slow
 def test_health_names_a_slow_node_while_producers_continue():
     with Cluster(nodes=3, settings={"replica_delay_max_ms": 100}) as cluster:
 
@@ -36,6 +38,7 @@ def test_health_names_a_slow_node_while_producers_continue():
         assert command("health", "--wait", "30").exit_code == 0
 
 
+@pytest.mark.extended
 def test_a_distant_follower_joins_while_records_flow():
     """A follower behind a slow link joins the ISR under continuous writes.
 

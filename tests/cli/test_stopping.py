@@ -53,6 +53,7 @@ def assert_incomplete(result):
     assert (result.exit_code, "Error: stopped before" in result.stderr) == (1, True), (result.output, result.exception)
 
 
+@pytest.mark.sampled(every=2)
 @each_signal
 def test_outbox(run, stopped, cluster, tmp_path, number):
     url = f"sqlite:///{tmp_path}/shop.db"
@@ -85,6 +86,7 @@ def test_lake(stopped, tmp_path):
     assert (result.exit_code, "stopped with 2 records left" in result.stderr) == (1, True), result.output
 
 
+@pytest.mark.sampled(every=3)
 @each_signal
 @pytest.mark.parametrize(
     ("words", "at"),

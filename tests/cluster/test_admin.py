@@ -214,6 +214,7 @@ def describe_all(node: RawConnection) -> set[str]:
 # --- DeleteTopics
 
 
+@pytest.mark.sampled(every=3)
 def test_a_topic_is_deleted_by_name_or_by_id(cluster: Cluster, node: RawConnection) -> None:
     """Any node deletes a topic by name or by id, and then reports the topic as unknown."""
     by_name, by_id = (create(cluster, f"goes-by-{how}-{node.socket.getpeername()[1]}") for how in ("name", "id"))
@@ -367,6 +368,7 @@ def test_settings_of_a_broker(first: RawConnection) -> None:
     assert entries["min.insync.replicas"].value == "2"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("change", "code", "named"),
     [
@@ -636,6 +638,7 @@ def timed(cluster: Cluster) -> str:
     return "timed"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("version", range(1, 12))
 def test_offsets_by_time(cluster: Cluster, timed: str, version: int) -> None:
     """ListOffsets returns the log's start, its end, or the first record at or after a timestamp (-1 if none)."""
@@ -703,6 +706,7 @@ def test_records_are_deleted_from_the_beginning(cluster: Cluster, version: int) 
         assert delete_records(node, name, 1).error_code == ErrorCode.not_leader_or_follower
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("version", range(2, 5))
 def test_the_current_leader_epoch_ends_at_the_log_end(cluster: Cluster, version: int) -> None:
     """OffsetForLeaderEpoch returns the log end for the current epoch, and -1 for a future epoch."""

@@ -204,6 +204,7 @@ def is_valid_response(sent: bytes, answer: bytes) -> bool:
     return seen == correlation_id and decoded is not None
 
 
+@pytest.mark.extended
 def test_ten_thousand_malformed_requests(cluster: LocalCluster, topics: dict[str, UUID]) -> None:
     """A malformed request gets a valid response or a closed connection, and fewer than 2% get neither."""
     outcomes: Counter[tuple[str, str]] = Counter()

@@ -108,6 +108,7 @@ def test_unknown_topic_ids_and_names_have_different_error_codes(cluster: Cluster
     assert produce(leader, "nowhere", batch(b"x")).error_code == ErrorCode.unknown_topic_or_partition
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("version", FETCH_VERSIONS)
 def test_a_fetch_session_returns_only_changes(topic: str, leader: RawConnection, version: int) -> None:
     """From version 7 on, a fetch session returns only changes, and rejects a wrong session epoch or id (KIP-227)."""

@@ -51,6 +51,7 @@ def prepare_group(cluster: LocalCluster, name: str, **how: object) -> MemberConf
     return config
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_no_record_is_skipped_when_a_member_and_then_the_coordinator_is_killed(cluster: LocalCluster, protocol: str) -> None:

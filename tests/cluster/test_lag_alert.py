@@ -62,7 +62,6 @@ def consume(cluster):
         assert [one.value() for one in consumer.consume(3, 60)] == [b"order"] * 3
 
 
-@pytest.mark.extended
 def test_the_alert_fires_for_a_stopped_consumer_and_ends_when_it_resumes(tmp_path):
     with LocalCluster(nodes=3) as cluster, free_port() as port, prometheus(cluster, tmp_path, port) as query:
 

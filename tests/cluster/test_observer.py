@@ -27,6 +27,7 @@ def wait_same_metadata(cluster: LocalCluster) -> None:
     wait_until(lambda: len({str(describe(node.kafka, TOPIC)) for node in cluster.nodes}) == 1)
 
 
+@pytest.mark.extended
 def test_a_cluster_with_an_observer_loses_nothing_when_nodes_restart() -> None:
     """No record is lost, and metadata converges, when an observer is killed or stopped, or the Raft leader dies."""
     count = 40_000
@@ -76,7 +77,6 @@ def test_a_cluster_with_an_observer_loses_nothing_when_nodes_restart() -> None:
         wait_until(lambda: 4 in leaders_of(cluster.bootstrap_servers, TOPIC).values())
 
 
-@pytest.mark.extended
 def test_observers_do_not_count_towards_the_quorum() -> None:
     """An observer cannot stand in for a voter: there is no controller until a majority of the voters runs."""
     with LocalCluster(nodes=4, settings=SETTINGS) as cluster:

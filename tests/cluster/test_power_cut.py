@@ -92,6 +92,7 @@ def test_many_files_synced_together_survive_the_cut(images: Images, tmp_path: Pa
         assert (root / file.path).read_bytes().removesuffix(b"late") == file.path.encode() * 700
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("cuts", [1, 3])
 def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int) -> None:

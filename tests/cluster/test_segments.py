@@ -244,6 +244,7 @@ def all_sizes(cluster: LocalCluster, topic: str) -> list[list[int]]:
     return [segment_sizes(node.data_dir, topic, partition) for node in cluster.nodes for partition in range(PARTITIONS)]
 
 
+@pytest.mark.extended
 def test_retention_and_delete_records_remove_segments_on_every_replica() -> None:
     """Retention by size or time and DeleteRecords remove segments on every replica, and the result survives a crash."""
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:

@@ -98,6 +98,7 @@ def test_sigterm_during_formatting_exits_without_starting_the_node(tmp_path: Pat
         assert next_step(process) == ""
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("variables", "status", "text"),
     [

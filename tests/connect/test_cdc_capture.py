@@ -54,6 +54,7 @@ class ForgetsPartialTransactions(CdcSimulation):
         super().commit(attempt, replace(position, partial=None))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("planted", "anomaly"),
     [

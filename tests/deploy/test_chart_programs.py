@@ -128,6 +128,7 @@ def test_votes_pass_to_the_remaining_nodes():
             assert len(voters) == wanted and max(voters) <= replicas
 
 
+@pytest.mark.slow
 def test_a_scale_down_is_all_or_nothing_repeatable_and_reversible():
     with Cluster(nodes=5) as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("orders", partitions=5, replication_factor=3)
@@ -153,6 +154,7 @@ def test_a_node_that_is_down_with_the_only_replica_is_not_removed():
             vacate(admin, 3)
 
 
+@pytest.mark.extended
 def test_a_pod_drains_its_node_and_waits_only_for_what_can_change(server, kubernetes, tmp_path):
     with Cluster() as cluster, Admin(cluster.bootstrap_servers) as admin:
         admin.topics.create("single", partitions=3, replication_factor=1)

@@ -48,6 +48,7 @@ def check_positions(new, kept, lost):
         rest.get(PAGE, position="00000001/5:1", fails=40401)
 
 
+@pytest.mark.slow
 def test_positions_after_a_failover(cluster):
     send(cluster, cluster.create_topic("orders"), "1")
     with Cluster(nodes=1) as new:

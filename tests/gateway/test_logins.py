@@ -82,6 +82,7 @@ def test_an_instance_outlives_its_token_and_a_stream_does_not(rest, topic):
     assert second.poll(one, 1)[0]["value"] == 1
 
 
+@pytest.mark.extended
 def test_an_outage_of_the_provider_is_no_wrong_login(rest, provider, monkeypatch):  # noqa: F811
     monkeypatch.setattr(callers, "VERIFIED_S", 0)
     provider.answer = lambda: {"access_token": token("ann"), "expires_in": 0.001}
@@ -96,11 +97,13 @@ def test_an_outage_of_the_provider_is_no_wrong_login(rest, provider, monkeypatch
     Rest(rest.gateway, auth=("bob", "wrong")).get("/", fails=40101)
 
 
+@pytest.mark.extended
 def test_a_node_that_cannot_read_the_keys_reports_an_outage(rest, node):
     node.keys.unlink()  # the node keeps those that it has
     assert "cannot be read" in bearer(rest, token("ann", key=ECKey.generate_key("P-256", auto_kid=True))).get("/", fails=50003)
 
 
+@pytest.mark.extended
 def test_the_waiting_requests_of_one_user_leave_room_for_others(rest, topic, monkeypatch):
     monkeypatch.setattr(slots, "REQUESTS_MAX", 2)
     ann, bob = bearer(rest, token("ann")), bearer(rest, token("bob"))
@@ -115,6 +118,7 @@ def allow(node, operation, name, kind=ResourceType.TOPIC):
     node.admin.acls.create([Acl(kind, PatternType.LITERAL, name, "User:eve", "*", Operation[operation], Permission.ALLOW)])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lacking", [ResourceType.TOPIC, ResourceType.GROUP])
 def test_an_instance_reports_a_missing_permission_until_it_is_granted(rest, node, topic, lacking):
     allow(node, "WRITE", topic)
@@ -127,6 +131,7 @@ def test_an_instance_reports_a_missing_permission_until_it_is_granted(rest, node
     wait_until(lambda: '"value":1' in eve.http.get(f"{one}/records").text)
 
 
+@pytest.mark.extended
 def test_a_missing_permission_is_no_empty_result(rest, node, topic):
     allow(node, "READ", topic, ResourceType.GROUP)
     eve = bearer(rest, token("eve"))
@@ -166,6 +171,7 @@ def test_a_retry_finds_an_original_that_was_stored_without_a_scope(rest, node, t
     post_keyed(rest, "ann", topic, "2", fails=50003)  # it is known to be dropped
 
 
+@pytest.mark.extended
 def test_a_refused_token_does_not_end_a_caller_that_has_a_valid_one(rest, topic, monkeypatch):
     one = (ann := bearer(rest, token("ann"))).instance()
     with monkeypatch.context() as before_revocation:

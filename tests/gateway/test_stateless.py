@@ -17,6 +17,8 @@ from quorumlog.web.gateway import idempotency
 from quorumlog.web.gateway.callers import Caller
 from tests.gateway.client import events, serving
 
+pytestmark = pytest.mark.slow
+
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/shop", "ce-type": "paid"}
 
 
@@ -136,6 +138,7 @@ def test_pages_pass_aborted_records_and_refuse_deleted_ones(rest, cluster, topic
         assert "begins at offset 1" in rest.get(path, offset=offset, fails=41601)
 
 
+@pytest.mark.extended
 def test_a_stream_continues_behind_its_last_event(rest, cluster):
     topic = cluster.create_topic("streamed", partitions=2)
     path = f"/topics/{topic}/events?format=json"

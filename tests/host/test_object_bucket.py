@@ -21,6 +21,8 @@ from tests.host.trusted_ca import one_trusted_ca
 from tests.stores.servers import AZURE_KEY, GOOGLE_KEY
 from tests.support.seaweed import KEYS, environment
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["one_trusted_ca"]  # a fixture
 
 SLOW_DOWN, NOT_IMPLEMENTED, DENIED = refusal(503, "SlowDown"), refusal(501, "NotImplemented"), refusal(403, "AccessDenied")
@@ -120,6 +122,7 @@ def test_deletions_are_single_if_the_server_lacks_delete_objects(s3, response, m
     assert (s3.objects, s3.take_methods()) == ({}, methods)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "response",
     [
@@ -156,6 +159,7 @@ def test_nothing_is_copied_between_accounts(s3):
     assert (run(s3.open().copy_from(old, "a", "b")), s3.requests) == (False, [])
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("response", "cause"),
     [
@@ -211,6 +215,7 @@ def test_given_credentials_do_not_mix_with_the_environment(s3, monkeypatch):
     assert sent == [("/logs/p/key", True, None), ("/logs/p/key", False, "token")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("response", [SLOW_DOWN, Response(429), Response(502), Response(200, b"", {"content-length": "1"})])
 def test_a_command_outlasts_minutes_of_failures_and_says_so(s3, waits, response):
     lines = []
@@ -223,6 +228,7 @@ def test_a_command_outlasts_minutes_of_failures_and_says_so(s3, waits, response)
     )
 
 
+@pytest.mark.extended
 def test_retries_stop_after_900_seconds(s3):
     s3.intercept = lambda _: SLOW_DOWN
     with pytest.raises(ObjectStoreError, match=r"SlowDown.*retried for 900 s"):
@@ -297,7 +303,6 @@ with asyncio.Runner(loop_factory=Loop) as runner:
 """
 
 
-@pytest.mark.slow
 def test_requests_neither_abort_nor_delay_the_exit(s3):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         command = [sys.executable, "-c", EXITING, s3.url(), f"s3://logs?endpoint=http://127.0.0.1:{silent.getsockname()[1]}"]
@@ -342,6 +347,7 @@ def test_a_failed_condition_means_that_the_object_exists(s3, response):
     assert outcome_of(CALLS["create"](s3.open())) is ObjectExists
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", CALLS)
 @pytest.mark.parametrize("code", ["RequestTimeout", "ConditionalRequestConflict"])
 def test_a_call_succeeds_after_a_single_failure(s3, name, code):
@@ -390,6 +396,7 @@ def test_an_upload_outlasts_a_temporary_redirect(s3):
 NO_LISTINGS = [refusal(200, "InternalError"), Response(200, b"<html><body>Maintenance</body></html>")]
 
 
+@pytest.mark.extended
 def test_a_listing_that_is_truncated_anywhere_is_temporary(s3):
     body = b'<?xml version="1.0"?>\n<ListBucketResult><Name>a</Name></ListBucketResult>'
     store = s3.open()

@@ -61,6 +61,7 @@ def test_only_committed_transactions_are_captured(scene):
     assert scene.column("n") == [0, 2]
 
 
+@pytest.mark.extended
 def test_commits_follow_the_size_and_status_shows_the_lag(parquet):
     parquet.send(*({"n": number} for number in range(300)), b"x")
     assert parquet.capture("--commit-size", "1")["commits"] > 3
@@ -118,6 +119,7 @@ def test_a_running_capture_finds_new_partitions(parquet, admin, monkeypatch):
     assert parquet.rows("_partition, n") == [{"_partition": 0, "n": 1}, {"_partition": 1, "n": 2}]
 
 
+@pytest.mark.extended
 def test_after_a_commit_conflict_a_capture_resumes_from_the_winners_offset(parquet, admin):
     parquet.send({"n": 1})
     last = capture_with_steps(
@@ -211,6 +213,7 @@ def hide_topic_ids(patch, admin):
     patch.setattr(type(admin.topics), "describe", lambda *arguments: replace(real(*arguments), id=NO_TOPIC_ID))
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("is_replaced", [False, True])
 @pytest.mark.parametrize("gains_id", [False, True])
 def test_a_recreated_topic_is_detected_without_topic_ids(parquet, admin, monkeypatch, is_replaced, gains_id):

@@ -89,6 +89,7 @@ def test_a_setting_that_is_changed_too_late_hides_no_deletion(parquet, admin, ch
     assert names(parquet) == ["ann", "cy 2"]
 
 
+@pytest.mark.extended
 def test_an_interrupted_comparison_is_repeated(parquet, admin, monkeypatch):
     def stop(_comparison):
         raise ComparisonStopped

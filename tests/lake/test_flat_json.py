@@ -28,6 +28,7 @@ def test_ordinary_records_take_the_fast_path():
     assert columns[3].to_pylist() == [Decimal("0.1"), None, None]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("name", [b"s", b"n", b"b", b"d", b"w", rb"\u0064", b"other"])
 def test_the_fast_path_declines_or_matches_the_general_path_for_any_token(name):
     for token, before in itertools.product(TOKENS, (b"", rb'"x\"d": 1, ')):

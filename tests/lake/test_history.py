@@ -11,6 +11,8 @@ from quorumlog.testing import Cluster
 from tests.lake.scene import LakeHarness
 from tests.support.losing import LossyTopic, promote, send, transact
 
+pytestmark = pytest.mark.slow
+
 FIELDS_OF_996E0CD2 = "topic topic_id number offsets epochs kind rows rejected skipped committed_ms staged"
 
 
@@ -23,7 +25,6 @@ def last_commit(scene):
 
 
 @pytest.mark.sampled(every=2)
-@pytest.mark.slow
 @pytest.mark.parametrize("commit", [True, False])
 def test_a_truncation_is_noticed_behind_a_marker(tmp_path, commit):
     with Cluster(nodes=3) as cluster:

@@ -19,6 +19,8 @@ from quorumlog.connect.lake.kinds import column_names
 from quorumlog.registry.protobuf.schema import ProtobufSchema
 from tests.lake.schemas import avro, logical, registered
 
+pytestmark = pytest.mark.slow
+
 
 def test_plain_json_is_exact_and_gains_columns(scene):
     scene.send(b'{"id": 9223372036854775807, "price": 2, "to": {"city": "Oslo"}, "tags": [], "note": null}', *[b"{}"] * 20)
@@ -95,6 +97,7 @@ def test_keys_headers_timestamps_and_tombstones_are_captured(scene):
     assert [row["_timestamp_ms"] for row in scene.rejected()] == [2**62]
 
 
+@pytest.mark.extended
 def test_declared_columns_and_raw_values(parquet, tmp_path):
     parquet.send({"x": 1e-30, "at": "2026-01-01T01:00:00.123456789+01:00", "any": [1, "a"]}, {"at": "2026-01-01T00:00:00"})
     parquet.capture("--column", "x=double", "--column", "at=timestamptz", "--column", "any=json")
@@ -285,6 +288,7 @@ def test_too_wide_or_too_deep_values_are_stored_as_json(parquet):
     assert list(map(json.loads, parquet.column("_rest")[1:3])) == [wide, deep]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("path", ["lines[].price", "lines.price"])
 def test_a_column_type_can_be_declared_inside_a_list(parquet, path):
     for lines in ("none", [{"price": 5}], [{"price": 2.55}]):

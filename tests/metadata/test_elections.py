@@ -112,6 +112,7 @@ def test_a_bulk_failover_equals_a_failover_of_each_partition(gone: int) -> None:
     assert together.image == singly.image
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", range(60))
 def test_the_shortcuts_of_a_failover_agree_with_the_general_rule(seed: int) -> None:
     """Whatever is fenced, drained, avoided or moving, `failovers` gives what `change_partition` gives for each partition."""

@@ -43,6 +43,7 @@ JOBS: dict[str, Callable[[Controller], object]] = {
 }
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("job", JOBS.values(), ids=JOBS)
 def test_a_job_costs_the_same_beside_many_other_partitions(job: Callable[[Controller], object]) -> None:
     job(settled(cluster(7, (40, SOME))))  # fills the caches
@@ -138,6 +139,7 @@ def end_one_move(controller: Controller, now: float) -> None:
     controller.decide(isr_change(controller.image, held, held.replicas), now)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("key", "value", "at_once"), [(DECOMMISSIONED_NODES, "1", 10), (RUN, "true", 5)])
 def test_a_move_begins_when_another_ends_and_costs_the_same_in_a_large_cluster(key: str, value: str, at_once: int) -> None:
     def cost_of_moves(partitions: int) -> int:

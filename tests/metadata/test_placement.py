@@ -194,6 +194,7 @@ def on_hosts(sizes: list[int], racks: int = 1, down: int = 0) -> Image:
     )
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("hosts", "per_host", "racks"), [(3, 16, 1), (3, 4, 3), (4, 5, 1), (12, 2, 3), (6, 3, 2), (2, 6, 1)])
 @pytest.mark.parametrize("per_topic", [1, 7, 50, 192])
 def test_on_equal_hosts_a_leader_has_few_followers_and_the_load_is_even(

@@ -19,6 +19,7 @@ def test_each_compared_setting_is_described_and_can_be_set():
         assert name in RENAMED if BROKER_SETTINGS[name].read_only else can_have_default(name), name
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_preview_gives_the_settings_to_set(start, new):
     old = start({"transaction_max_timeout_ms": 3_600_000})

@@ -177,6 +177,7 @@ def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catc
     wait_until(lambda: not doubts(), "the end of the doubt", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 def test_a_failback_is_refused_while_a_transaction_is_open(old, new):
     producer = in_transaction(old, "orders")
     create(new, "standby", old, "--topic", "orders")
@@ -189,6 +190,7 @@ def test_a_failback_is_refused_while_a_transaction_is_open(old, new):
     assert values(old, "orders")[-1] == (3, "sold")
 
 
+@pytest.mark.extended
 def test_a_failback_compares_again_if_retention_deletes_records_meanwhile(old, new):
     create(new, "move", old, "--topic", "orders")
     run(new, "mirror", "promote", "move")

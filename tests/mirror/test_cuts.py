@@ -41,6 +41,7 @@ def test_a_promotion_waits_until_a_deletion_has_followed(old, new):
     assert values(new, "orders") == [(2, "c")]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_topic_that_the_source_has_deleted_is_reported_and_leaves_the_failover_exactly_once(old, new):
     write(old, old.create_topic("carts"), "a")

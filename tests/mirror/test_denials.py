@@ -37,6 +37,7 @@ def wait_for_difference(cluster, text):
     wait_until(lambda: text in str(status_of(cluster.client, "move").differences), text, timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.sampled(every=2)
 @on_virtual_time
 @pytest.mark.parametrize("option", ["--acls", "--rules"])
 def test_a_grant_is_withheld_while_the_source_denies_a_range(old, new, option):
@@ -49,6 +50,7 @@ def test_a_grant_is_withheld_while_the_source_denies_a_range(old, new, option):
     wait_for_acls(new, GRANT, OTHER_GRANT)
 
 
+@pytest.mark.slow
 @on_virtual_time
 @pytest.mark.parametrize("denial", [RANGE_DENIAL, replace(DENIAL, principal="Group:interns")])
 def test_a_standby_withdraws_a_grant_when_such_a_denial_appears(old, new, denial):
@@ -93,6 +95,7 @@ def test_a_wildcard_grant_brings_the_denials_of_topics_that_are_not_selected(old
     wait_for_acls(new, WILDCARD_GRANT)
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_a_denial_stays_as_long_as_the_grant_of_a_promoted_topic(old, new):
     denial = replace(DENIAL, resource_name="*")
@@ -121,6 +124,7 @@ def test_the_acls_of_a_closed_cluster_are_not_mirrored_into_an_open_one(old, sta
     assert "Turn off allow_everyone_if_no_acl_found" in refused.output
 
 
+@pytest.mark.slow
 def test_a_restore_withholds_a_grant_and_fails(old, new, tmp_path):
     create_as_in_kafka(old, GRANT, OTHER_GRANT, RANGE_DENIAL)
     run(old, "backup", "create", tmp_path)
@@ -128,6 +132,7 @@ def test_a_restore_withholds_a_grant_and_fails(old, new, tmp_path):
     assert new.client.acls.describe() == [OTHER_GRANT]
 
 
+@pytest.mark.slow
 def test_a_topic_that_is_restored_under_another_name_keeps_its_denials(old, new, tmp_path):
     old.client.acls.create([WILDCARD_GRANT, DENIAL])
     run(old, "backup", "create", tmp_path)

@@ -49,6 +49,7 @@ def rebuild():
     ports.release()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.slow
 @pytest.mark.parametrize("is_kafka", [False, True])
 def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuild, new, is_kafka, monkeypatch):

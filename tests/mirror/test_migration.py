@@ -2,6 +2,8 @@
 
 from unittest.mock import patch
 
+import pytest
+
 from quorumlog.admin import TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.mirrors import comparing
@@ -9,6 +11,8 @@ from quorumlog.admin.schemas.registry import Registry
 from quorumlog.testing import MemoryObjects
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, on_virtual_time, run, values, write
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.slow
 
 ORDERS = TopicPartition("orders", 0)
 LETTERS = {"errors.deadletterqueue.group.enable": "true"}
@@ -36,6 +40,7 @@ def test_after_a_failover_groups_wait_only_for_what_was_copied(old, new):
     assert "topic orders is growing in order" in run(new, "mirror", "failover", "standby").output
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_promotion_names_each_group_that_differs(old, new):
     for group in ("app-equal", "app-tried", "app-deleted"):
@@ -55,6 +60,7 @@ def test_a_promotion_names_each_group_that_differs(old, new):
     ]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_denial_of_the_destination_stays_and_is_named(old, new):
     acl(old, "analyst", "read", "topic:*")

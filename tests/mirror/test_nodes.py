@@ -84,6 +84,7 @@ def test_records_partitions_settings_and_the_start_follow_through_a_fail_over(pa
     wait_until(lambda: pair.here.configs.of_topic("orders")["retention.ms"] == "86400000")
 
 
+@pytest.mark.slow
 def test_a_mirrored_topic_takes_producers_only_after_its_end_which_aborts_transactions(pair):
     produce(pair.source, b"a")
     transactional = Producer({"bootstrap.servers": pair.source.bootstrap_servers, "transactional.id": "open"})
@@ -111,6 +112,7 @@ def test_a_mirrored_topic_takes_producers_only_after_its_end_which_aborts_transa
         pair.set(state="running")
 
 
+@pytest.mark.extended
 def test_a_stopped_partition_says_why_and_is_repaired_by_deleting_its_topic(pair):
     produce(pair.source, b"old")
     pair.create(topics="orders")
@@ -129,6 +131,7 @@ def test_a_stopped_partition_says_why_and_is_repaired_by_deleting_its_topic(pair
     wait_until(pair.is_copied)
 
 
+@pytest.mark.extended
 def test_an_existing_topic_is_taken_over_only_on_request_and_stops_if_it_differs(pair):
     pair.here.topics.create("orders", partitions=1)
     produce(pair.target, b"ours")
@@ -141,6 +144,7 @@ def test_an_existing_topic_is_taken_over_only_on_request_and_stops_if_it_differs
     assert [one.value for one in pair.target.records("orders")] == [b"ours"]
 
 
+@pytest.mark.slow
 def test_offsets_acls_and_schemas_follow_on_request(pair):
     def registry(cluster, path, body=None):
         headers = {"Content-Type": "application/json"}
@@ -175,6 +179,7 @@ def test_offsets_acls_and_schemas_follow_on_request(pair):
     assert registry(pair.target, "/subjects/third/versions", {"schema": '"string"'})["id"] == second + SKIPPED_IDS + 1
 
 
+@pytest.mark.extended
 def test_a_full_disk_still_deletes_what_the_source_has_deleted(pair):
     produce(pair.source, b"a", b"b")
     pair.create(topics="orders")

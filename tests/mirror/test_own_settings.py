@@ -1,5 +1,7 @@
 """Tests that a migrated topic has the own settings that it had at the source, and behaves as it did there."""
 
+import pytest
+
 from quorumlog.admin.configs import ALL_BROKERS, Kind, Resource
 from tests.mirror.operating import TIMEOUT_S, create, data, on_virtual_time, run, standby
 from tests.support.waiting import wait_until
@@ -22,6 +24,7 @@ def test_a_promoted_topic_has_only_its_own_settings_also_if_they_equal_the_defau
     assert (own_settings(new, "customers"), own_settings(new)) == (own, {})
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_other_defaults_of_the_source_stay_on_the_topic_and_are_named(old, new):
     old.client.configs.alter(ALL_BROKERS, SOURCE_DEFAULTS)
@@ -31,6 +34,7 @@ def test_other_defaults_of_the_source_stay_on_the_topic_and_are_named(old, new):
     assert f"- retention.ms={NINETY_DAYS} of orders: " in output and "TOPIC --delete retention.ms`" in output
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_remedy_for_a_kept_setting_lets_the_topic_inherit_it(old, new):
     old.client.configs.alter(ALL_BROKERS, SOURCE_DEFAULTS)
@@ -41,6 +45,7 @@ def test_the_remedy_for_a_kept_setting_lets_the_topic_inherit_it(old, new):
     assert own_settings(new) == {} and new.client.configs.of_topic("orders")["retention.ms"] == NINETY_DAYS
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_defaults_that_change_while_a_standby_is_paused_do_not_reach_its_topics(old, new):
     standby(new, old)
@@ -51,6 +56,7 @@ def test_defaults_that_change_while_a_standby_is_paused_do_not_reach_its_topics(
     assert own_settings(new) == {"cleanup.policy": "delete", "retention.ms": "604800000"}
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_defaults_of_a_tenant_do_not_replace_the_values_of_the_source(old, new):
     old.create_topic("shop.orders")
@@ -62,6 +68,7 @@ def test_the_defaults_of_a_tenant_do_not_replace_the_values_of_the_source(old, n
     assert own_settings(new, "shop.orders") == {"quorumlog.delay.enable": "false", "retention.ms": "604800000"}
 
 
+@pytest.mark.extended
 def test_each_node_is_asked_for_its_static_defaults(start):
     retention = {"broker_settings": f"log.retention.ms={NINETY_DAYS}"}
     old, new = start(retention), start(retention, nodes=3)

@@ -76,6 +76,7 @@ def test_a_promotion_fences_the_primary_until_it_follows(old, new):
     assert (write(old, "orders", "back"), write(new, "orders", "late")) == ([], REFUSED)
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_an_old_primary_is_fenced_and_its_records_are_reported_and_set_aside(old, new):
     topic_id = old.client.topics.describe("orders").id
@@ -94,6 +95,7 @@ def test_an_old_primary_is_fenced_and_its_records_are_reported_and_set_aside(old
     wait_until(lambda: not data(new, "cluster", "health")["warnings"], "no warning", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_records_of_a_topic_that_was_never_copied_are_set_aside(old, new):
     write(old, old.create_topic("deleted"), "copied")
@@ -111,6 +113,7 @@ def test_the_records_of_a_topic_that_was_never_copied_are_set_aside(old, new):
     assert [values(old, tail) for tail in tails(old)] == [[(0, "again")], [(0, "only here")]]
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_an_interrupted_reversal_keeps_the_topics_read_only_and_must_be_repeated(old, new):
     standby(new, old)
@@ -124,6 +127,7 @@ def test_an_interrupted_reversal_keeps_the_topics_read_only_and_must_be_repeated
     assert [values(old, tail) for tail in tails(old)] == [[(0, "lost")]]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_records_of_an_added_partition_are_set_aside(old, new):
     standby(new, old)
@@ -138,6 +142,7 @@ def test_the_records_of_an_added_partition_are_set_aside(old, new):
     assert len(old.client.topics.describe("orders").partitions) == 1
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_no_group_keeps_a_position_in_a_truncated_tail(old, new):
     create(new, "move", old, "--topic", "orders")
@@ -153,6 +158,7 @@ def test_no_group_keeps_a_position_in_a_truncated_tail(old, new):
     assert old.client.shares.starts(["workers"])["workers"][ORDERS].offset == 3
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_of_two_primaries_only_the_later_one_says_which_must_follow(old, new):
     standby(new, old)
@@ -171,6 +177,7 @@ def test_of_two_primaries_only_the_later_one_says_which_must_follow(old, new):
     wait_for_health(old, "--discard-takeover")
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_mirror_of_an_earlier_takeover_does_not_speak_for_a_new_standby(old, new):
     for follower, leader in ((new, old), (old, new)):
@@ -185,6 +192,7 @@ def test_the_mirror_of_an_earlier_takeover_does_not_speak_for_a_new_standby(old,
     assert write(old, "orders", "late") == REFUSED
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_a_fenced_cluster_is_not_promoted(old, new):
     standby(new, old)
@@ -196,6 +204,7 @@ def test_a_fenced_cluster_is_not_promoted(old, new):
     assert write(old, "orders", "d") == []
 
 
+@pytest.mark.sampled(every=3)
 @on_virtual_time
 @pytest.mark.parametrize("words", [("failover",), ("failover", "--rehearsal"), ("promote", "--rehearsal")])
 def test_a_rehearsal_never_fences_the_primary(old, new, words):
@@ -208,6 +217,7 @@ def test_a_rehearsal_never_fences_the_primary(old, new, words):
     assert not tails(new) and not data(old, "cluster", "health")["warnings"]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_repeated_failover_fences_a_working_primary_and_an_operator_can_lift_that(old, new):
     standby(new, old)
@@ -221,6 +231,7 @@ def test_a_repeated_failover_fences_a_working_primary_and_an_operator_can_lift_t
     assert not wait_for_health(new, "has accepted 1 offset")
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_primary_continues_without_its_standby_and_after_a_cancelled_promotion(old, new):
     standby(new, old)
@@ -235,6 +246,7 @@ def test_a_primary_continues_without_its_standby_and_after_a_cancelled_promotion
     wait_until(lambda: write(old, "orders", "e") == [], "the end of the fence", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_fencing_needs_its_own_permission(start, new):
     old = start(OPEN_TO_ALL)
@@ -259,6 +271,7 @@ def test_fencing_needs_its_own_permission(start, new):
     assert data(new, "mirror", "promote", "shop")["fences_source"]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_failover_says_that_it_cannot_fence_a_lost_primary(start, new):
     old = start(OPEN_TO_ALL)
@@ -292,6 +305,7 @@ def test_an_action_needs_its_permission_and_a_valid_argument(start):
             perform(transport, action, None)
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_another_mirror_leaves_its_source_writable_and_names_stragglers(old, new):
     create(new, "move", old, "--topic", "orders")
@@ -304,6 +318,7 @@ def test_another_mirror_leaves_its_source_writable_and_names_stragglers(old, new
     wait_until(lambda: not data(new, "cluster", "health")["warnings"], "no warning", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_promotion_refuses_while_a_group_of_its_topics_has_members(old, new):
     old.create_topic("other")
@@ -354,6 +369,7 @@ def test_a_tail_has_a_transaction_that_began_before_it_and_its_delayed_records(o
     assert sum(count.waiting for count in old.client.delays.counts("later")) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_tail_from_offset_0_has_its_delayed_records(old, new):
     old.create_topic("later", configs={"quorumlog.delay.enable": "true"})
@@ -370,6 +386,7 @@ def test_a_tail_from_offset_0_has_its_delayed_records(old, new):
     assert [[value for _, value in values(old, tail)] for tail in tails(old)] == [["remind", "now"]]
 
 
+@pytest.mark.extended
 def test_only_our_tools_are_offered_the_api_for_actions(old):
     with Admin(old.bootstrap_servers, client_id="shop") as admin:
         assert perform(admin.transport, TAKE_CUT, None).topics["orders"].ends == [3]

@@ -84,6 +84,7 @@ def test_what_was_dropped_after_a_failover_does_not_return_with_the_switch_back(
     wait_until(lambda: is_ready(new), timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_promotion_waits_for_a_group_whose_members_here_keep_its_offsets_out(old, new):
     standby(new, old)
@@ -108,6 +109,7 @@ def test_a_refusal_lists_all_obstacles_and_an_unrelated_source_deletes_nothing(o
     assert "orders" in old.topics()
 
 
+@pytest.mark.extended
 @on_virtual_time
 @pytest.mark.slow
 def test_the_cluster_that_took_over_last_follows_the_other_only_on_request(old, new):
@@ -157,6 +159,7 @@ def test_a_source_that_hides_its_users_is_a_finding_and_no_failure():
     assert "refuses to list its users" in sync_round.differences[0]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_user_who_is_missing_or_revoked_is_a_finding(start):
     old, new = start({}), start({})
@@ -172,6 +175,7 @@ def test_a_user_who_is_missing_or_revoked_is_a_finding(start):
     wait_until(lambda: "'ann' has a new password at the source" in run(new, "cluster", "health").output, timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @on_virtual_time
 @pytest.mark.slow
 def test_a_changed_password_is_a_finding_also_after_a_change_of_roles(start):
@@ -217,6 +221,7 @@ def test_a_mirror_of_rules_adopts_the_copies_of_an_earlier_one_and_no_local_rule
     assert [rule.principal for rule in new.client.acls.describe()] == ["User:ann"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_no_schema_id_is_given_twice_in_two_failovers(old, new):
     ids = [register(old, "copied", "int")]
@@ -230,6 +235,7 @@ def test_no_schema_id_is_given_twice_in_two_failovers(old, new):
     assert register(new, ":.team:lost", "int") != register(old, ":.team:last", "long")
 
 
+@pytest.mark.extended
 def test_the_report_of_an_interrupted_failover_is_stored(old, new, monkeypatch):
     report_level(monkeypatch, old, KAFKA)
     assert "exactly-once" in create(new, "shop", old, "--topic", "orders", "--groups", ".*", "--sync-interval", 60).output

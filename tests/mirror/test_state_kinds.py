@@ -16,6 +16,8 @@ from quorumlog.wire.reports import LINEAGE, forks_in
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, on_virtual_time, producer_of, run, values, wait_for, write
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 ORDERS = TopicPartition("orders", 0)
 DELAYS = {"quorumlog.delay.enable": "true"}
 
@@ -43,6 +45,7 @@ def test_a_timer_fires_once_and_only_after_the_promotion_and_an_event_is_not_dou
     assert [value for _, value in values(new, "later")] == ["event", "due", "timer"]
 
 
+@pytest.mark.extended
 def test_a_subscription_arrives_paused_with_its_queue_its_dead_letters_and_its_secret(old, new):
     endpoint = control.PushEndpoint("http://127.0.0.1:1/", authorization="Bearer a")
     control.create(old.client, control.SubscriptionSpec("hooks", "orders", endpoint))
@@ -112,6 +115,7 @@ def test_a_later_change_of_the_mirror_does_not_open_a_tenant(old, new):
     assert new.client.acls.describe() == []
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_one_topic_is_promoted_with_its_lineage_while_the_others_go_on(old, new):
     write(old, old.create_topic("stock"), "a")
@@ -129,6 +133,7 @@ def test_one_topic_is_promoted_with_its_lineage_while_the_others_go_on(old, new)
     run(new, "mirror", "delete", "move", "--yes")
 
 
+@pytest.mark.extended
 def test_a_failback_truncates_a_topic_that_ends_with_an_uncopied_timer(old, new):
     write(old, old.create_topic("later", configs=DELAYS), "a")
     create(new, "standby", old, "--topic", "later")
@@ -140,6 +145,7 @@ def test_a_failback_truncates_a_topic_that_ends_with_an_uncopied_timer(old, new)
     assert (plan["topics"][0]["action"], plan["topics"][0]["truncated_to"]) == ("continue", [1])
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_groups_that_the_source_may_hide_are_named(start, new):
     old = start({"authorization": "acl", "allow_everyone_if_no_acl_found": "true"})
@@ -161,6 +167,7 @@ def test_rules_need_the_permission_to_create_acls(old, start):
     create(new, "move", old, "--topic", "orders")
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_what_an_operator_creates_in_place_of_a_refused_copy_stays(old, new):
     old.client.tenants.create("shop")

@@ -1,5 +1,7 @@
 """Tests that "agrees" and "ready" name the topics and groups that a mirror leaves out or cannot see."""
 
+import pytest
+
 from quorumlog.admin import TopicPartition
 from quorumlog.metadata.mirror_omissions import ACLS_UNREADABLE, HIDDEN_TOPICS, ONLY_GRANTED
 from tests.mirror.operating import TIMEOUT_S, acl, create, data, on_virtual_time, run, standby
@@ -20,6 +22,7 @@ def test_a_complete_mirror_agrees_without_reservation(old, new):
     assert run(new, "mirror", "verify", "move").stdout.endswith("mirror move agrees with its source\n")
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_topics_and_groups_that_appear_later_outside_the_selection_are_named(old, new):
     create(new, "move", old, "--topic", "orders", "--groups", "app-.*")
@@ -34,6 +37,7 @@ def test_topics_and_groups_that_appear_later_outside_the_selection_are_named(old
     assert data(new, "mirror", "describe", "move")["final_report"]["omissions"] == omissions
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_verification_of_one_topic_names_the_others_but_no_promoted_one(old, new):
     for topic in ("refunds", "carts"):
@@ -45,6 +49,7 @@ def test_a_verification_of_one_topic_names_the_others_but_no_promoted_one(old, n
     ]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_readiness_of_a_standby_names_what_it_does_not_copy(old, new):
     standby(new, old)
@@ -53,6 +58,7 @@ def test_the_readiness_of_a_standby_names_what_it_does_not_copy(old, new):
     wait_until(lambda: expected in run(new, "cluster", "health").output, "the finding", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_hidden_topics_are_named_also_if_their_acls_come_later(start, new):
     old = start(OPEN_WITHOUT_ACL)
@@ -68,6 +74,7 @@ def test_hidden_topics_are_named_also_if_their_acls_come_later(start, new):
     assert sorted(old.client.topics.all()) == ["orders"], "a probe has created a topic"
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_the_topics_of_a_tenant_that_excludes_the_user_are_named(start, new):
     old = start(OPEN_WITHOUT_ACL)
@@ -79,6 +86,7 @@ def test_the_topics_of_a_tenant_that_excludes_the_user_are_named(start, new):
     assert hidden in data(new, "mirror", "verify", "move")["omissions"]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_user_that_sees_only_what_it_is_granted_is_told_so(start, new):
     old = start(OPEN_WITHOUT_ACL)
@@ -89,6 +97,7 @@ def test_a_user_that_sees_only_what_it_is_granted_is_told_so(start, new):
     assert ONLY_GRANTED in data(new, "mirror", "verify", "move")["omissions"]
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_user_that_cannot_read_the_acls_is_told_so(start, new):
     old = start(OPEN_WITHOUT_ACL)

@@ -2,6 +2,8 @@
 
 from uuid import uuid4
 
+import pytest
+
 from quorumlog.admin.subscriptions.identity import read_origins
 from quorumlog.web.gateway.push import AllowList, Pusher
 from quorumlog.wire.lineage import STILL_COPIED, Fork, origin
@@ -9,6 +11,7 @@ from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
 from tests.mirror.operating import create, run
 
 
+@pytest.mark.extended
 def test_records_keep_their_ids_after_a_promotion(old, new):
     with Hook() as hook:
         run(old, "subscriptions", "create", "billing", "--topic", "orders", "--url", hook.url, "--from", "earliest")

@@ -6,12 +6,14 @@ from pathlib import Path
 import pytest
 
 from tests.sim.mutants import find
+from tests.sorting import slow_except
 
 from .properties import SENTENCES
-from .scopes import SCOPES, SMALL, Scope
+from .scopes import SCOPES, SMALL
 from .search import check
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
+QUICK_SCOPES = ("two-failures", "slow-leader", "slow-disks", "empty-disk", "compaction", "rounds-slow-disks")
 
 # A bug of tests/sim/mutants/, the scope that finds it, and the property that it violates there.
 PLANTED = [
@@ -35,9 +37,9 @@ PLANTED = [
 ]
 
 
-@pytest.mark.parametrize("scope", SMALL, ids=lambda scope: scope.name)
-def test_all_states_of_a_small_scope_are_correct(scope: Scope) -> None:
-    result = check(scope)
+@pytest.mark.parametrize("scope", slow_except(QUICK_SCOPES, [scope.name for scope in SMALL]))
+def test_all_states_of_a_small_scope_are_correct(scope: str) -> None:
+    result = check(SCOPES[scope])
     assert result.violated is None, result.trace
 
 

@@ -53,6 +53,7 @@ def test_the_examples_of_help_texts_exist() -> None:
     assert len(wrong) > 60 and {line: error for line, error in wrong.items() if error} == {}
 
 
+@pytest.mark.slow
 def test_the_commands_of_messages_and_of_the_console_are_complete() -> None:
     names = set(quorumlog.list_commands(click.Context(quorumlog)))
     printed = []

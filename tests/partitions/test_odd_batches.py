@@ -75,6 +75,7 @@ def answer_of(odd: OddBatch) -> Any:
     return as_answer(header, iterate_records(data, header, decompressed_bytes_max=1 << 26))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BATCHES)
 def test_odd_batches_are_answered_as_by_kafka(name: str) -> None:
     """Each unusual batch gets Kafka's recorded result, except where this module lists a deliberate difference.

@@ -162,6 +162,7 @@ def test_long_lists_and_patterns_in_a_json_schema_get_a_clear_response(schema, r
     assert status == (422 if reason else 200) and reason in message
 
 
+@pytest.mark.extended
 def test_long_prefixes_and_reference_chains_take_bounded_work() -> None:
     old, new = ({"patternProperties": {one: {"type": "string"}}} for one in ("^b", "^" + "a" * 200_000 + "|b"))
     assert is_compatible("JSON", old, new) is False

@@ -68,6 +68,7 @@ def draw(rng: random.Random) -> RegistryRequest:
     return RegistryRequest(route.method, path, query, rng.random() < 0.5, json.dumps(body).encode())
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", range(2))
 def test_the_registry_answers_everything(seed: int) -> None:
     rng, state = random.Random(seed), RegistryState()
@@ -105,6 +106,7 @@ def crossed(records: int, first: str) -> str:
     return json.dumps({"type": "record", "name": "R", "fields": fields})
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("schema_type", "old", "new", "status"),
     [

@@ -28,6 +28,7 @@ def run(seed: int) -> Counter[str]:
     return Counter({"runs": 1, "rolling upgrades": has_rolled, "upgrades of old data": has_opened})
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.slow
 def test_the_level_rises_when_all_nodes_are_new(seed: int) -> None:

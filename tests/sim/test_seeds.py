@@ -10,7 +10,7 @@ from tests.sim.command import COMMAND_TIMEOUT_S, failures, simulate
 from tests.sim.run import DRAWINGS, run_seed
 from tests.sorting import slow_except
 
-QUICK_WORKLOADS = ("dedup", "delays", "groups", "mirror", "sick", "tenants", "transactions")
+QUICK_WORKLOADS = ("sick", "transactions")
 CHEAP_SEEDS = {"delays": 4, "everything": 7, "transactions": 7}  # their seed 1 draws five nodes, and takes several times as long
 pytestmark = pytest.mark.timeout(COMMAND_TIMEOUT_S + 20)
 
@@ -23,7 +23,8 @@ def check(seeds: str, workload: str) -> dict[str, Any]:
     return verdict
 
 
-@pytest.mark.parametrize("seed", slow_except([2], range(1, 5)))
+@pytest.mark.sampled(every=2)
+@pytest.mark.parametrize("seed", slow_except([2], [2, 1, 3, 4]))
 def test_nothing_is_lost_under_faults(seed: int) -> None:
     result = run_seed(seed)
     assert result.failure is None, result

@@ -11,6 +11,7 @@ from tests.sim.run import run_plan
 AT_S, LASTS_S = 2.0, 5.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [STARVATION, OVERLOAD])
 def test_a_leader_hands_over_if_it_starves_alone_and_not_if_all_nodes_do(kind):
     workload = draw_steady(random.Random(0), 3, AT_S + LASTS_S, is_spread=False)

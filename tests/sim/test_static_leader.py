@@ -27,6 +27,7 @@ def plan_of(protocol: str, *, grows_at_s: float) -> Plan:
     return Plan(1, Options(settings=SETTINGS), (), LASTS_S, workload, groups=GroupsPlan((group,), lives))
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("protocol", [EAGER, COOPERATIVE])
 def test_a_returning_leader_assigns_partitions_that_came_while_it_was_away(protocol: str) -> None:
     """A restarted static member learns that it still leads (KIP-814), and assigns the partitions added meanwhile.
@@ -36,6 +37,7 @@ def test_a_returning_leader_assigns_partitions_that_came_while_it_was_away(proto
     SimulatedCluster(plan_of(protocol, grows_at_s=1.7)).run()
 
 
+@pytest.mark.extended
 def test_a_group_that_went_back_to_the_classic_protocol_has_a_leader() -> None:
     """New partitions get an owner after a group's last static KIP-848 member returns with the classic protocol."""
     SimulatedCluster(plan_of(MIXED, grows_at_s=2.3)).run()

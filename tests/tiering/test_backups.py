@@ -92,6 +92,7 @@ def test_backups_survive_lost_and_late_requests_and_new_leaders(cluster, admin, 
     assert restored_prices(admin, store) == {b"%d" % key: b"%d" % min(key, 5) for key in range(9)}
 
 
+@pytest.mark.extended
 def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     for _ in range(3):
@@ -159,6 +160,7 @@ def test_a_topic_that_is_no_longer_compacted_has_no_backup(cluster, admin, store
     wait_until(lambda: is_backed_up(admin, store, "prices"), "a new backup", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 def test_a_delayed_record_of_a_compacted_topic_is_delivered_after_a_restore(cluster, admin, store):
     cluster.create_topic("prices", configs={**COMPACTED, "quorumlog.delay.enable": "true"})
     write(cluster, "prices", [(b"key", b"later")], headers={"deliver-after-ms": "3600000"})
@@ -169,6 +171,7 @@ def test_a_delayed_record_of_a_compacted_topic_is_delivered_after_a_restore(clus
         assert [one[4] for one in wait_until(lambda: read(restored, "prices"), "the delivery", timeout_s=TIMEOUT_S)] == [b"later"]
 
 
+@pytest.mark.extended
 def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(cluster, admin, store, run):
     at = ("-b", cluster.bootstrap_servers)
     cluster.create_topic("orders", configs=TIERED)

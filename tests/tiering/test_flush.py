@@ -17,6 +17,7 @@ RARELY = {"remote_upload_interval_ms": 3_600_000, "remote_check_interval_ms": 50
 ORDERS = TopicPartition("orders", 0)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("by", ["command", "stop"])
 def test_a_flushed_bucket_has_records_offsets_and_settings(run, by):
     store, old = MemoryObjects(), MemoryObjects()
@@ -63,6 +64,7 @@ def test_a_failed_flush_names_what_the_bucket_lacks(run):
         assert "orders-0: no leader uploads it" in failure()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("by", ["command", "stop"])
 def test_the_transactions_of_a_mirror_are_in_doubt_until_it_has_ended_and_is_flushed(by):
     async def restore():

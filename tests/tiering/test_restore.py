@@ -162,6 +162,7 @@ def test_a_restored_cluster_can_lose_a_node_and_be_restored_again(lost):
         assert (read(cluster, "orders"), contents(cluster, "prices")) == (expected, lost.records["prices"])
 
 
+@pytest.mark.extended
 def test_lost_replicas_are_named_until_they_return_or_are_given_up(lost):
     second = MemoryObjects()
     with (
@@ -341,6 +342,7 @@ def test_a_restore_can_resume_after_an_interruption_at_any_write(restore, tmp_pa
     assert count > 20 and refused
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("harm", ["missing", "cut", "flipped"])
 @pytest.mark.parametrize(("topic", "kind"), [("orders", "/0/segments/"), ("prices", ".piece")])
 def test_damage_is_named_and_stops_the_restore(restore, lost, tmp_path, topic, kind, harm):

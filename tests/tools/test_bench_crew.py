@@ -31,6 +31,7 @@ def wait(gate: WorkersGate) -> str:
     return "ended"
 
 
+@pytest.mark.extended
 def test_clients_start_together_on_their_assigned_cores() -> None:
     found = run_clients(CORES, [(begin, (0.0,)), (begin, (0.3,))], timeout_s=60)
     last_prepared = max(prepared for prepared, _, _ in found)
@@ -38,11 +39,13 @@ def test_clients_start_together_on_their_assigned_cores() -> None:
     assert all(cores == set(CORES.clients) for _, _, cores in found)
 
 
+@pytest.mark.extended
 def test_the_exception_of_a_failed_client_is_reported() -> None:
     with pytest.raises(CrewError, match="ValueError: as told"):
         run_clients(CORES, [(fail, ())], timeout_s=60)
 
 
+@pytest.mark.extended
 def test_a_client_runs_until_it_is_stopped() -> None:
     with Crew(CORES, [(wait, ())]) as crew:
         crew.go()

@@ -84,6 +84,7 @@ def test_less_is_better_where_it_is_time() -> None:
     assert plot.advantage(figures, ("latency", "steady", "p99", MS), "kafka") == (4.0, [4.0])
 
 
+@pytest.mark.extended
 def test_the_plot_is_drawn_where_there_is_a_peer(tmp_path: Path) -> None:
     path = tmp_path / "ratios.svg"
     assert plot.draw(run_of([1.0, 2.0], [2.0, 2.0]), "kafka", path)

@@ -35,6 +35,7 @@ def parent() -> Iterator[subprocess.Popen[str]]:
         process.wait(30)
 
 
+@pytest.mark.extended
 def test_a_meter_counts_child_processes_but_no_earlier_memory_peak(parent: subprocess.Popen[str]) -> None:
     assert parent.stdin is not None and parent.stdout is not None
     assert parent.stdout.readline() == "took and gave back\n"

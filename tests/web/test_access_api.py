@@ -63,6 +63,7 @@ def test_a_producer_writes_to_topics_and_with_its_transactional_id(api):
     assert sentences(plan["new"]) == ["User:bob may write topic:orders...", "User:bob may write transactional-id:shop-..."]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
@@ -115,6 +116,7 @@ def test_quotas_are_set_with_units_and_deleted_one_by_one(api):
     assert [one["key"] for one in api.get("quotas")] == ["producer_byte_rate"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [

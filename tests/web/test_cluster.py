@@ -37,6 +37,7 @@ def test_a_fail_over_is_in_the_health_the_map_the_timeline_and_the_explanation(a
     assert f"ode {victim}" in api.get("partition", topic="orders", partition=0)["causes"][0]
 
 
+@pytest.mark.extended
 def test_a_healthy_cluster_can_have_warnings(api, monkeypatch):
     health_of = routes.health_of
     monkeypatch.setattr(routes, "health_of", lambda *given: replace(health_of(*given), warnings=["node 3 saves nothing"]))
@@ -44,6 +45,7 @@ def test_a_healthy_cluster_can_have_warnings(api, monkeypatch):
     assert overview["is_healthy"] and overview["warnings"] == ["node 3 saves nothing"]
 
 
+@pytest.mark.extended
 def test_a_map_that_is_too_large_has_the_partitions_with_a_problem(api, cluster, monkeypatch):
     def has_all_problems():
         overview = api.get("cluster")
@@ -58,6 +60,7 @@ def test_a_map_that_is_too_large_has_the_partitions_with_a_problem(api, cluster,
     assert [(one["topic"], one["partition"]) for one in found["partitions"]] == [("a", 2), ("orders", 0), ("orders", 1)]
 
 
+@pytest.mark.extended
 def test_the_traffic_is_counted_for_the_leader(api, cluster):
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
 
@@ -74,6 +77,7 @@ def test_quorum_and_disks_name_each_node(api):
     assert [one["node"] for one in api.get("cluster/disks")["nodes"]] == [1, 2, 3]
 
 
+@pytest.mark.extended
 def test_a_drain_does_what_its_preview_says(api):
     drain = {"node": 2, "service": "drained"}
     assert api.post("node/preview", drain) == {

@@ -56,6 +56,7 @@ def test_the_lag_is_shown_in_records_and_in_seconds(api, name):
     api.get("group", name="none", expect=404)
 
 
+@pytest.mark.extended
 def test_a_record_without_a_timestamp_has_no_age(api, cluster, admin):
     (place,) = admin.topics.create("timeless", partitions=1).places()
     write(cluster, "timeless", 1, timestamp=-1)
@@ -63,6 +64,7 @@ def test_a_record_without_a_timestamp_has_no_age(api, cluster, admin):
     assert api.get("group/explanation", name="timeless")["waiting_s"] is None
 
 
+@pytest.mark.extended
 def test_a_finding_has_the_partitions_that_it_is_about(api, admin, name):
     admin.topics.delete_records({admin.topics.describe(name).places()[0]: 5})
     deleted, abandoned = api.get("group/explanation", name=name)["findings"]
@@ -70,6 +72,7 @@ def test_a_finding_has_the_partitions_that_it_is_about(api, admin, name):
     assert [(one["partition"], one["committed"], one["start"]) for one in deleted["partitions"]] == [(0, "2", "5")]
 
 
+@pytest.mark.extended
 def test_a_group_with_a_member_is_explained_and_not_changed(api, cluster, name):
     preview = api.post("group/reset/preview", {"to": "latest"}, name=name)
     with member(cluster, name, name):
@@ -84,6 +87,7 @@ def test_a_group_with_a_member_is_explained_and_not_changed(api, cluster, name):
     api.get("group", name=name, expect=404)
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("to", "new", "repeated", "skipped"),
     [
@@ -104,6 +108,7 @@ def test_a_reset_commits_the_offsets_of_its_preview(api, cluster, admin, name, t
     assert committed(admin, name) == new
 
 
+@pytest.mark.extended
 def test_one_partition_is_reset_from_an_offset_that_a_double_cannot_hold(api, admin, name):
     admin.groups.commit(name, {admin.topics.describe(name).places()[1]: HUGE})
     preview = api.post("group/reset/preview", {"to": "3", "targets": [{"topic": name, "partitions": [1]}]}, name=name)
@@ -112,6 +117,7 @@ def test_one_partition_is_reset_from_an_offset_that_a_double_cannot_hold(api, ad
     assert committed(admin, name) == [2, 3]
 
 
+@pytest.mark.extended
 def test_an_outdated_preview_is_refused(api, admin, name):
     first, second = admin.topics.describe(name).places()
     preview = api.post("group/reset/preview", {"to": "earliest"}, name=name)
@@ -122,6 +128,7 @@ def test_an_outdated_preview_is_refused(api, admin, name):
     assert committed(admin, name) == [3, 8]
 
 
+@pytest.mark.extended
 def test_invalid_and_read_only_resets_are_refused(api, serve, cluster, name):
     api.post("group/reset/preview", {"to": "soon"}, name=name, expect=400)
     api.post("group/reset/preview", {"to": "latest"}, name="none", expect=404)
@@ -132,6 +139,7 @@ def test_invalid_and_read_only_resets_are_refused(api, serve, cluster, name):
     read_only.send("DELETE", "group", name=name, expect=403)
 
 
+@pytest.mark.extended
 def test_the_marker_of_a_transaction_is_no_waiting_record(api, admin, cluster):
     topic = admin.topics.create("marked", partitions=1)
     producer = open_transaction(cluster.bootstrap_servers, "marking", topic.name)
@@ -150,6 +158,7 @@ def test_the_marker_of_a_transaction_is_no_waiting_record(api, admin, cluster):
     assert "1 record waits" in finding("behind")
 
 
+@pytest.mark.extended
 def test_a_streams_group_has_its_lag_and_its_standby_tasks(api, cluster):
     start_application(cluster, "counting")
     group = api.get("group", name="counting")

@@ -172,6 +172,7 @@ def test_read_only_mode_permits_only_what_changes_nothing(serve):
     assert {path.rpartition("/")[2] for path in permitted} <= HARMLESS
 
 
+@pytest.mark.extended
 def test_the_openapi_schema_has_offsets_and_ids_as_strings(alone):
     schemas = alone.get("openapi.json")["components"]["schemas"]
     fields = {(kind, name): str(one) for kind, schema in schemas.items() for name, one in schema.get("properties", {}).items()}
@@ -179,6 +180,7 @@ def test_the_openapi_schema_has_offsets_and_ids_as_strings(alone):
     assert not [field for field, one in fields.items() if WIDE_NUMBER.search(field[1]) and "'integer'" in one]
 
 
+@pytest.mark.extended
 def test_the_openapi_schema_declares_streams_as_ndjson(alone):
     responses = alone.get("openapi.json")["paths"]["/api/records/tail"]["post"]["responses"]
     assert [[*responses[status]["content"]] for status in ("200", "4XX")] == [["application/x-ndjson"], ["application/json"]]

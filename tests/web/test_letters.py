@@ -1,5 +1,6 @@
 """Tests of the console's API for dead-letter records."""
 
+import pytest
 from confluent_kafka import AcknowledgeType
 
 from tests.cli.queueing import finish, send, worker
@@ -44,6 +45,7 @@ def test_a_read_only_console_previews_and_replays_nothing(serve, cluster):
     api.post("letters/replay", request, expect=403)
 
 
+@pytest.mark.extended
 def test_a_dead_letter_with_huge_numbers_is_shown_and_replayed_to_a_smaller_topic(api, cluster):
     source, topic = cluster.create_topic(partitions=1), cluster.create_topic(partitions=2)
     headers = [("kafka_dlt-original-topic", source), ("kafka_dlt-original-offset", b"\xff" * 2000)]
@@ -57,6 +59,7 @@ def test_a_dead_letter_with_huge_numbers_is_shown_and_replayed_to_a_smaller_topi
     assert [one.value for one in cluster.records(source)] == [b"v"]
 
 
+@pytest.mark.extended
 def test_dead_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
     queue = cluster.create_queue()
     topic = f"dlq.{queue}"
@@ -76,6 +79,7 @@ def test_dead_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
         assert finish(consumer, AcknowledgeType.ACCEPT)[0].offset() == 1
 
 
+@pytest.mark.extended
 def test_dead_letter_actions_are_refused_on_an_ordinary_topic(api, cluster):
     send(cluster, topic := cluster.create_topic(), "live")
     assert "not look like a dead-letter topic" in read(api, topic)["notes"][0]

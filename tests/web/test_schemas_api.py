@@ -26,6 +26,7 @@ def check(api, subject, text, **more):
     return api.post("schemas/check", {"subject": subject, "text": text, **more})
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("subject", ["orders-value", "<b>a/b?c#d %2F ü</b>", "..", ":.staging:orders"])
 @pytest.mark.slow
 def test_a_subject_is_registered_versioned_and_deleted(api, subject):
@@ -53,6 +54,7 @@ def test_a_version_that_is_newer_than_the_preview_prevents_a_deletion(api):
     assert len(api.send("DELETE", "schema", subject="growing", last=2)) == 2
 
 
+@pytest.mark.extended
 def test_numbers_keep_their_digits_in_texts_and_differences(api):
     for limit in ("9007199254740993", "1.0000000000000000000001E-1"):
         register(api, "limits", f'{{"type": "number", "maximum": {limit}}}', type="JSON")
@@ -78,6 +80,7 @@ def test_a_removed_field_is_one_whole_object_in_the_difference(api):
         assert [(line[side], line["text"]) for line in lines if line[side]] == list(enumerate(text.split("\n"), 1))
 
 
+@pytest.mark.extended
 def test_a_check_gives_the_reason_and_the_line_and_follows_the_level(api):
     assert check(api, "checked", record(ID))["status"] == "new"
     register(api, "checked", record(ID))
@@ -100,6 +103,7 @@ def test_a_check_gives_the_reason_and_the_line_and_follows_the_level(api):
     assert (found["level"], found["is_own_level"]) == ("BACKWARD", False)
 
 
+@pytest.mark.extended
 def test_references_are_shown_from_both_ends_and_prevent_a_deletion(api):
     register(api, "money", 'syntax = "proto3"; message Money { int64 cents = 1; }', type="PROTOBUF")
     text = 'syntax = "proto3"; import "money.proto"; message Bill { Money sum = 1; }'
@@ -115,6 +119,7 @@ def test_references_are_shown_from_both_ends_and_prevent_a_deletion(api):
     assert refused["error"]["message"] == "other schemas refer to money: version 1 of bills"
 
 
+@pytest.mark.extended
 def test_an_empty_subject_or_version_is_refused_and_never_means_all(api):
     register(api, "kept", '"string"')
     api.send("DELETE", "schema", subject="", expect=400)
@@ -138,6 +143,7 @@ def test_a_cluster_without_a_registry_says_how_to_name_one(api, monkeypatch):
     assert "--registry URL" in api.get("schemas", expect=501)["error"]["message"]
 
 
+@pytest.mark.extended
 def test_another_node_serves_the_schemas_after_a_failure(serve):
     with Cluster(nodes=3) as cluster:
         api = serve(cluster.nodes[0].kafka)

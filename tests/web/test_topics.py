@@ -7,6 +7,8 @@ import pytest
 from quorumlog.admin import Admin
 from tests.web.shop import HUGE, let_ann_describe, write, write_orders
 
+pytestmark = pytest.mark.slow
+
 HOUR_MS = 3_600_000
 
 
@@ -38,6 +40,7 @@ def test_a_topic_is_listed_with_its_size_and_its_groups(api, cluster, admin):
     assert [(one["start"], one["end"]) for one in logs["partitions"]] == [("0", "7"), ("0", "0")]
 
 
+@pytest.mark.extended
 def test_the_first_partitions_are_those_of_the_whole_list(api, admin):
     admin.topics.create("wide", partitions=19, replication_factor=1)
     every = api.get("topic/partitions", name="wide")["partitions"]
@@ -58,6 +61,7 @@ def test_a_topic_is_created_after_a_preview(api, admin):
     assert "oldest segments" in setting["documentation"]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("new", "status", "words"),
     [
@@ -73,6 +77,7 @@ def test_a_preview_refuses_what_the_creation_refuses(api, new, status, words):
         assert words in api.post(path, new, expect=status)["error"]["message"]
 
 
+@pytest.mark.extended
 def test_the_preview_of_a_shorter_retention_counts_the_records(api, cluster, admin):
     admin.topics.create("kept", partitions=1, configs={"retention.ms": "-1"})
     write(cluster, "kept", 3, timestamp=round(1000 * time.time()) - 200 * HOUR_MS)
@@ -87,6 +92,7 @@ def test_the_preview_of_a_shorter_retention_counts_the_records(api, cluster, adm
     assert named(api.get("topic/settings", name="kept"), "retention.ms")["source"] == "default"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
@@ -105,6 +111,7 @@ def test_a_preview_warns_only_of_what_the_change_adds(api, cluster, old, new, wo
     assert [words in one for one in warnings] == [True] * bool(words)
 
 
+@pytest.mark.extended
 def test_partitions_are_added_after_a_warning(api, admin):
     admin.topics.create("grown", partitions=2, configs={"cleanup.policy": "compact"})
     warnings = api.post("topic/partitions/preview", {"count": 4}, name="grown")["warnings"]
@@ -140,6 +147,7 @@ def test_a_hot_partition_is_shown_with_its_hot_key_and_a_better_key(api, cluster
     api.get("topic/spread", name="hot", since="yesterday", expect=400)
 
 
+@pytest.mark.extended
 def test_a_long_key_is_shortened_also_in_the_verdict(api, cluster, admin):
     admin.topics.create("long-keys", partitions=4)
     write_orders(cluster, "long-keys", heavy="k" * 2000)
@@ -160,7 +168,6 @@ def test_a_read_only_console_previews_and_changes_nothing(serve, cluster, admin)
     api.send("DELETE", "topic", name="fixed", expect=403)
 
 
-@pytest.mark.slow
 def test_a_user_sees_the_parts_for_which_there_are_permissions(serve, secured):
     let_ann_describe(secured, "open", "readers")
     api = serve(secured.servers).log_in("ann")

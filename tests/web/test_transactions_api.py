@@ -33,6 +33,7 @@ def test_an_open_transaction_is_described_and_aborted_only_as_a_whole(api, clust
         producer.commit_transaction(30)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("hanging_s", "status"), [(1_200, "unknown"), (0, "hanging")])
 def test_a_hanging_transaction_names_its_readers_and_is_aborted(api, cluster, monkeypatch, hanging_s, status):
     topic = cluster.create_topic(status, partitions=1)

@@ -98,6 +98,7 @@ def test_sequences_wrap() -> None:
     assert read_header(batch).last_sequence == 0
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(100))
 def test_damaged_headers_are_refused_or_read(seed: int) -> None:
     """Parsing randomly corrupted batches raises no exception other than BatchError."""

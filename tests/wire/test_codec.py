@@ -48,6 +48,7 @@ def assert_holds(struct: Any, body: Any) -> None:
         assert type(struct) is type(body) or isinstance(body, ErrorCode)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("api_key", twin.ALL_APIS, ids=api_name)
 def test_agrees_with_kio(api_key: int) -> None:
     """Random messages of every version encode to the same bytes as with kio, and decode to the original fields."""

@@ -172,6 +172,7 @@ def test_a_truncated_batch_is_refused() -> None:
         list(iterate_records(batch[:-1], read_header(batch), decompressed_bytes_max=MEGABYTE))
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", range(300))
 def test_damage_is_refused_or_read(seed: int) -> None:
     """Corrupted records under a valid checksum either decode or raise BatchError, using less than 3 MB of memory."""

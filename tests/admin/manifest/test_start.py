@@ -21,6 +21,7 @@ def test_a_file_with_three_replicas_works_on_one_node(tmp_path):
         assert len(cluster.records("shop.orders")) == 1
 
 
+@pytest.mark.extended
 def test_the_advertised_address_need_not_be_reachable_at_the_start(tmp_path):
     with Cluster(1, advertised_host="127.0.0.2", apply=write_shop(tmp_path)) as cluster:  # nothing of it listens there
         assert cluster.applied[-1].endswith("11 changes")
@@ -32,6 +33,7 @@ def test_a_start_creates_a_denial_without_a_confirmation(tmp_path):
         assert cluster.applied[-1].endswith("1 change")
 
 
+@pytest.mark.extended
 def test_several_nodes_apply_the_same_file_at_once(tmp_path):
     path = write_shop(tmp_path)
 

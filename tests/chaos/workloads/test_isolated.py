@@ -58,6 +58,7 @@ def counts(monkeypatch):
     monkeypatch.setattr(hanging, "abandoned", [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("method", ["send", "commit"])
 def test_after_the_known_assertion_the_outcome_is_unknown_and_a_new_client_continues(method, tmp_path, monkeypatch):
     clients, has_continued = [], threading.Event()

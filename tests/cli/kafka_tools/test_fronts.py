@@ -16,6 +16,8 @@ from quorumlog.local.layout import HOST, ReservedPorts
 from quorumlog.testing import Cluster
 from tests.cli.kafka_tools.fronts import COMMAND, Result, run_front, words_of
 
+pytestmark = pytest.mark.slow
+
 Tool = Callable[..., Result]
 PAGE = Path(__file__).parents[3] / "docs" / "reference" / "kafka-tools.md"
 
@@ -238,7 +240,6 @@ def test_a_refused_record_fails_the_producer(tool: Tool) -> None:
     assert "see --property parse.key=true" in tool("kafka-console-producer @ --topic compacted", "no key\n", status=1).err
 
 
-@pytest.mark.slow
 def test_a_consumer_waits_for_its_topic_and_commits_at_sigterm(tool: Tool, cluster: Cluster) -> None:
     line = (
         "kafka-console-consumer @ --topic later --group later --from-beginning --consumer-property allow.auto.create.topics=false"

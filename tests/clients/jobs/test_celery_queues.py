@@ -40,6 +40,7 @@ def length_of(connection, queue):
     return connection.default_channel.queue_declare(queue, passive=True).message_count
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("names", [["mail.high", "mail_high"], ["kombu.bindings", "kombu.replies"], ["é /", str(uuid4())]])
 def test_each_name_is_a_queue_of_its_own(app, elsewhere, names):
     for queue in names:
@@ -48,6 +49,7 @@ def test_each_name_is_a_queue_of_its_own(app, elsewhere, names):
     assert [receive(elsewhere, Queue(queue))[0].headers["task"] for queue in names] == names
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("queue", ["..", "__consumer_offsets", "_schemas"])
 def test_a_name_that_kafka_reserves_is_a_queue(cluster, queue):
     with Celery(broker=f"quorumlog://{cluster.bootstrap_servers}", set_as_current=False) as app, app.connection() as connection:
@@ -60,6 +62,7 @@ def test_a_task_waits_in_a_queue_with_auto_delete_on_a_topic_exchange(app, elsew
     assert length_of(elsewhere, name) == 1
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("values", [[], [b"event"]])
 def test_a_topic_for_another_purpose_is_never_used_also_after_its_deletion(app, elsewhere, cluster, admin, name, values):
     topic = cluster.create_topic(f"{name}.orders", configs={"quorumlog.delay.enable": "true"})
@@ -72,6 +75,7 @@ def test_a_topic_for_another_purpose_is_never_used_also_after_its_deletion(app, 
     assert receive(elsewhere, Queue("orders"))[0].headers["task"] == "confirm"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_delays", [False, True])
 def test_a_queue_with_other_jobs_is_not_used_but_an_empty_one_is(app, elsewhere, cluster, admin, name, has_delays):
     for queue in ("images", "empty"):
@@ -84,6 +88,7 @@ def test_a_queue_with_other_jobs_is_not_used_but_an_empty_one_is(app, elsewhere,
     assert (admin.delays.are_enabled(f"{name}.images"), admin.queues.pending(f"{name}.empty")) == (has_delays, 1)
 
 
+@pytest.mark.extended
 def test_a_queue_with_other_jobs_in_a_later_partition_is_not_used(app, cluster, admin, name):
     admin.queues.create(f"{name}.images", partitions=3)
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
@@ -93,6 +98,7 @@ def test_a_queue_with_other_jobs_in_a_later_partition_is_not_used(app, cluster, 
     assert [record.value for record in cluster.records(f"{name}.images")] == [b"job"]
 
 
+@pytest.mark.extended
 def test_a_queue_keeps_its_topic_if_other_records_precede_its_tasks(app, elsewhere, admin, name):
     topic = f"{name}.celery"
     with app.connection() as connection:
@@ -103,6 +109,7 @@ def test_a_queue_keeps_its_topic_if_other_records_precede_its_tasks(app, elsewhe
     assert elsewhere.default_channel.broker.topics.complete_queue("celery") == topic
 
 
+@pytest.mark.extended
 def test_a_queue_with_a_worker_keeps_its_topic_if_its_only_record_is_no_task(app, url, elsewhere, admin, name):
     topic = f"{name}.celery"
     with Connection(url) as connection, connection.Consumer(Queue("celery")):
@@ -111,6 +118,7 @@ def test_a_queue_with_a_worker_keeps_its_topic_if_its_only_record_is_no_task(app
         assert elsewhere.default_channel.broker.topics.complete_queue("celery") == topic
 
 
+@pytest.mark.extended
 def test_a_topic_with_tasks_stays_the_queues_topic_without_its_group(app, elsewhere, admin, name):
     app.send_task("waiting")
     group = Resource.group(f"{name}.celery")
@@ -119,6 +127,7 @@ def test_a_topic_with_tasks_stays_the_queues_topic_without_its_group(app, elsewh
     assert receive(elsewhere, Queue("celery"))[0].headers["task"] == "waiting"
 
 
+@pytest.mark.extended
 def test_a_declaration_reports_the_waiting_tasks(app, elsewhere):
     for countdown in (None, None, None, 3600):
         app.send_task("mail", countdown=countdown)
@@ -128,6 +137,7 @@ def test_a_declaration_reports_the_waiting_tasks(app, elsewhere):
     assert Queue("celery")(elsewhere).queue_declare().message_count == 3
 
 
+@pytest.mark.extended
 def test_a_large_task_is_delivered_and_fits_into_the_dead_letter_topic(app, elsewhere, admin, name):
     text = "x" * (5 << 20)
     app.send_task("import", [text])
@@ -146,6 +156,7 @@ def test_an_operators_size_limit_stays(app, admin, name):
         app.send_task("import", ["x" * 20_000])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "feature"),
     [
@@ -163,6 +174,7 @@ def test_a_missing_feature_is_named_once(app, caplog, options, feature):
     assert feature in warning
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("stated", "locked"), [(None, 2_500), (100, 100)])
 def test_a_queue_has_more_locks_than_a_share_group_unless_it_states_a_limit(url, admin, name, stated, locked):
     topic = f"{name}.calls"

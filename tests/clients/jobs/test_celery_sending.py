@@ -17,6 +17,8 @@ from quorumlog.testing import Cluster
 
 from .receiving import deadline
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def app(cluster, name):
@@ -54,6 +56,7 @@ def test_two_calls_with_the_same_task_id_store_two_tasks(app, cluster, name):
     assert len(cluster.records(f"{name}.celery")) == 3
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("settings", "options"),
     [

@@ -41,6 +41,7 @@ def test_topic_exchange_patterns_match_the_expected_routing_keys(pattern, matche
     assert list(filter(Binding("x", "topic", pattern, "q").matches, ["a", "a.b", "a.b.c", "ab"])) == matched.split()
 
 
+@pytest.mark.extended
 def test_a_task_follows_a_binding_that_only_another_process_has_declared(url):
     media = Exchange("media", "topic")
     videos = Queue("videos", media, "video.#")
@@ -52,6 +53,7 @@ def test_a_task_follows_a_binding_that_only_another_process_has_declared(url):
         assert receive(worker, videos)[0].decode()[0] == ["é"]
 
 
+@pytest.mark.extended
 def test_a_countdown_waits_in_the_log_and_is_purged(url, admin, name):
     with Celery(broker=url, set_as_current=False) as app:
         app.send_task("remind", countdown=3600)

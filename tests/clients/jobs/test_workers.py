@@ -124,6 +124,7 @@ def test_a_slow_job_blocks_no_other_and_goes_back_if_the_task_is_cancelled(clust
     assert (described.accepted, described.waiting, described.running, described.backing_off) == (3, 1, 0, 0)
 
 
+@pytest.mark.extended
 def test_the_test_kit_runs_a_queue_until_it_is_empty(cluster, name):
     async def handle(job):
         if job.attempt == 1:

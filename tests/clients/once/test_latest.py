@@ -42,6 +42,7 @@ def consume_async(servers, topic, path, is_done):
     return values
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("read", [consume, consume_async])
 def test_an_added_partition_is_read_from_its_start(cluster, tmp_path, read):
     topic, path = cluster.create_topic(read.__name__, partitions=2), tmp_path / "shop.db"

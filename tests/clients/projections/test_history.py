@@ -35,6 +35,7 @@ def test_a_view_is_reloaded_after_a_truncation(tmp_path):
         assert both() == [["kept", "x", "y", "z"]] * 2
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("more", [{}, ONLY_FOR_LIBRDKAFKA])
 def test_a_file_of_the_released_version_continues(tmp_path, caplog, more):
     caplog.set_level(logging.INFO, "quorumlog.clients")
@@ -52,6 +53,7 @@ def test_a_file_of_the_released_version_continues(tmp_path, caplog, more):
     assert ("only librdkafka" in caplog.text) == bool(more)
 
 
+@pytest.mark.extended
 def test_a_view_continues_on_a_mirror_that_has_all_its_records(tmp_path, caplog):
     caplog.set_level(logging.INFO, "quorumlog.clients")
     with Cluster(nodes=1) as old, Cluster(nodes=1) as new:

@@ -198,6 +198,7 @@ class Writer:
         producer.abort_transaction(30)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("assignor", ["range", "cooperative-sticky"])
 def test_records_that_are_gone_are_an_error(settings: dict[str, Any], engine: Engine, assignor: str) -> None:
     """A stored offset outside the log raises GapError instead of skipping records; after `move_to` the consumer continues."""

@@ -56,6 +56,7 @@ def test_a_member_that_does_not_revoke_is_removed_also_by_the_next_coordinator()
     assert settle(b)[0].roles == ([0, 1], [])
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(6))
 def test_no_history_gives_a_task_two_owners(seed):
     """No task is active on two members, despite lost responses, membership changes, failovers and deleted topics.

@@ -65,6 +65,7 @@ def test_a_failing_record_holds_back_only_its_key_and_becomes_a_dead_letter(tria
     assert [one.value for one in trial.cluster.records(f"dlq.{trial.name}")] == [b"bad"]
 
 
+@pytest.mark.extended
 def test_a_request_that_hangs_stops_no_other_record(trial):
     hook = trial.subscribe(respond=lambda request: hook.hang(request) if request.body == b"slow" else 200)
     trial.write("slow", partition=0)
@@ -82,6 +83,7 @@ def test_more_hanging_records_than_the_first_limit_stop_no_other(trial):
     assert trial.wait_for(backlog=6, in_flight=6)["last_failure"] is None
 
 
+@pytest.mark.extended
 def test_the_filter_leaves_records_out_and_finishes_them(trial):
     hook = trial.subscribe("--filter", "type=order.*", "--filter", "type=a b&c")
     for kind in ("order.paid", "user.new", "a b&c"):
@@ -91,6 +93,7 @@ def test_the_filter_leaves_records_out_and_finishes_them(trial):
     assert sorted(hook.bodies()) == ["a b&c", "order.paid"]
 
 
+@pytest.mark.extended
 def test_410_disables_until_it_is_resumed(trial):
     hook = trial.subscribe(respond=lambda _: 410)
     trial.write("kept")
@@ -101,6 +104,7 @@ def test_410_disables_until_it_is_resumed(trial):
     assert hook.bodies() == ["kept", "kept"]
 
 
+@pytest.mark.extended
 def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
     hook = trial.subscribe()
 
@@ -138,6 +142,7 @@ def test_the_authorization_header_reaches_only_its_receiver(trial, tmp_path):
     wait_until(lambda: trial.write("more") or "authorization" not in hook.requests[-1].headers)
 
 
+@pytest.mark.extended
 def test_a_creation_that_is_refused_leaves_no_subscription(trial):
     def refusal(*words):
         return trial.run("create", "--topic", trial.name, *words, status=1)

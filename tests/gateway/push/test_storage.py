@@ -186,6 +186,7 @@ def test_a_user_gets_only_topics_that_it_may_read_and_sees_only_its_own():
                 control.delete(ann, "ann.hook")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.process
 def test_a_tenant_needs_no_acl_and_reaches_nothing_of_another():

@@ -130,6 +130,7 @@ def may_differ(ours, data):
     return sent.kind in (frames.DATA, frames.HEADERS) and has_begun and sent.stream_id not in ours._streams  # section 5.1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_client", [False, True])
 def test_the_same_frames_are_refused(is_client):
     verdicts = Counter()

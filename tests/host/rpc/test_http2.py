@@ -91,6 +91,7 @@ def served(*parts: bytes) -> list[Event]:
     return Http2(is_client=False).receive(memoryview(GREETING + b"".join(parts)))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(20))
 def test_messages_arrive_whole_and_in_order_under_any_schedule(seed: int) -> None:
     """Messages arrive intact and in order despite partial reads, late window updates, and empty or huge sizes."""
@@ -215,6 +216,7 @@ def test_an_interim_response_is_skipped() -> None:
     assert client.events == [Headers(1, OK)]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(5))
 def test_changed_bytes_raise_nothing_but_the_errors_of_the_protocol(seed: int) -> None:
     rng, client = random.Random(seed), Side(is_client=True)

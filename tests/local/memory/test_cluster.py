@@ -72,6 +72,7 @@ def test_a_leader_that_its_followers_cannot_answer_acknowledges_nothing(cluster:
         assert client.stream.read(1) == b"", "it closes the connection instead, so that the client looks for the new leader"
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     "fault",
     [
@@ -149,6 +150,7 @@ def test_members_end_with_their_sessions_or_with_the_test_that_borrowed_the_clus
         assert cluster.group_members() == []
 
 
+@pytest.mark.extended
 def test_each_node_has_the_schema_registry(cluster: Cluster) -> None:
     body = json.dumps({"schema": '"string"'}).encode()
     with urlopen(Request(f"{cluster.schema_registry_url}/subjects/orders-value/versions", body), timeout=60) as response:
@@ -158,6 +160,7 @@ def test_each_node_has_the_schema_registry(cluster: Cluster) -> None:
     assert cluster.topics() == ["orders"]
 
 
+@pytest.mark.extended
 def test_misuse_of_the_cluster_raises_an_error_that_names_the_cause(cluster: Cluster) -> None:
     mistakes: dict[str, Callable[[], object]] = {
         "no node 4, only 1 to 3": lambda: cluster.kill(4),

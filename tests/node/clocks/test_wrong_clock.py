@@ -16,6 +16,8 @@ from tests.node.cluster import CLIENT, cluster_of, on_nodes, skip
 from tests.node.features.shares.stage import QueueHarness, on_a_queue
 from tests.node.recovery.disaster import BUCKET
 
+pytestmark = pytest.mark.slow
+
 MONTH_MS = 30 * 86_400_000
 TIERED = {"remote.storage.enable": "true"}
 
@@ -32,6 +34,7 @@ async def step(cluster, *node_ids, wait_s=10):
     await asyncio.sleep(wait_s)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("settings", "is_kept"),
     [
@@ -100,6 +103,7 @@ async def test_with_a_wrong_clock_compaction_continues_but_keeps_tombstones(clus
     assert cluster[2].values("t") == [None, b"x" * 500, b"x" * 500]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ahead_ms", [MONTH_MS, -MONTH_MS])
 def test_committed_offsets_outlive_a_wrong_clock_of_their_coordinator(ahead_ms):
     async def main():
@@ -127,6 +131,7 @@ def test_committed_offsets_outlive_a_wrong_clock_of_their_coordinator(ahead_ms):
     run(main())
 
 
+@pytest.mark.extended
 @on_nodes(2, transactional_id_expiration_check_interval_ms="1000")
 async def test_of_two_clocks_that_disagree_neither_expires_a_transactional_id_or_a_record(cluster):
     await cluster.create("t", [1], [2], settings={"retention.ms": "60000"})
@@ -197,6 +202,7 @@ def test_the_log_says_when_a_suspension_begins_and_ends(caplog):
     assert "s ahead of those of other nodes" in begins and "resume" in ends
 
 
+@pytest.mark.extended
 @on_nodes(2)
 async def test_retention_resumes_while_the_other_nodes_are_down(cluster):
     await cluster.create("t", [1], settings={"retention.ms": "60000"})

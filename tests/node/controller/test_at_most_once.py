@@ -76,6 +76,7 @@ async def interrupted(cluster, sending, *meanwhile, loses_answer):
     return outcome
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("kind", CREATE_AND_REMOVE)
 def test_a_retry_undoes_nothing(kind):
     create, remove = CREATE_AND_REMOVE[kind]
@@ -94,6 +95,7 @@ def test_a_retry_undoes_nothing(kind):
     on_nodes(2)(play)()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("kind", "late"),
     [

@@ -53,6 +53,7 @@ def counted_replays():
     return patch.object(GroupShard, "replay", autospec=True, side_effect=GroupShard.replay)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("commits", [30, 300])
 def test_a_follower_that_takes_over_replays_only_the_live_records(commits):
     @on_nodes(2, **SETTINGS)
@@ -93,6 +94,7 @@ UNFIT = {
 }
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("how", UNFIT)
 def test_an_unfit_snapshot_is_ignored(how):
     @on_nodes(2, **SETTINGS)

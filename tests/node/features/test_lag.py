@@ -18,6 +18,8 @@ from tests.node.features.shares.log_changes import COMMITTED, COMPACTED, delete_
 from tests.node.features.shares.stage import ACCEPT, RELEASE, deliveries, on_a_queue
 from tests.partitions.delays.stage import record
 
+pytestmark = pytest.mark.slow
+
 RECORDS, SECONDS, UNKNOWN = "group.lag.records", "group.lag", "group.lag.unknown.partitions"
 
 
@@ -233,6 +235,7 @@ def test_abandoned_groups_do_not_displace_a_queue(limit, monkeypatch):
 # --- deleted jobs
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("settings", [{}, {"share.ordering": "key"}])
 def test_deleted_jobs_are_counted_once_with_and_without_workers(settings):
     @on_a_queue(settings)

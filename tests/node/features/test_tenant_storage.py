@@ -12,6 +12,8 @@ from tests.node.cluster import TENANT, on_nodes
 from tests.node.features.tenant_limit import limit
 from tests.partitions.delays.stage import record
 
+pytestmark = pytest.mark.slow
+
 TAKEN, FULL = ErrorCode.none, ErrorCode.policy_violation
 LARGE, SMALL = [record(bytes(10_000))], [record(b"")]
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1", "retention.ms": "-1"}
@@ -54,6 +56,7 @@ def stored(machine):
     return machine.node.features.get(TenantStorage).usage["acme"].stored_bytes
 
 
+@pytest.mark.extended
 @on_nodes(4)
 async def test_a_broken_link_of_the_collector_hides_no_bytes_and_its_successor_frees_none(cluster):
     await limit(cluster, 1_000_000)
@@ -144,6 +147,7 @@ async def test_deleted_records_make_room_at_once_and_leave_the_disks_later(clust
     assert [machine.partition("acme.t").size for machine in cluster.values()] == [0, 0, 0]
 
 
+@pytest.mark.extended
 @on_nodes(3)
 async def test_deleted_records_that_stay_on_the_disks_count_beyond_the_limit(cluster):
     await cluster.create("acme.t", [1, 2, 3])

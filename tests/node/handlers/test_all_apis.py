@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.wire.catalogue import api_name
 from quorumlog.wire.codec import encode_response
@@ -39,6 +41,7 @@ def test_each_api_has_sample_requests() -> None:
     assert sorted(REQUESTS) == sorted(key for key, api in API_TABLE.items() if api.encode is None)
 
 
+@pytest.mark.slow
 def test_no_response_lacks_a_field() -> None:
     """No handler omits a required response field, which the encoder would send as 0 or empty."""
     problems: list[str] = []

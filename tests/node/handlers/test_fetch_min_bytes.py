@@ -48,6 +48,7 @@ async def fetch(stage: NodeHarness, offsets, partition_max_bytes, **fields):
     return response, size // len(BATCH), round(now() - start)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("isolation_level", [0, 1])
 @pytest.mark.parametrize("session_epoch", [-1, 0], ids=["without a session", "with a session"])
 @pytest.mark.parametrize(

@@ -162,6 +162,7 @@ def test_only_the_forbidden_topics_of_a_request_are_refused(count: int) -> None:
     run_with_acls(main)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("api_key", "version", "of_topic", "more", "answered"),
     [

@@ -134,6 +134,7 @@ async def test_records_are_deleted_while_the_store_is_down(stage: NodeHarness) -
     assert [key for key in store.objects if "/0/segments/" in key] == []
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_down", [False, True])
 def test_clients_can_request_sizes_lag_and_health(is_down: bool) -> None:
     @on_node

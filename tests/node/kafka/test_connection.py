@@ -66,6 +66,7 @@ def test_answers_leave_in_the_order_of_the_requests() -> None:
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_only_consecutive_produce_requests_are_handled_concurrently():
     async def is_overtaken(first_key, second_key):
         first, started = asyncio.get_running_loop().create_future(), []

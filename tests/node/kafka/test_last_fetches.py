@@ -80,6 +80,7 @@ def test_a_large_request_is_cached_up_to_the_limit_of_a_connection():
     assert (len(last), sum(len(topic.partitions) for topic in last.uncached)) == (PER_CONNECTION_MAX, 10)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("version", [4, 12, 18])
 @pytest.mark.parametrize(("room", "at_once"), [(0, 100), (3, 100), (5, 100), (2, 1)])
 def test_only_the_partitions_without_room_are_read_again(version, room, at_once):

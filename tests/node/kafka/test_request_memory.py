@@ -48,6 +48,7 @@ class Sender:
             await asyncio.sleep(pause_s)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(5))
 def test_a_burst_of_producers_waits_within_the_limit(seed):
     async def main():
@@ -159,6 +160,7 @@ def test_a_slow_request_beyond_the_limit_delays_only_others_of_its_size_and_not_
     virtual_time.run(main())
 
 
+@pytest.mark.extended
 def test_producers_that_never_pause_take_turns_with_new_ones():
     async def main():
         scene = ListenerHarness(accept, request_bytes_total_max=LIMIT)

@@ -98,6 +98,7 @@ async def merged_log(cluster, objects):
     return key, parts
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_missing", [True, False])
 def test_the_parts_of_a_lost_object_are_used_if_no_leader_has_seen_the_loss(is_missing):
     async def test(cluster, objects):
@@ -110,6 +111,7 @@ def test_the_parts_of_a_lost_object_are_used_if_no_leader_has_seen_the_loss(is_m
     on_cluster(test, **MERGING)
 
 
+@pytest.mark.extended
 def test_an_object_that_is_put_back_fills_the_gaps_on_both_sides_of_its_parts():
     async def test(cluster, objects):
         key, parts = await merged_log(cluster, objects)
@@ -151,6 +153,7 @@ def test_a_target_that_refuses_deletions_is_no_failure():
     on_cluster(test)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_back_first", slow_except([True], [True, False]))
 def test_an_object_that_overlaps_its_repair_survives_the_loss_of_the_manifest(is_back_first):
     values = [b"%d" % number for number in range(20)]

@@ -69,6 +69,7 @@ async def test_objects_and_pages_that_are_merged_meanwhile_yield_the_planned_rec
     assert old.missed
 
 
+@pytest.mark.extended
 @on_nodes(1, **PAGED)
 async def test_records_that_are_deleted_meanwhile_are_named_and_are_no_damage(cluster):
     await cluster.create("t", [1], settings=TIERED)
@@ -78,6 +79,7 @@ async def test_records_that_are_deleted_meanwhile_are_named_and_are_no_damage(cl
         assert new.report.notes == ["the restore omits offsets 0 to 14 of t-0, which the old cluster has deleted meanwhile"]
 
 
+@pytest.mark.extended
 @on_nodes(1, **PAGED)
 async def test_a_topic_that_is_deleted_meanwhile_is_restored_empty_at_its_end(cluster):
     await cluster.create("t", [1], settings=TIERED)
@@ -106,6 +108,7 @@ async def test_a_timer_that_is_moved_beyond_the_planned_end_is_reported(cluster)
         assert new.report.left_out[0].startswith("possibly delayed records that waited in offsets 0 to")
 
 
+@pytest.mark.extended
 @on_nodes(1, **PAGED)
 async def test_a_node_that_finds_fewer_records_takes_the_outcome_of_a_quicker_one(cluster):
     await cluster.create("t", [1], settings=TIERED)

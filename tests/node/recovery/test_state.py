@@ -22,6 +22,8 @@ from tests.node.features.delayed_records import DELAYS, delete_records, later
 from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, TransactionalWriter, block, committed, restored
 from tests.partitions.delays.stage import record
 
+pytestmark = pytest.mark.slow
+
 HOUR_MS = 3_600_000
 each_kind = pytest.mark.parametrize("kind", [TIERED, COMPACTED], ids=["tiered", "compacted"])
 
@@ -42,6 +44,7 @@ async def fired(machine):
     return sorted(value.decode() for value in await committed(machine, "t") if any(value))
 
 
+@pytest.mark.sampled(every=2)
 @each_kind
 def test_each_timer_fires_once(kind):
     async def main():
@@ -84,6 +87,7 @@ async def test_a_deletion_waits_until_the_moved_timers_are_uploaded(cluster):
         assert (await fired(new), new.partition("t").log_start_offset > 0) == (["waits"], True)
 
 
+@pytest.mark.extended
 @on_nodes(2, **BUCKET)
 async def test_a_timer_outlasts_the_retention_and_reaches_a_new_replica(cluster):
     await cluster.create("t", [1], settings=TIERED | DELAYS | {"retention.bytes": "3000"})
@@ -97,6 +101,7 @@ async def test_a_timer_outlasts_the_retention_and_reaches_a_new_replica(cluster)
     assert await fired(cluster[2]) == ["waits"]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_interrupted", [False, True])
 def test_an_unclean_leader_fires_the_timers_of_the_bucket_once(is_interrupted):
     async def main():
@@ -144,6 +149,7 @@ async def test_entries_in_objects_are_hidden(cluster):
     assert (await cluster[1].ask_as(CLIENT, ApiKey.LIST_OFFSETS, 1, body))["topics"][0]["partitions"][0]["offset"] == 2
 
 
+@pytest.mark.sampled(every=2)
 @each_kind
 def test_events_that_are_sent_again_are_dropped(kind):
     async def send(machine, count):

@@ -230,6 +230,7 @@ async def test_watermarks_from_before_a_downgrade_remove_nothing(cluster):
         assert await outputs(new) == [[b"1", b"2", b"3"], [], [b"3"]]
 
 
+@pytest.mark.extended
 @on_nodes(1, **BUCKET)
 async def test_transactions_of_level_3_are_in_doubt_until_later_watermarks_confirm_them(cluster):
     ids, writer = await begin(cluster)
@@ -247,6 +248,7 @@ async def test_transactions_of_level_3_are_in_doubt_until_later_watermarks_confi
         assert (await committed(new, "b"), new.report.notes, new.report.left_out) == ([b"1", b"2", b"3"], [], [])
 
 
+@pytest.mark.extended
 @on_nodes(1, **BUCKET)
 async def test_a_dry_run_names_the_partitions_that_are_behind_and_a_time_before_the_cut(cluster):
     ids, writer = await begin(cluster)
@@ -268,6 +270,7 @@ async def commit_a_timer_and_delete_its_marker(cluster, writer):
     assert await delete_records(cluster[1], "b", 10_000) == 0
 
 
+@pytest.mark.extended
 @on_nodes(1, **BUCKET)
 async def test_watermarks_that_lack_a_later_commit_hide_no_expired_marker(cluster):
     ids, writer = await begin(cluster)
@@ -361,6 +364,7 @@ def test_a_transaction_without_any_marker_or_later_watermark_is_reported(topic, 
     scenario()
 
 
+@pytest.mark.extended
 @on_nodes(1, **BUCKET)
 async def test_a_new_leader_casts_no_doubt_on_markers_that_expired_after_their_watermarks(cluster):
     _, writer = await begin(cluster)

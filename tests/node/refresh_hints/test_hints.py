@@ -28,6 +28,8 @@ from tests.fakes.virtual_time import run
 from tests.node.cluster import cluster_of, on_nodes
 from tests.node.kafka.listener_harness import FakeTransport
 
+pytestmark = pytest.mark.slow
+
 LIBRDKAFKA, JAVA = ("librdkafka", "2.16.0"), ("apache-kafka-java", "4.3.1")
 HINT = ErrorCode.not_leader_or_follower
 
@@ -121,6 +123,7 @@ def test_only_listed_software_gets_hints(name, version, limits):
     assert limits_of(name, version) == limits
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("stored", [0, 2], ids=["first batch of a producer", "later batch"])
 def test_batches_behind_a_hint_are_refused_and_then_stored_in_order(stored, caplog):
     async def main():
@@ -225,6 +228,7 @@ async def test_a_fetch_session_ends_before_the_hint(cluster):
     assert len(cluster[1].node.services.fetch_sessions) == 1
 
 
+@pytest.mark.extended
 @on_nodes(3)
 async def test_hints_are_bounded_and_leave_no_wrapper(cluster):
     table = cluster[1].node.dispatcher._table
@@ -259,6 +263,7 @@ async def test_hints_end_when_the_node_returns(cluster):
     assert await socket.fetch() == 0
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("event", ["stop", "kill", "failure of a follower", "setting is off"])
 def test_hints_need_the_setting_and_a_silent_failure_of_a_leader(event):
     async def main():

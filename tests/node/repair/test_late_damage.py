@@ -62,6 +62,7 @@ async def crash_with_damage_that_recovery_misses(cluster, node_id):
     await stale_disks.kill(cluster, node_id)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_disk_full", [False, True], ids=["room", "full disk"])
 def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_path):
     async def script(cluster):
@@ -80,6 +81,7 @@ def test_a_log_that_ends_inside_a_given_up_range_continues(is_disk_full, tmp_pat
     scenario(2, **ONE_SEGMENT)(script, [1, 2])
 
 
+@pytest.mark.slow
 def test_a_log_that_is_corrupt_inside_a_given_up_range_continues():
     async def script(cluster):
         await crash_with_damage_that_recovery_misses(cluster, 2)
@@ -108,6 +110,7 @@ async def test_the_records_behind_the_damage_survive_an_unclean_election(cluster
     assert values_in_stray(cluster[3]) == VALUES[CORRUPT + 1 : -1]
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS | ONE_SEGMENT)
 async def test_the_same_offsets_are_set_aside_twice_in_one_leader_epoch(cluster):
     await cluster.create("t", [3, 2], settings={"unclean.leader.election.enable": "true", "retention.ms": "-1"})
@@ -137,6 +140,7 @@ def fail_next_open(disk, _segment):
     disk.open = fail_once
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("fault", [remove_file, fail_next_open])
 def test_a_fault_of_the_copied_file_costs_no_record(fault):
     faults, copy_segment = [fault], DivergedLogs._copy
@@ -174,6 +178,7 @@ def test_a_lost_call_to_the_leader_sets_nothing_aside():
         scenario(2, **ONE_SEGMENT)(script, [1, 2])
 
 
+@pytest.mark.slow
 def test_a_compacted_replica_saves_the_records_that_its_leader_has_given_up(tmp_path):
     async def script(cluster):
         await cluster[3].stop()

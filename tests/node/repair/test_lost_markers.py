@@ -107,6 +107,7 @@ def result_of(coroutine):
     return results[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("found_by", ["reader", "recovery", "recovery without snapshots", "rebuild"])
 @settings(max_examples=examples(quick=5, rest=60), deadline=None)
 @given(steps=STEPS, ranges=RANGES, is_zeroed=st.booleans())

@@ -30,6 +30,7 @@ def forget_keys(machine, log):
     machine._store.write(batch)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("loses_keys", "rebuilds"), [(True, 0), (True, 1), (True, 2), (False, 1)])
 def test_a_lost_first_segment_is_not_mistaken_for_deleted_records(loses_keys, rebuilds):
     async def script(cluster):
@@ -76,6 +77,7 @@ def test_segments_deleted_on_all_replicas_are_not_treated_as_lost():
     scenario(3)(script, [2, 3])
 
 
+@pytest.mark.slow
 def test_two_replicas_that_repair_each_other_stay_eligible_without_the_third():
     async def script(cluster):
         lost = {node: cluster[node].partition("t").log.segments[node - 1].path for node in (2, 3)}
@@ -88,6 +90,7 @@ def test_two_replicas_that_repair_each_other_stay_eligible_without_the_third():
     scenario(4)(script, [2, 3, 4], {"min.insync.replicas": "3"})
 
 
+@pytest.mark.slow
 def test_a_replica_keeps_what_the_others_have_given_up_also_if_it_needs_a_repair():
     async def script(cluster):
         await cluster[3].stop()
@@ -107,6 +110,7 @@ def test_a_replica_keeps_what_the_others_have_given_up_also_if_it_needs_a_repair
     scenario(3)(script, [2, 3], {"min.insync.replicas": "1"})
 
 
+@pytest.mark.slow
 def test_records_can_be_deleted_after_a_restart_with_full_disks():
     async def script(cluster):
         await kill(cluster, 2, 3)

@@ -52,6 +52,7 @@ async def reconnect_node_4(cluster, *, can_rejoin=True):
     await (wait_for_isr(cluster, {2, 3, 4}, timeout_s=25) if can_rejoin else asyncio.sleep(25))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("interruption", ["none", "crash", "rebuild"])
 def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
     async def script(cluster):
@@ -68,6 +69,8 @@ def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("appended", [[], NEW * 3], ids=["idle", "busy"])
 @pytest.mark.parametrize("is_checkpointed", [True, False], ids=["damage", "torn"])
 def test_the_batches_around_a_lost_one_are_set_aside(is_checkpointed, appended, tmp_path):
@@ -81,6 +84,7 @@ def test_the_batches_around_a_lost_one_are_set_aside(is_checkpointed, appended, 
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tmp_path):
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_EARLY)
@@ -93,6 +97,8 @@ def test_an_empty_directory_of_an_interrupted_copy_does_not_count_as_the_copy(tm
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("corrupt_offset", "is_checkpointed", "saved"), [(IN_EARLY, True, LATE), (IN_LATE, False, VALID_LATE)], ids=["damage", "torn"]
 )
@@ -113,6 +119,7 @@ def test_a_replica_without_room_keeps_its_log_until_it_has_room(corrupt_offset, 
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_a_tail_corrupted_before_it_is_set_aside_is_not_truncated():
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_EARLY)
@@ -126,6 +133,7 @@ def test_a_tail_corrupted_before_it_is_set_aside_is_not_truncated():
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_LATE)
@@ -139,6 +147,7 @@ def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
         run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_a_replica_that_has_failed_to_fetch_its_corrupt_batch_still_saves_its_end(tmp_path):
     async def script(cluster):
         await form_isr_from_two_older_disks(cluster, IN_EARLY)

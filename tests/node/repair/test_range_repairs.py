@@ -31,6 +31,7 @@ from tests.node.repair.damaged_logs import (
 FIELDS = (7, 11, 15, 16, 18, 26, 100)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("byte", FIELDS)
 @pytest.mark.parametrize("offsets", [(3, 9, 23), (7, 8, 9)], ids=["apart", "adjacent"])
 def test_replicas_that_are_damaged_in_different_batches_repair_each_other(offsets, byte):
@@ -158,6 +159,7 @@ def test_replicas_whose_recovery_stops_at_different_batches_repair_each_other():
     scenario(3)(script, [2, 3])
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("offset", [3, 23])
 def test_the_only_replica_gives_up_what_its_recovery_has_found(offset):
     async def script(cluster):
@@ -208,6 +210,7 @@ def test_a_compacted_replica_takes_a_copy_of_the_same_size():
     scenario(2)(script, [1, 2], {"cleanup.policy": "compact"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause_s", [0, 0.3])
 def test_giving_up_on_a_compacted_topic_keeps_each_batch_that_any_replica_has(pause_s):
     async def script(cluster):

@@ -21,6 +21,8 @@ from tests.fakes.virtual_time import run
 from tests.node.repair.damaged_logs import VALUES, corrupt_batch_at, delete_records, restart_and_scan, scenario, stored
 from tests.support.races import change_during
 
+pytestmark = pytest.mark.slow
+
 CORRUPT = 9
 
 

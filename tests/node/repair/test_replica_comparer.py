@@ -59,6 +59,8 @@ async def test_a_difference_is_reported_until_the_replica_is_copied_again(cluste
     assert leader(cluster).values("t") == VALUES
 
 
+@pytest.mark.slow
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("keys_max", [1000, 5])
 def test_the_periodic_comparison_finds_a_key_that_only_one_replica_has(monkeypatch, keys_max):
     """Node 3 takes a tombstone for that of another key, which has the same effect as a missed one."""
@@ -102,6 +104,8 @@ def test_a_transaction_that_is_open_on_only_one_replica_is_found(stuck):
     run(main())
 
 
+@pytest.mark.slow
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "settings", [COMPACT, {"retention.bytes": "3000"}, COMPACT | {"cleanup.policy": "compact,delete", "retention.bytes": "3000"}]
 )
@@ -130,6 +134,7 @@ def test_busy_replicas_agree(monkeypatch, settings):
     run(main())
 
 
+@pytest.mark.extended
 @on_nodes(2, **SETTINGS, scrub_interval_s="60")
 async def test_an_endless_periodic_comparison_becomes_overdue_and_delays_no_request(cluster):
     async def read_slowly(server, job, reading):
@@ -167,6 +172,7 @@ async def test_compaction_waits_for_a_comparison_until_it_is_abandoned(cluster):
     assert cluster[2].node.compactor.passes
 
 
+@pytest.mark.extended
 @on_nodes(3, **SETTINGS)
 async def test_a_long_comparison_ends_although_its_leader_changes_more_often(cluster):
     await cluster.create("t", [1, 2, 3], settings=COMPACT)

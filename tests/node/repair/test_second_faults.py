@@ -42,6 +42,8 @@ from tests.node.repair.damaged_logs import (
 from tests.node.replication import stale_disks
 from tests.partitions.stage import batch_of, changed
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_torn_tail_does_not_cost_the_batches_behind_an_earlier_corrupt_range():
     async def script(cluster):
@@ -258,6 +260,7 @@ def append_transaction(machine, sequence, *, is_commit):
     machine.node.replicas.effects.perform(partition)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("byte", [69, 72], ids=["its type", "its value"])
 @pytest.mark.parametrize("is_commit", [True, False])
 @pytest.mark.parametrize("is_found_by_recovery", [False, True])

@@ -54,6 +54,7 @@ async def test_the_longer_log_leads_although_no_replica_knows_that_its_end_is_co
     assert "node 3 has a longer log" in reasons_of_leaders(cluster)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_longer_log_is_not_forgotten_while_its_node_is_fenced(cluster):
     await outage(cluster, idle_s=0)
@@ -66,6 +67,7 @@ async def test_a_longer_log_is_not_forgotten_while_its_node_is_fenced(cluster):
     assert (state_of(cluster).isr, served(cluster)) == ((2, 3), EARLY + LATE)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_shorter_log_with_a_later_epoch_does_not_replace_a_complete_leader(cluster):
     await outage(cluster)
@@ -76,6 +78,7 @@ async def test_a_shorter_log_with_a_later_epoch_does_not_replace_a_complete_lead
     assert (state_of(cluster).leader, state_of(cluster).isr, served(cluster)) == (3, (2, 3), EARLY + LATE)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_leader_commits_nothing_while_it_waits_for_its_successor(cluster):
     await outage(cluster)
@@ -87,6 +90,7 @@ async def test_a_leader_commits_nothing_while_it_waits_for_its_successor(cluster
     assert (state_of(cluster).isr, served(cluster)) == ((2, 3), EARLY + LATE)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("cause", ["new commits", "new commits in an earlier epoch", "unclean elections"])
 def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
     async def main():
@@ -108,6 +112,7 @@ def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
     run(main())
 
 
+@pytest.mark.slow
 def test_without_room_for_the_copy_nothing_is_truncated(tmp_path):
     async def main():
         async with cluster_of(3, **SETTINGS) as cluster:
@@ -122,6 +127,7 @@ def test_without_room_for_the_copy_nothing_is_truncated(tmp_path):
     run(main())
 
 
+@pytest.mark.slow
 def test_a_power_cut_at_any_step_leaves_the_records_in_the_log_or_under_stray(tmp_path):
     """Diverged records end up under `stray/` even if the power fails before any sync, rename or truncation."""
 

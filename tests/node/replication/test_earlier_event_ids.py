@@ -18,6 +18,7 @@ async def send(cluster, values):
     assert not await leader(cluster).produce("t", records)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("log_start", [8, 10, 12], ids=["between batches", "inside a batch", "at the end"])
 def test_a_returning_replica_gets_the_event_ids_of_deleted_records(log_start, monkeypatch):
     monkeypatch.setattr(dedup, "SENT_IDS_MAX", 3)

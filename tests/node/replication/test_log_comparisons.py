@@ -91,6 +91,7 @@ async def test_a_replica_that_stayed_up_leads_without_a_log_comparison(cluster):
     assert not await cluster[2].produce("t", RECORDS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_emptied", [False, True])
 def test_a_log_that_continues_in_a_later_epoch_leads(is_emptied):
     async def script(cluster):
@@ -110,6 +111,7 @@ def test_a_log_that_continues_in_a_later_epoch_leads(is_emptied):
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
 def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
     async def script(cluster):
         await cluster.create("t", [3, 2], settings=ALONE)
@@ -144,6 +146,7 @@ def test_a_rebuilt_replica_still_knows_what_was_committed(tmp_path):
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("checkpointed", [0, 3])
 def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpointed, tmp_path):
     async def script(cluster):
@@ -161,6 +164,8 @@ def test_batches_behind_a_torn_tail_are_set_aside_if_an_older_disk_leads(checkpo
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("lost", [(0,), (0, 2)], ids=["one", "two"])
 def test_hidden_batches_are_set_aside_if_the_leader_is_alone(lost, tmp_path):
     async def script(cluster):

@@ -106,6 +106,7 @@ def test_the_later_epoch_leads_after_an_outage(min_isr, tmp_path):
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
 def test_a_later_epoch_outside_the_isr_does_not_replace_a_complete_log():
     """Node 2 commits its record of epoch 0 after node 3 has appended one of a later epoch, as in Figure 8 of the Raft paper."""
 
@@ -128,6 +129,7 @@ def test_a_later_epoch_outside_the_isr_does_not_replace_a_complete_log():
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_a_tail_is_reported_if_an_older_disk_has_continued_alone(tmp_path):
     """No disk knows that LATE is committed, and the replica that has it never meets the leader that lacked it."""
 
@@ -177,6 +179,7 @@ async def lose_on_two_disks(cluster):
     await write(cluster, NEW)
 
 
+@pytest.mark.slow
 def test_a_tail_is_kept_for_a_week_if_two_disks_have_lost_it(tmp_path):
     """The same happens after each outage under load, with a tail that was never committed. So health must not report it."""
 
@@ -204,6 +207,7 @@ def test_a_tail_without_room_does_not_keep_its_replica_out():
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_two_torn_tails_continue_without_the_third_replica():
     async def script(cluster):
         await create(cluster, [4, 2, 3])
@@ -222,6 +226,7 @@ def test_two_torn_tails_continue_without_the_third_replica():
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_first_damaged", [False, True])
 def test_an_unclean_election_ends_with_the_best_running_log(is_first_damaged):
     async def script(cluster):
@@ -244,6 +249,7 @@ def test_an_unclean_election_ends_with_the_best_running_log(is_first_damaged):
     run_without_journal(script, node_count=5)
 
 
+@pytest.mark.slow
 def test_an_unclean_election_prefers_a_damaged_log_to_a_shorter_one():
     async def script(cluster):
         await cluster.create("t", [2, 3, 4], settings={"min.insync.replicas": "1", "retention.ms": "-1"})
@@ -267,6 +273,7 @@ def test_an_unclean_election_prefers_a_damaged_log_to_a_shorter_one():
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_a_longer_log_that_has_missed_a_deletion_of_records_does_not_take_over():
     async def script(cluster):
         await create(cluster, [4, 2, 3])
@@ -283,6 +290,7 @@ def test_a_longer_log_that_has_missed_a_deletion_of_records_does_not_take_over()
     run_without_journal(script, node_count=4)
 
 
+@pytest.mark.slow
 def test_records_are_not_saved_twice_after_a_crash_before_the_truncation(tmp_path):
     async def script(cluster):
         await two_histories(cluster)
@@ -297,6 +305,7 @@ def test_records_are_not_saved_twice_after_a_crash_before_the_truncation(tmp_pat
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
 def test_a_bad_sector_delays_the_copy_for_a_minute_and_costs_only_its_own_records(tmp_path):
     async def script(cluster):
         await two_histories(cluster)
@@ -324,6 +333,7 @@ def test_a_bad_sector_delays_the_copy_for_a_minute_and_costs_only_its_own_record
     run_without_journal(script, node_count=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_a_salvage_names_a_damaged_end_that_was_truncated_before_the_copy(is_damaged, tmp_path):
     async def script(cluster):

@@ -4,6 +4,8 @@ import asyncio
 from itertools import count
 from unittest.mock import patch
 
+import pytest
+
 from quorumlog.host.ports import WriteBatch
 from quorumlog.node.replication.catching_up.backlog import Backlog
 from quorumlog.partitions.differences import ComparisonRecord
@@ -71,6 +73,7 @@ async def test_a_deleted_key_stays_deleted_after_a_long_absence(cluster):
     assert (isr(cluster), stored(cluster[3]), cluster[3]._disk.list("stray")) == ({2, 3}, REMAINING, [])
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_short_absence_costs_no_copy(cluster):
     await delete_during_absence(cluster, [2, 3], absent_ms=DAY_MS // 2)
@@ -79,6 +82,7 @@ async def test_a_short_absence_costs_no_copy(cluster):
     assert dict(stored(cluster[3]))[b"erased"] is None
 
 
+@pytest.mark.slow
 @on_nodes(4, **SETTINGS)
 async def test_a_new_replica_passes_on_what_its_source_has_purged(cluster):
     await delete_during_absence(cluster, [2, 3])
@@ -93,6 +97,7 @@ async def test_a_new_replica_passes_on_what_its_source_has_purged(cluster):
     assert (isr(cluster), stored(cluster[3])) == ({3, 4}, REMAINING)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_purges_of_version_0_5_are_assumed(cluster):
     await delete_during_absence(cluster, [2, 3])
@@ -105,6 +110,7 @@ async def test_purges_of_version_0_5_are_assumed(cluster):
     assert (isr(cluster), stored(cluster[3])) == ({2, 3}, REMAINING)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_an_outdated_log_stays_while_it_has_the_last_copy_of_a_record(cluster):
     await delete_during_absence(cluster, [2, 3])
@@ -117,6 +123,7 @@ async def test_an_outdated_log_stays_while_it_has_the_last_copy_of_a_record(clus
     assert (isr(cluster), stored(cluster[2]), stored(cluster[3])) == ({2, 3}, REMAINING, REMAINING)
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_purge_waits_a_week_for_a_follower_that_catches_up(cluster):
     await delete_during_absence(cluster, [2, 3], absent_ms=0)
@@ -131,6 +138,7 @@ async def test_a_purge_waits_a_week_for_a_follower_that_catches_up(cluster):
     assert (isr(cluster), dict(stored(cluster[3]))) == ({2, 3}, dict(REMAINING) | {b"last": b"3"})
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_an_outdated_replica_can_be_elected_uncleanly(cluster):
     await delete_during_absence(cluster, [2, 3])
@@ -143,6 +151,7 @@ async def test_an_outdated_replica_can_be_elected_uncleanly(cluster):
     assert await cluster[3].produce("t", [Record(timestamp=1, key=b"new", value=b"1")]) is ErrorCode.none
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_returning_replica_learns_the_event_ids_of_replaced_records(cluster):
     settings = {"cleanup.policy": "compact", "quorumlog.dedup.window.ms": str(DAY_MS), "segment.ms": "1000"}
@@ -159,6 +168,7 @@ async def test_a_returning_replica_learns_the_event_ids_of_replaced_records(clus
     assert stored(cluster[3]) == [(b"key", b"newest")]
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_value_that_lost_records_had_replaced_returns_after_an_unclean_election(cluster):
     await cluster.create("t", [2, 3], settings={"cleanup.policy": "compact", "min.insync.replicas": "1"})
@@ -177,6 +187,7 @@ async def test_a_value_that_lost_records_had_replaced_returns_after_an_unclean_e
     assert saved["reason"].startswith("compaction has used the records from offset 2 on, which its leader lacks")
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_assumed_purges_spare_a_follower_that_lacks_only_the_uncommitted_tail(cluster):
     await delete_during_absence(cluster, [2, 3], absent_ms=0)
@@ -192,6 +203,7 @@ async def test_assumed_purges_spare_a_follower_that_lacks_only_the_uncommitted_t
     assert cluster[2].partition("t").log.compaction.purged_to == committed_end
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_purge_waits_for_a_follower_that_is_about_to_copy_the_log(cluster):
     await delete_during_absence(cluster, [2, 3])
@@ -209,6 +221,7 @@ async def test_a_purge_waits_for_a_follower_that_is_about_to_copy_the_log(cluste
     assert (b"last", None) not in stored(cluster[2])
 
 
+@pytest.mark.slow
 @on_nodes(3, **SETTINGS)
 async def test_a_log_that_differs_from_the_leaders_is_saved_before_it_is_copied_again(cluster):
     await delete_during_absence(cluster, [2, 3])

@@ -20,6 +20,7 @@ async def write(cluster: VirtualTimeCluster, **how: int) -> None:
     await asyncio.sleep(3)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("flush_policy", ["fsync", "os"])
 @pytest.mark.parametrize(
     ("settings", "is_done"),

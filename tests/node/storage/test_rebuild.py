@@ -41,6 +41,8 @@ from quorumlog.raft.snapshots import RaftSnapshot, SnapshotStore
 from tests.node.storage.store_damage import DAMAGES, flip
 from tests.partitions.stage import SETTINGS, TINY, TOPIC_ID, TP, Host, send
 
+pytestmark = pytest.mark.slow
+
 KEYS = Keys(TOPIC_ID, 0)
 IDS = ("--cluster-id", "c", "--node-id", "1")
 LEADER_EPOCH = 5000
@@ -91,6 +93,7 @@ def contents(folder):
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", DAMAGES)
 def test_a_voter_that_may_have_lost_its_vote_returns_as_a_new_disk(tmp_path, kind):
     data_dir = crashed_node(tmp_path, [1, 2, 3])
@@ -110,6 +113,7 @@ def test_a_voter_that_may_have_lost_its_vote_returns_as_a_new_disk(tmp_path, kin
     assert run("doctor", data_dir).exit_code == 0
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", DAMAGES)
 def test_a_rebuild_restores_the_topics_of_a_lone_node_only_with_single_node(tmp_path, kind):
     data_dir = crashed_node(tmp_path, [1])
@@ -178,6 +182,7 @@ def test_options_that_contradict_the_store_are_refused(tmp_path, options, reason
     assert files(data_dir) == before
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("renames", range(6))
 def test_an_interrupted_replacement_is_finished_by_the_next_run(tmp_path, monkeypatch, renames):
     data_dir = crashed_node(tmp_path, [1])

@@ -124,6 +124,7 @@ def test_a_commit_after_a_gap_does_not_decide_records_before_it(tmp_path: Path) 
     assert (values(found), found.undecided) == ([b"committed", b"second try"], [range(1, 2)])
 
 
+@pytest.mark.slow
 def test_no_corrupt_byte_revives_an_aborted_record_or_loses_one_silently(tmp_path: Path) -> None:
     batches = [records(b"aborted", 1), end(1, is_commit=False), records(b"kept", 1), end(1, is_commit=True), records(b"open", 1)]
     log = store(tmp_path, *batches)

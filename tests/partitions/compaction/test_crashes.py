@@ -30,6 +30,7 @@ def written(seed: int) -> tuple[Host, Partition]:
     return host, partition
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("power", slow_except([True], [False, True]))
 def test_a_crash_before_any_step_leaves_the_log_before_or_after(power: bool) -> None:
     """A crash before any step of compaction preserves the latest values, even if recovery crashes too."""

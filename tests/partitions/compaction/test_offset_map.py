@@ -1,6 +1,7 @@
 """Tests of compaction's `OffsetMap`, compared with a dictionary."""
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import given
 
 from quorumlog.partitions.compaction.offset_map import ENTRY_BYTES, OffsetMap
@@ -21,6 +22,7 @@ def test_map_is_a_dictionary_until_it_is_full(puts: list[tuple[bytes, int]], ent
     assert all(offsets.get(key) == twin.get(key, -1) for key, _ in puts)
 
 
+@pytest.mark.extended
 def test_the_map_grows_only_up_to_its_limit() -> None:
     """The offset map refuses new keys at its memory and load limits, and accepts them again after `widen`."""
     offsets = OffsetMap(bytes_max=50_000 * ENTRY_BYTES, load_max=0.9)

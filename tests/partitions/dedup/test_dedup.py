@@ -337,6 +337,7 @@ def test_truncation_forgets_exactly_the_ids_of_removed_records() -> None:
         assert remembered(host.leader(leader_epoch=4)) == expected
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("room", [8, 1_000_000])
 @pytest.mark.parametrize("power", [False, True])
 def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: bool, room: int) -> None:

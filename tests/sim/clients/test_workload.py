@@ -56,6 +56,7 @@ def run_random_workload(seed: int) -> ClientsHarness:
     return run(main, seed=seed)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(3))
 def test_a_workload_finds_nothing_wrong_with_a_cluster_that_is_sound(seed: int) -> None:
     """The checker finds no anomaly in a correct cluster's history, despite leader changes, a crash and an isolation."""
@@ -67,6 +68,7 @@ def test_a_workload_finds_nothing_wrong_with_a_cluster_that_is_sound(seed: int) 
     assert outcomes.count(Outcome.OK) > len(outcomes) / 3
 
 
+@pytest.mark.extended
 def test_the_same_seed_gives_the_same_history() -> None:
     """Two workload runs with the same seed produce identical histories, including all timestamps."""
     assert run_random_workload(1).history == run_random_workload(1).history

@@ -119,6 +119,7 @@ def test_a_mutant_with_a_scope_runs_only_that_scope() -> None:
     assert cases.cases_of(find("copies-past-a-purge")) == ["slow-copy"]
 
 
+@pytest.mark.extended
 def test_an_endless_case_is_reported_as_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
     """An endless case is stopped and reported as stuck, even if it catches every Exception."""
 
@@ -150,6 +151,7 @@ def test_the_command_reports_detected_and_surviving_mutants() -> None:
     assert "surviving: reuses-a-directory" in done.stdout
 
 
+@pytest.mark.extended
 def test_a_late_alarm_does_not_end_the_search(monkeypatch: pytest.MonkeyPatch) -> None:
     """The alarm repeats, and can strike while the simulation of a stuck case is freed."""
 

@@ -160,7 +160,10 @@ def on_a_queue(settings=None, **how):
             async with queue_with(settings, **how) as queue:
                 await scenario(queue)
 
-        return lambda: run(main())
+        def test():  # pytest cannot put a mark on a lambda
+            run(main())
+
+        return test
 
     return decorate
 

@@ -3,6 +3,8 @@
 import asyncio
 from itertools import cycle
 
+import pytest
+
 from quorumlog.node.features.shares.summons import EARLY_RESPONSES_MAX
 from tests.node.cluster import on_nodes
 
@@ -89,6 +91,7 @@ async def test_a_lock_that_has_moved_ends_with_the_connection_to_the_former_lead
     assert await (await new.member("idle", joins=False)).fetch() == [(0, 0, 2)]
 
 
+@pytest.mark.extended
 @on_nodes(2)
 async def test_a_worker_that_requests_from_all_nodes_has_the_time_for_a_job_of_each(cluster):
     first, _ = await queues_of(cluster, [1], [2])

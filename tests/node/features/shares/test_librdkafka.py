@@ -56,6 +56,7 @@ def test_records_are_accepted_retried_and_rejected_across_a_fail_over():
         assert {deliveries[number] for number in range(2, 300, 3) if number != 8} == {1}  # acknowledged before the kill
 
 
+@pytest.mark.extended
 def test_a_key_with_a_backlog_does_not_wait_for_the_idle_nodes():
     """Records of one key are delivered promptly although the client polls the nodes in turn.
 

@@ -18,6 +18,8 @@ from tests.partitions.stage import stored
 from .log_changes import COMMITTED, COMPACTED, delete_records, partition_of, transact
 from .stage import ACCEPT, LETTERS, REJECT, RELEASE, QueueHarness, on_a_queue, partitions_in, records_in
 
+pytestmark = pytest.mark.slow
+
 LONG_LOCKS = {"share.record.lock.duration.ms": "3600000"}
 BY_KEY = {"share.ordering": "key", "share.backoff.ms": "5000", "share.backoff.max.ms": "5000"}
 
@@ -279,6 +281,7 @@ async def queues_on(replicas, settings=None, *, topic=None, **of_nodes):
         yield cluster, queue_on
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("new_count", [1, 3, 5])
 def test_records_that_replace_finished_ones_after_an_unclean_election_are_delivered(new_count):
     async def main():
@@ -411,6 +414,7 @@ def test_a_node_that_leads_again_continues_where_the_other_leader_has_stopped():
     run(main())
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("rejects", [False, True])
 def test_remote_records_are_delivered_and_copied_into_dead_letters(rejects):
     async def main():

@@ -65,6 +65,7 @@ async def delete_before(queue, offset):
     await queue.ask(ApiKey.DELETE_RECORDS, 2, {"topics": topics, "timeout_ms": 1_000})
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.ZSTD])
 @pytest.mark.parametrize("settings", [ONE, ORDERED])
 def test_a_member_gets_only_its_records_of_a_batch(settings, compression):
@@ -81,6 +82,7 @@ def test_a_member_gets_only_its_records_of_a_batch(settings, compression):
     scenario()
 
 
+@pytest.mark.extended
 @on_a_queue(BACKOFF)
 async def test_stored_bytes_do_not_grow_with_the_records_that_back_off(queue):
     member = await queue.member()
@@ -142,6 +144,7 @@ async def test_a_key_backlog_is_delivered_after_key_ordering_is_disabled(queue):
     assert await accept_all(member) == list(range(0, 100, 2))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("deleted_to", [10, 60, 104])
 def test_unfinished_records_that_retention_deletes_are_counted(deleted_to):
     @on_a_queue(ORDERED)
@@ -189,6 +192,7 @@ async def test_a_lost_acknowledgment_does_not_keep_a_worker_from_working(queue):
     assert [await member.fetch(), await member.fetch()] == [[(0, 0, 1)], [(0, 0, 2)]]
 
 
+@pytest.mark.extended
 @on_a_queue(ORDERED)
 async def test_replayed_records_of_one_key_hold_back_no_other_key_and_no_new_partition(queue):
     await queue.produce([b"failed"] * 120)

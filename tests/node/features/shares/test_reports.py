@@ -12,6 +12,8 @@ from quorumlog.wire.records.record import Record
 from .log_changes import COMPACTED, delete_records
 from .stage import ACCEPT, LETTERS, REJECT, RELEASE, TOPIC, on_a_queue, partitions_in
 
+pytestmark = pytest.mark.slow
+
 BY_KEY = {"share.ordering": "key"}
 
 
@@ -52,6 +54,7 @@ async def test_a_topic_that_is_created_again_has_nothing_of_the_old_position(que
     assert await member.fetch(forgotten_topics_data=[{"topic_id": old, "partitions": [0]}]) == [(0, 1, 1)]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("settings", [{}, BY_KEY])
 def test_released_records_that_compaction_removes_are_finished(settings):
     """Released records that compaction removes do not hold back the group's start offset (KAFKA-17351)."""
@@ -168,6 +171,7 @@ async def test_dead_letters_bypass_schema_validation(queue):
     assert [one.value for one in queue.records("dlq.jobs")] == [b"value"]
 
 
+@pytest.mark.extended
 @on_a_queue(LETTERS)
 async def test_a_member_that_does_not_fetch_uses_up_no_deliveries(queue):
     """A record's delivery count does not rise while no member fetches (Pulsar 3077)."""

@@ -211,6 +211,7 @@ async def test_the_stored_state_does_not_grow_behind_a_slow_record(queue):
     assert max(len(record.value) for record in queue.records("__consumer_offsets")) < 100
 
 
+@pytest.mark.extended
 @on_a_queue({"share.ordering": "key"})
 async def test_a_fetch_decompresses_a_bounded_amount_at_a_time(queue):
     for number in range(10):
@@ -299,6 +300,7 @@ async def test_an_unusable_topic_is_refused_when_it_is_set(queue):
 # --- settings and levels
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("name", "allowed", "refused"),
     [

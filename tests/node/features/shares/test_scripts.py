@@ -59,6 +59,7 @@ async def perform(queue, members, words):
     return ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
 def test_each_script_command_returns_its_expected_result(script):
     head, _, body = script.read_text().partition("\n\n")

@@ -12,6 +12,7 @@ from .stage import LETTERS, REJECT
 MONTH_MS = 30 * 86_400_000
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("wrong_node", "ahead_ms"), [(1, -MONTH_MS), (2, MONTH_MS)])
 def test_a_running_job_keeps_its_lock_when_the_leader_changes(wrong_node, ahead_ms):
     @on_nodes(3)

@@ -69,6 +69,7 @@ async def test_no_record_leaves_the_disk_while_uploads_arrive_with_a_changed_bit
     assert partition.log.start_offset <= 60
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("harm", [remove, flip])
 @pytest.mark.parametrize("kind", ["segments/", "pages/", "manifests/", "topics/"])
 @pytest.mark.parametrize("start", slow_except([3], [0, 3]))
@@ -83,6 +84,7 @@ async def test_objects_are_written_again_from_the_local_log(harm, kind: str, sta
     assert (await from_the_store(stage, partition), stage.tiering.state) == (data, "ok")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("harm", [remove, flip])
 @pytest.mark.parametrize("kind", ["pages/", "manifests/"])
 @on_virtual_time
@@ -217,6 +219,7 @@ async def test_the_parts_in_an_older_copy_of_the_bucket_replace_a_merged_object(
     assert not copy.keys() & stage.objects.objects.keys()  # a late deletion of these keys must do no harm
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "lost", [("manifests/", "segments/00000000000000000006"), ("pages/", "segments/00000000000000000006"), ("topics/",)]
 )

@@ -50,6 +50,7 @@ async def test_an_old_log_is_merged_while_it_is_read_and_searched(page_objects: 
     assert (stage.objects.requests - requests).keys() <= {"list", "size"}  # of the claim
 
 
+@pytest.mark.extended
 @on_virtual_time
 async def test_a_new_leader_needs_one_page_for_a_read() -> None:
     stage, partition, _ = await unmerged(200, remote_merge_objects=0)
@@ -57,6 +58,7 @@ async def test_a_new_leader_needs_one_page_for_a_read() -> None:
     assert (await asyncio.wait_for(stage.read(partition, 100), 0.35)).size
 
 
+@pytest.mark.extended
 @on_virtual_time
 async def test_retention_passes_many_pages_in_one_check() -> None:
     stage, partition, data = await unmerged(100, remote_merge_objects=0, retention_check_interval_ms=60_000)

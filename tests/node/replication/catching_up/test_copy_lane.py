@@ -41,6 +41,7 @@ def copy_over(rate_at, round_trip_s, *, senders=1):
     return busy_s / now, longest_wait_s
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("rate", [500e3, 4e6, 100e6])
 @pytest.mark.parametrize("round_trip_s", [0.001, 0.03, 0.08])
 @pytest.mark.parametrize("senders", [1, 2])

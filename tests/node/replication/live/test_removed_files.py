@@ -15,6 +15,7 @@ HARMS = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("harm", HARMS)
 @pytest.mark.parametrize("noticed_at", ["checkpoint", "stop"])
 @pytest.mark.parametrize("journal_bytes", ["0", "4194304"])
