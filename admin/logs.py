@@ -195,7 +195,7 @@ class Logs:
     ) -> list[ReplicaComparison]:
         """Wait until the leaders have compared the replicas for a request of `verify`, and return the result of each partition.
 
-        A partition is missing if its leader does not respond, or has an older version. Raises Stalled if nothing is read for
+        A partition is missing if its leader does not respond, or is not quorumlog. Raises Stalled if nothing is read for
         `stalled_s`.
         """
         partition_count = len(self._topics.describe(topic).partitions)
@@ -331,7 +331,7 @@ def comparison_states(
 
 
 def comparisons_in(entries: Any) -> list[ReplicaComparison]:
-    """Parse a node's report of comparisons. Apache Kafka and older nodes have none. Raises AdminError."""
+    """Parse a node's report of comparisons. Apache Kafka has none. Raises AdminError."""
     try:
         return msgspec.convert(entries or [], list[ReplicaComparison])
     except msgspec.ValidationError as error:
@@ -342,7 +342,7 @@ def comparison_gaps(topic: str, partitions: Iterable[int], comparisons: Sequence
     """Return a sentence for each of these partitions, and each replica, that the comparisons have left out."""
     missing = sorted(set(partitions) - {comparison.partition for comparison in comparisons})
     return [
-        *(f"{topic}-{number} is not compared: its leader is missing, or has an older version" for number in missing),
+        *(f"{topic}-{number} is not compared: its leader is missing, or is not quorumlog" for number in missing),
         *(
             f"{topic}-{comparison.partition} on node {node} is not compared: {reason}"
             for comparison in comparisons

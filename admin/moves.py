@@ -244,14 +244,6 @@ def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
     return Copy(move, min(copied, default=0), sum(copied) / whole if whole else 0.0)
 
 
-def throttle_of(held: Assignment, wanted: Assignment, bytes_per_s: int, in_service: Collection[int]) -> dict[Resource, Changes]:
-    """Return the settings that throttle the moves from the assignment `held` to `wanted`.
-
-    They replace the throttle of earlier moves of the same topics. Programs of version 0.4 may call it; `Moves` appends instead.
-    """
-    return {**_rates(held, wanted, bytes_per_s, in_service), **_throttled_replicas(held, wanted)}
-
-
 def _rates(held: Assignment, wanted: Assignment, bytes_per_s: int, in_service: Collection[int]) -> dict[Resource, Changes]:
     """Return both rates for each node in service that has an old or a new replica."""
     nodes = {node for assignment in (held, wanted) for replicas in assignment.values() for node in replicas if node in in_service}

@@ -38,7 +38,7 @@ HOSTS_NAMED_MAX = 100
 class Service:
     """The service state of a node, with its host and rack.
 
-    `word` is "in service", "drained" or "decommissioned". Nodes of version 0.1 have no host and no rack.
+    `word` is "in service", "drained" or "decommissioned". Brokers of Apache Kafka have no host.
     """
 
     word: str = "in service"
@@ -239,7 +239,7 @@ class Nodes:
             return values_of(self._configs.describe(_loggers_of(node)))
         except AdminError as error:
             if error.code is ErrorCode.invalid_request and "resource type" in str(error):
-                raise Unsupported(f"node {node} has an older version: set log_level in its settings, and restart it") from None
+                raise Unsupported(f"node {node} is not quorumlog: change the log level in its own settings") from None
             raise
 
     def _log_report(self, node: int) -> dict[str, Any]:

@@ -19,7 +19,6 @@ from .errors import InvalidInput, NotFound, Refused, Unavailable, Unsupported, i
 from .features import Features
 from .groups import Groups
 from .queue_creation import JOB_TIMEOUT_MS, QueueCreation, is_queue
-from .queue_creation import check_group_settings as check_group_settings  # noqa: PLC0414 (0.4 has it here)
 from .shares import SHARE, Deliveries, Shares
 from .suggest import unknown
 from .topics import Topics

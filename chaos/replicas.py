@@ -9,7 +9,7 @@ from .messages import ComparedReplicas
 
 
 def compare_replicas(admin: Admin, topics: Sequence[str]) -> ComparedReplicas:
-    """Return which partitions agree, differ, or could not be compared, as with Apache Kafka or an older version."""
+    """Return which partitions agree, differ, or could not be compared, as with Apache Kafka."""
     compared = ComparedReplicas()
     try:
         requests = {topic: admin.logs.verify(topic) for topic in topics}

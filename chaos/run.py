@@ -172,7 +172,7 @@ class Run:
             self._say("comparing the replicas")
         if not self._wait(COMPARISON_S, lambda: not self._status.is_comparing):
             raise ChaosError(f"the replicas were not compared within {COMPARISON_S:g} s")
-        self._course.replicas = self._status.replicas or ComparedReplicas(uncompared=["the load runs an older version"])
+        self._course.replicas = self._status.replicas or ComparedReplicas(uncompared=["the load has not compared them"])
 
     def _wait(self, seconds: float, is_done: Callable[[], bool]) -> bool:
         """Follow the load until `is_done`, for at most `seconds`, and return whether it is done."""

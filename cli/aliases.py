@@ -1,27 +1,15 @@
-"""Other spellings of commands and options. They work like the main spelling, and neither help nor completion shows them."""
+"""Groups and commands that understand plurals and the habits of other tools, and give a hint after a mistake."""
 
-import copy
-from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Any
 
 import click
 
-from quorumlog.cli.habits import with_action_first, with_our_options
-from quorumlog.cli.hints import KAFKAS_OPTIONS, command_hint, is_slip, option_hint
+from quorumlog.cli.habits import COMMANDS, with_action_first, with_our_options
+from quorumlog.cli.hints import KAFKAS_OPTIONS, command_hint, option_hint
 
 
 class AliasedGroup(click.Group):
-    """A command group that accepts `aliases` and both the singular and plural of its commands, and suggests one after a typo."""
-
-    def __init__(self, *args: Any, aliases: Mapping[str, str] | None = None, **others: Any) -> None:
-        super().__init__(*args, **others)
-        self.aliases = aliases or {}
-
-    @property
-    def unlisted(self) -> list[str]:
-        """The command names that work although the help does not show them: aliases and hidden commands."""
-        return [*self.aliases, *(name for name, command in self.commands.items() if command.hidden)]
+    """A command group that accepts both the singular and plural of its commands, and suggests one after a typo."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted(name for name, command in self.commands.items() if not command.hidden)
@@ -50,18 +38,17 @@ class AliasedGroup(click.Group):
             raise click.UsageError(f"No such option: {error.option_name}. {hint}".rstrip(), context) from None
 
     def main_spelling(self, ctx: click.Context, name: str) -> str:
-        """Return the main name of the command that an alias, a singular or a plural refers to. An unknown name is unchanged."""
-        names = {*self.list_commands(ctx), *self.unlisted}
-        matched = next((spelling for spelling in (name, f"{name}s", name.removesuffix("s")) if spelling in names), name)
-        return self.aliases.get(matched, matched)
+        """Return the name of the command that a singular, a plural or a habit refers to. An unknown name is unchanged."""
+        names = {*self.list_commands(ctx), *self.commands}
+        name = COMMANDS.get((str(self.name), name), name)
+        return next((spelling for spelling in (name, f"{name}s", name.removesuffix("s")) if spelling in names), name)
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name = self.main_spelling(ctx, args[0])
         if self.get_command(ctx, name) is None and not name.startswith("-") and not ctx.resilient_parsing:
-            meant = next((main for alias, main in self.aliases.items() if is_slip(name, alias)), name)
-            ctx.fail(f"No such command {name!r}. {command_hint(_path_of(ctx), meant, self.list_commands(ctx), args[1:])}")
+            ctx.fail(f"No such command {name!r}. {command_hint(_path_of(ctx), name, self.list_commands(ctx), args[1:])}")
         resolved_name, command, words = super().resolve_command(ctx, [name, *args[1:]])
-        return resolved_name, command, with_our_options(command, words) if command else words
+        return resolved_name, command, with_our_options(self, command, words) if command else words
 
 
 def _path_of(context: click.Context) -> list[str]:
@@ -93,21 +80,3 @@ class OneNameCommand(click.Command):
         if extra and not ctx.resilient_parsing:
             ctx.fail(f"Got unexpected extra argument {extra[0]!r}. {self.if_several}")
         return extra
-
-
-class AliasedOption(click.Option):
-    """A click option that also accepts the spellings in `aliases`, which the help does not show."""
-
-    def __init__(self, *args: Any, aliases: Sequence[str] = (), **others: Any) -> None:
-        super().__init__(*args, **others)
-        self.aliases = aliases
-
-    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        super().add_to_parser(parser, ctx)
-        twin = copy.copy(self)
-        twin.opts = list(self.aliases)
-        click.Option.add_to_parser(twin, parser, ctx)
-
-
-# --max for the length of a list. The command receives `limit`.
-max_option = partial(click.option, "--max", "limit", cls=AliasedOption, aliases=["--limit"], show_default=True)

@@ -22,7 +22,7 @@ NODE_COLUMNS = ("node", "replicas", "leaders", "disk", "traffic")
 MOVE_COLUMNS = ("partition", "from", "to", "copied", "reason")
 
 
-@click.group(cls=AliasedGroup, aliases={"describe": "status"})
+@click.group(cls=AliasedGroup)
 def balance() -> None:
     """Even out replicas, leaders, disk space and traffic between the nodes.
 

@@ -13,7 +13,6 @@ from quorumlog.checker.analysis import check as judge
 from quorumlog.checker.anomalies import MEANINGS, Anomaly, Verdict
 from quorumlog.checker.excerpt import describe, excerpt
 from quorumlog.checker.history import HistoryError, Operation, read_history, to_json
-from quorumlog.cli.aliases import max_option
 from quorumlog.cli.output import output_option, print_data, printable, say
 from quorumlog.cli.paths import UserPath
 
@@ -29,7 +28,14 @@ class BadInput(click.ClickException):
 @click.command()
 @click.argument("history", type=UserPath(exists=True, dir_okay=False, path_type=Path))
 @click.option("--report", type=UserPath(dir_okay=False, path_type=Path), help="Write a plot to this .html or .png file.")
-@max_option(type=click.IntRange(min=1), default=5, help="Maximum number of anomalies of each kind in the table.")
+@click.option(
+    "--max",
+    "limit",
+    show_default=True,
+    type=click.IntRange(min=1),
+    default=5,
+    help="Maximum number of anomalies of each kind in the table.",
+)
 @output_option
 @click.pass_context
 def check(context: click.Context, history: Path, report: Path | None, limit: int, output: str) -> None:

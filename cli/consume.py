@@ -14,7 +14,6 @@ from quorumlog.admin.records.reading import Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
 from quorumlog.admin.wording import counted
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.names import group_names
 from quorumlog.cli.options import admin_of, click_type_from, client_connection_option
 from quorumlog.cli.progress import notify
@@ -39,8 +38,6 @@ RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
 @click.option(
     "--until",
     "end",
-    cls=AliasedOption,
-    aliases=["--to"],
     type=click_type_from(goal),
     metavar="OFFSET|AGE|TIME",
     help="Stop before this offset, or before the first record at or after this time.",

@@ -10,7 +10,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.delays import DelayedRecord
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.wording import counted, join_limited
-from quorumlog.cli.aliases import AliasedGroup, max_option
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import Target, admin_option, confirm, parse_topic_partitions, removal_options, resolve_target
 from quorumlog.cli.output import output_option, print_rows
@@ -41,7 +41,14 @@ def describe(topic: str, admin: Admin, output: str) -> None:
 @delays.command("list")
 @target_argument
 @click.option("--id", "record_id", help="Only the records with this deliver-id.")
-@max_option(type=click.IntRange(min=0), default=100, help="Maximum number of records to list; 0 lists all.")
+@click.option(
+    "--max",
+    "limit",
+    show_default=True,
+    type=click.IntRange(min=0),
+    default=100,
+    help="Maximum number of records to list; 0 lists all.",
+)
 @admin_option
 @output_option
 def list_records(target: Target, record_id: str | None, limit: int, admin: Admin, output: str) -> None:

@@ -27,7 +27,7 @@ from quorumlog.admin.records.routing import Router, to_group, to_source
 from quorumlog.admin.records.shown import iso_time
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted
-from quorumlog.cli.aliases import AliasedGroup, AliasedOption
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.names import TopicArgument, group_names
 from quorumlog.cli.options import (
     admin_of,
@@ -52,8 +52,6 @@ letter_options = combine_options(
     click.option(
         "--record",
         "places",
-        cls=AliasedOption,
-        aliases=["--letter"],
         type=parse_record_position,
         multiple=True,
         metavar="PARTITION:OFFSET",
@@ -71,7 +69,7 @@ letter_options = combine_options(
 )
 
 
-@click.group(cls=AliasedGroup, aliases={"show": "describe"})
+@click.group(cls=AliasedGroup)
 def dlq() -> None:
     """Show dead-letter records and their causes, and replay or discard them.
 

@@ -15,7 +15,7 @@ from quorumlog.admin.rewinds import UselessReset, explain_projection, require_ow
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.units import age
 from quorumlog.admin.wording import counted, with_hyphen
-from quorumlog.cli.aliases import AliasedGroup, AliasedOption
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import GroupArgument, topic_names
 from quorumlog.cli.options import (
@@ -49,7 +49,7 @@ target_option = click.option(
 )
 
 
-@click.group(cls=AliasedGroup, aliases={"reset-offsets": "reset"})
+@click.group(cls=AliasedGroup)
 def groups() -> None:
     """List, describe and delete consumer groups and share groups, and reset their offsets."""
 
@@ -138,9 +138,7 @@ def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
     help="The new position of the group in each partition.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show the new offsets. This is the default without a terminal.")
-@click.option(
-    "--yes", "execute", cls=AliasedOption, aliases=["--execute"], is_flag=True, help="Change the offsets, and do not ask."
-)
+@click.option("--yes", "execute", is_flag=True, help="Change the offsets, and do not ask.")
 @click.option("--create", is_flag=True, help="GROUP may be new: do not look for a group with a similar name.")
 @click.option("--share", "is_share", is_flag=True, help="If GROUP is new, create it as a share group.")
 @admin_option

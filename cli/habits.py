@@ -14,19 +14,23 @@ OPTIONS = {
     **dict.fromkeys(("--consumer-property", "--producer-property", "--command-property"), "-X"),
     "--max-messages": "--max",
     **dict.fromkeys(("-r", "--replicas"), "--replication-factor"),
-    **dict.fromkeys(("-c", "--topic-config"), "--set"),
+    **dict.fromkeys(("-c", "--config", "--topic-config"), "--set"),
+    "--delete-config": "--delete",
     "-t": "--topic",
     "-g": "--group",
 }
+OPTIONS_OF_COMMANDS = {("groups", "reset"): {"--execute": "--yes"}}
+COMMANDS = {("groups", "reset-offsets"): "reset"}
 OUTPUTS = ("table", "json", "yaml")  # after -o, any other word is an offset, as in kcat
 ACTIONS = ("--list", "--describe", "--create", "--alter", "--delete")
 SECURE_PROTOCOLS = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
-def with_our_options(command: click.Command, words: list[str]) -> list[str]:
+def with_our_options(group: click.Group, command: click.Command, words: list[str]) -> list[str]:
     """Translate the options of Kafka's scripts in the words after a command. Its own options and their values are unchanged."""
     options = [parameter for parameter in command.params if isinstance(parameter, click.Option)]
-    own = {name: option for option in options for name in (*option.opts, *getattr(option, "aliases", ()))}
+    own = {name: option for option in options for name in option.opts}
+    habits = OPTIONS | OPTIONS_OF_COMMANDS.get((str(group.name), str(command.name)), {})
     as_arguments = {name for name, kind in ARGUMENTS.items() if any(isinstance(parameter, kind) for parameter in command.params)}
     arguments: list[str] = []
     translated: list[str] = []
@@ -39,8 +43,8 @@ def with_our_options(command: click.Command, words: list[str]) -> list[str]:
             is_value_optional = (own[name].metavar or "").startswith("[")
             if rest and not (equals or own[name].is_flag or is_value_optional):
                 translated.append(rest.pop(0))
-        elif OPTIONS.get(name) in own:
-            rest[:0] = [OPTIONS[name], value] if equals else [OPTIONS[name]]
+        elif habits.get(name) in own:
+            rest[:0] = [habits[name], value] if equals else [habits[name]]
         elif word == "-o" and "--output" in own and rest and rest[0] in OUTPUTS:
             rest.insert(0, "--output")
         elif word.startswith("-o") and "--output" in own and word[2:].removeprefix("=") in OUTPUTS:

@@ -31,12 +31,16 @@ MEANINGS = {
         "`time seq 1000000 | quorumlog produce TOPIC`, Kafka's kafka-producer-perf-test, or `quorumlog chaos` for faults",
     ),
     "delete-records": "`quorumlog topics delete-records TOPIC --before OFFSET`",
-    "topics add-partitions": "`quorumlog topics grow TOPIC COUNT`, where COUNT is the new total",
+    **dict.fromkeys(
+        ("topics add-partitions", "topics partitions"), "`quorumlog topics grow TOPIC COUNT`, where COUNT is the new total"
+    ),
     "features downgrade": "a backup from before the upgrade, because a level never falls",
     "configs use-context": "`quorumlog profile use NAME`",
 }
 VERBS = {
     "ls": ("list",),
+    "status": ("describe",),
+    "describe": ("status",),
     **dict.fromkeys(("get", "show", "info"), ("list", "describe")),
     **dict.fromkeys(("add", "new"), ("create",)),
     **dict.fromkeys(("rm", "remove", "drop"), ("delete",)),
@@ -53,7 +57,6 @@ KAFKAS_OPTIONS = {
     "topics describe --under-replicated-partitions": "`quorumlog cluster health`",
     "topics describe --unavailable-partitions": "`quorumlog cluster health`",
     "configs alter --add-config": "--set",
-    "configs alter --delete-config": "--delete",
     **{
         f"configs {verb} --{option}": f"the kind and the name as arguments, as in `{example}`"
         for verb, example in (("alter", "configs alter topic orders"), ("describe", "configs describe topic orders"))

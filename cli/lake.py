@@ -94,7 +94,7 @@ def _opened(destination: str, form: str | None, catalog: str | None, namespace: 
             yield IcebergLake(destination, store, catalog, namespace, may_create=may_create)
 
 
-@click.group(cls=AliasedGroup, aliases={"describe": "status"})
+@click.group(cls=AliasedGroup)
 def lake() -> None:
     """Write topics to Parquet files or Iceberg tables, each record exactly once.
 

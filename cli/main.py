@@ -77,7 +77,6 @@ COMMANDS = {
     "transactions": ("quorumlog.cli.transactions", "List transactions, and abort hanging ones."),
     "users": ("quorumlog.cli.access.users", "Create, list and delete users that log in with a password."),
 }
-ALIASES = {"capture": "lake", "restore": "recover"}
 # The sections of --help.
 SECTIONS = {
     "Daily work": "topics produce consume tail groups cluster console schema",
@@ -142,7 +141,7 @@ class LazyGroup(AliasedGroup):
 
     def _noun_after_verb(self, ctx: click.Context, *, verb: str, noun: str) -> str | None:
         """Return the name of the group `noun` if `verb` is meant as one of its commands, and otherwise None."""
-        if verb != "restore" and self.get_command(ctx, verb) is not None:  # `restore backup` does not mean `recover`
+        if self.get_command(ctx, verb) is not None:
             return None
         noun = "nodes" if noun == "node" else noun
         group = self.get_command(ctx, noun)
@@ -158,7 +157,7 @@ class LazyGroup(AliasedGroup):
                 formatter.write_dl([(name.ljust(width), texts[name]) for name in names.split()])
 
 
-@click.group(cls=LazyGroup, aliases=ALIASES, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
+@click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
 @click.version_option(package_name="quorumlog")
 def quorumlog() -> None:
     """A replicated, durable event log that any Kafka client can use.

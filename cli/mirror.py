@@ -68,7 +68,7 @@ source_options = combine_options(
 )
 
 
-@click.group(cls=AliasedGroup, aliases={"status": "describe"})
+@click.group(cls=AliasedGroup)
 def mirror() -> None:
     """Copy topics from another cluster, with the same offsets, and take over from it.
 

@@ -34,7 +34,7 @@ COLUMNS = ("id", "address", "host", "rack", "version", "state", "service", "lead
 OPTIONAL = ("host", "rack")
 
 
-@click.group(cls=AliasedGroup, aliases={"remove": "delete"})
+@click.group(cls=AliasedGroup)
 def nodes() -> None:
     """List nodes, and take them out of service.
 

@@ -18,7 +18,6 @@ from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.servers import NAMES, Servers, canonical
 from quorumlog.admin.suggest import unknown
 from quorumlog.admin.units import bytes_per_s, setting_value
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.ambiguity import check_choice, source_of
 from quorumlog.cli.habits import without_protocol
 from quorumlog.cli.output import printable
@@ -337,8 +336,6 @@ def set_option[Command: Callable[..., Any]](text: str) -> Callable[[Command], Co
     return click.option(
         "--set",
         "settings",
-        cls=AliasedOption,
-        aliases=["--config"],
         multiple=True,
         type=parse_setting,
         metavar="KEY=VALUE",

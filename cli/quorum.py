@@ -28,7 +28,7 @@ timeout_option = click.option(
 )
 
 
-@click.group(cls=AliasedGroup, aliases={"status": "describe", "update": "alter"})
+@click.group(cls=AliasedGroup)
 def quorum() -> None:
     """Show the voters of the metadata quorum, and change them while the cluster runs.
 

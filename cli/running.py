@@ -11,7 +11,6 @@ import click
 from quorumlog.admin import AdminError, Servers
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.records import clients
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.options import admin_of
 from quorumlog.cli.output import printable
 
@@ -49,13 +48,8 @@ class StatusReporter:
 
 
 def until_end_option[Command: Callable[..., Any]](name: str, text: str) -> Callable[[Command], Command]:
-    """Return the flag -e/--until-end, with `text` as its help.
-
-    The command receives it as `name`, which is also accepted as the former spelling of the option.
-    """
-    return click.option(
-        "-e", "--until-end", name, cls=AliasedOption, aliases=[f"--{name.replace('_', '-')}"], is_flag=True, help=text
-    )
+    """Return the flag -e/--until-end, with `text` as its help. The command receives it as `name`."""
+    return click.option("-e", "--until-end", name, is_flag=True, help=text)
 
 
 def serve_metrics[Progress](

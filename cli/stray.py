@@ -27,7 +27,7 @@ REPLICAS = 3
 FOREVER = {"retention.ms": "-1"}
 
 
-@click.group(cls=AliasedGroup, aliases={"restore": "salvage"})
+@click.group(cls=AliasedGroup)
 def stray() -> None:
     """Show the logs that a node has set aside, and salvage their records.
 

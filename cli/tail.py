@@ -11,7 +11,6 @@ from quorumlog.admin.records.positions import ENDLESS, Span, spans
 from quorumlog.admin.records.reading import Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.options import admin_of, client_options
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
@@ -26,8 +25,6 @@ COUNT_MAX = 10_000  # this many records of each partition are held in memory
     "-n",
     "--max",
     "count",
-    cls=AliasedOption,
-    aliases=["--lines"],
     type=click.IntRange(0, COUNT_MAX),
     default=10,
     show_default=True,

@@ -37,21 +37,6 @@ KAFKA_NAMES = {
     "org.apache.kafka.raft": "quorumlog.raft",
     "state.change.logger": "quorumlog.node.replication.replicas",
 }
-# The names that loggers had in version 0.5, before their modules moved.
-FORMER_NAMES = {
-    "quorumlog.node.replication.disk_space": "quorumlog.node.replication.node_health.disk_space",
-    "quorumlog.node.replication.diverged_logs": "quorumlog.node.repair.diverged_logs",
-    "quorumlog.node.replication.load_reports": "quorumlog.node.replication.node_health.load_reports",
-    "quorumlog.node.replication.range_repairs": "quorumlog.node.repair.range_repairs",
-    "quorumlog.node.replication.remembered_corruption": "quorumlog.node.repair.remembered_corruption",
-    "quorumlog.node.replication.removed_files": "quorumlog.node.replication.live.removed_files",
-    "quorumlog.node.replication.repairs": "quorumlog.node.repair.damage_reports",
-    "quorumlog.node.replication.scrubber": "quorumlog.node.repair.scrubber",
-    "quorumlog.node.replication.segment_patcher": "quorumlog.node.repair.segment_patcher",
-    "quorumlog.node.replication.slow_nodes": "quorumlog.node.replication.node_health.slow_nodes",
-    "quorumlog.node.replication.write_back": "quorumlog.node.replication.live.write_back",
-}
-ALIASES = KAFKA_NAMES | FORMER_NAMES
 
 Thresholds = Mapping[str, int]
 """The numeric level of `TOP`, and of each logger that does not inherit its level."""
@@ -67,7 +52,7 @@ def threshold_of(name: str, thresholds: Thresholds) -> int:
 def logger_names() -> list[str]:
     """Return the names of all loggers whose level can be changed."""
     loaded = [name for name in list(logging.root.manager.loggerDict) if name.startswith(PACKAGES) and not name.startswith(FIXED)]
-    return sorted({ROOT, *loaded, *ALIASES, *ALIASES.values()})
+    return sorted({ROOT, *loaded, *KAFKA_NAMES, *KAFKA_NAMES.values()})
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +80,7 @@ class LogLevels:
 
     def level_of(self, name: str) -> str:
         """Return the name of the level that applies to a logger."""
-        name = ALIASES.get(name, name)
+        name = KAFKA_NAMES.get(name, name)
         while name and name not in self._overrides:
             name = name.rpartition(".")[0]
         override = self._overrides.get(name or ROOT)
@@ -103,7 +88,7 @@ class LogLevels:
 
     def set(self, name: str, level: str, *, duration_s: float) -> None:
         """Give a logger a level of its own, and reset it after `duration_s`."""
-        name = ALIASES.get(name, name)
+        name = KAFKA_NAMES.get(name, name)
         if (name, level) == (ROOT, self._configured):
             self.reset(ROOT)
             return
@@ -116,7 +101,7 @@ class LogLevels:
 
     def reset(self, name: str) -> None:
         """Let a logger inherit its level again. The root returns to the configured level."""
-        name = ALIASES.get(name, name)
+        name = KAFKA_NAMES.get(name, name)
         override = self._overrides.pop(name, None)
         if override is not None:
             override.timer.cancel()

@@ -67,22 +67,3 @@ PUBLIC_MODULES = (
     # The example of the shop uses it
     "quorumlog.local.scratch",
 )
-
-# The manuals of these releases offered whole packages, and marked nothing in them as private. Each function and class that such a
-# release had there must keep working under its name, if necessary as an alias. Names that were added later are private.
-RELEASES_WITH_OPEN_PACKAGES = ("0.3.0", "0.4.0")
-OPEN_PACKAGES = ("quorumlog.admin.backup", "quorumlog.admin.diagnosis", "quorumlog.admin.records", "quorumlog.admin.schemas")
-
-# Up to version 0.4, public functions took or returned these classes, and a program had to import them from these modules.
-UNLISTED_CLASSES = (
-    "quorumlog.admin.flushing:Flushed",
-    "quorumlog.admin.settings.oauth:GivenTokens",
-    "quorumlog.admin.settings.oauth:TokenSource",
-    "quorumlog.admin.tiers:TopicTiers",
-    "quorumlog.local.controls:Addresses",
-    "quorumlog.local.memory.cluster:MemoryNode",
-    "quorumlog.local.memory.cluster:Selection",
-    "quorumlog.local.probe:GroupMember",
-    "quorumlog.wire.codes:ApiKey",
-    "quorumlog.wire.reports:BucketCheck",
-)

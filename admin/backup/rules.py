@@ -102,23 +102,3 @@ def _acl(fields: dict[str, str]) -> Acl:
         Operation[fields["operation"]],
         Permission[fields["permission"]],
     )
-
-
-# Functions of version 0.3, for programs that were written for it.
-
-
-def restore_rules(backup: Backup, admin: Admin) -> None:
-    """Restore the ACLs and the quotas of a backup. Raises AdminError."""
-    restore_acls(backup, admin)
-    restore_quotas(backup, admin)
-
-
-def left_out(backup: Backup, are_restored: bool) -> list[str]:
-    """Describe the ACLs, quotas and users that an operator must create by hand after a restore."""
-    lines = []
-    if (backup.acls or backup.quotas) and not are_restored:
-        lines.append(f"not restored without --rules: {len(backup.acls)} ACLs, {len(backup.quotas)} quotas")
-    if backup.users:
-        names = ", ".join(backup.users)
-        lines.append(f"create these users again, because Kafka's protocol does not return their passwords: {names}")
-    return lines

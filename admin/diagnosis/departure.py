@@ -86,12 +86,6 @@ def verdict_of_jobs(admin: Admin, node_id: int | Host) -> Verdict:
     return Verdict([f"{jobs}; wait until they have ended"], [])
 
 
-def find_reasons(admin: Admin, node_id: int | Host) -> list[str]:
-    """Return the reasons why partitions, including those of tenants, or the quorum still need a node. Raises AdminError."""
-    reasons, warnings, _ = _verdict_of_partitions(admin, node_id)
-    return reasons + warnings
-
-
 def _verdict_of_partitions(admin: Admin, node_id: int | Host) -> Verdict:
     """Check whether partitions or the metadata quorum need a node.
 

@@ -299,6 +299,3 @@ def _owner(member: Member) -> Owner:
     return Owner(
         member.id, member.instance, member.client, member.host, tuple(f"{topic}:{number}" for topic, number in member.assigned)
     )
-
-
-Position = PartitionLag  # its name in version 0.3

@@ -9,7 +9,6 @@ from quorumlog.admin.wording import amount, join_limited
 from quorumlog.wire.ids import TopicPartition
 
 from .findings import Finding, Severity, by_severity
-from .findings import Reason as Reason  # noqa: PLC0414 (released here)
 from .groups import Description, Owner, PartitionLag, lag_of
 
 NAMED_MAX = 5
@@ -324,6 +323,3 @@ def _last_commit(rows: Iterable[TimedLag]) -> str:
 
 def _named(rows: Rows) -> str:
     return join_limited([row.place for row in rows], NAMED_MAX)
-
-
-TimedPosition = TimedLag  # its name in version 0.3

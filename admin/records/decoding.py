@@ -5,14 +5,13 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Literal, cast
+from typing import Literal
 
 from confluent_kafka import Message
 
 from quorumlog.admin.errors import AdminError, Unsupported
 from quorumlog.admin.schemas.decoder import (
     KEY,
-    VALUE,
     Framed,
     Part,
     PayloadError,
@@ -146,42 +145,3 @@ def _is_json(text: str) -> bool:
         return isinstance(json.loads(text, parse_int=str), dict | list)
     except ValueError, RecursionError:
         return False
-
-
-class Decoder:
-    """A `LenientDecoder` for bytes without their record, as version 0.3 had it. It cannot see a schema id in a header."""
-
-    def __init__(self, registry: Callable[[], Registry] | None) -> None:
-        self._lenient = LenientDecoder(registry)
-
-    @property
-    def problem(self) -> str | None:
-        """Why the registry is not used any more, or None."""
-        return self._lenient.problem
-
-    def decoded(self, content: bytes) -> bytes:
-        """Return the content as JSON if it has a schema, and otherwise unchanged."""
-        return self._lenient.decoded(cast(Message, _BareValue(content)), VALUE) or content
-
-    def shown(self, content: bytes | None, size_max: int) -> Content | None:
-        """Return a value for display, decoded if it has a schema and shortened to `size_max` bytes; None if it is null.
-
-        Binary content is shown in hexadecimal.
-        """
-        return self._lenient.shown(cast(Message, _BareValue(content)), VALUE, size_max)
-
-
-@dataclass(frozen=True, slots=True)
-class _BareValue:
-    """Stands in for a record that has only a value."""
-
-    content: bytes | None
-
-    def value(self) -> bytes | None:
-        return self.content
-
-    def topic(self) -> str:
-        return ""
-
-    def headers(self) -> None:
-        return None

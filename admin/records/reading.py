@@ -291,8 +291,3 @@ def low_memory_settings(servers: Servers) -> dict[str, Any]:
 def reads_committed(servers: Servers) -> bool:
     """Return whether consumers with these settings read only committed records, and so stop at an open transaction."""
     return dict(servers.tuning).get("isolation.level", "").lower() != "read_uncommitted"
-
-
-# Names that this module had in version 0.3.
-frugal = low_memory_settings
-place_of = partition_of

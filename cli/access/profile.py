@@ -9,7 +9,7 @@ from quorumlog.admin.settings.choice import read_file
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.servers import ADDRESSES, canonical, protocol_of, read_security, without_secrets
 from quorumlog.cli.access.passwords import read_password
-from quorumlog.cli.aliases import AliasedGroup, AliasedOption
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import confirm_removal, parse_key_value, removal_options
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.paths import UserPath
@@ -18,7 +18,7 @@ name_argument = click.argument("name")
 COLUMNS = ("name", "current", "addresses", "protocol", "user")
 
 
-@click.group(cls=AliasedGroup, aliases={"show": "describe", "set": "alter"})
+@click.group(cls=AliasedGroup)
 def profile() -> None:
     """Save a cluster's address and credentials under a name, for --profile.
 
@@ -67,8 +67,6 @@ def show(name: str, output: str) -> None:
 @click.argument("properties", nargs=-1, type=parse_key_value, metavar="[PROPERTY=VALUE]...")
 @click.option(
     "--file",
-    cls=AliasedOption,
-    aliases=["--from"],
     type=UserPath(exists=True, dir_okay=False, path_type=Path),
     help="Read the properties from this file.",
 )

@@ -51,7 +51,7 @@ def limit_of(text: str) -> tuple[str, float]:
     return key, value_of(key, value)
 
 
-@click.group(cls=AliasedGroup, aliases={"set": "alter"})
+@click.group(cls=AliasedGroup)
 def quotas() -> None:
     """Show and change how much users, clients and addresses may use.
 

@@ -16,7 +16,7 @@ COLUMNS = ("id", "owner", "renewers", "expires", "ends")
 duration = click_type_from(duration_ms)
 
 
-@click.group(cls=AliasedGroup, aliases={"expire": "delete"})
+@click.group(cls=AliasedGroup)
 def tokens() -> None:
     """Create, renew and delete delegation tokens: credentials that expire, for the workers of a user.
 

@@ -17,7 +17,7 @@ from quorumlog.admin.json_values import plain
 from quorumlog.admin.nodes import Host, name_of
 from quorumlog.admin.retry import poll
 from quorumlog.admin.wording import counted, ranges_text
-from quorumlog.cli.aliases import AliasedGroup, AliasedOption
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.cluster.health import health
 from quorumlog.cli.cluster.top import top
 from quorumlog.cli.names import topic_names
@@ -42,7 +42,7 @@ HOST_COLUMNS = ("host", "nodes", "state", "leads", "replicas", "in_sync")
 PARTITION_COLUMNS = ("partition", "leader", "replicas", "in_sync")
 
 
-@click.group(cls=AliasedGroup, aliases={"describe": "status"})
+@click.group(cls=AliasedGroup)
 def cluster() -> None:
     """Show the state of a running cluster."""
 
@@ -143,8 +143,6 @@ def explain(target: Target, bootstrap_servers: Servers, output: str) -> None:
 @click.option(
     "--from",
     "since",
-    cls=AliasedOption,
-    aliases=["--since"],
     metavar="AGE|TIME",
     help="Only events since this age or time, such as 15m or 2026-01-31T12:00Z.",
 )

@@ -48,7 +48,7 @@ config_option = click.option(
 )
 
 
-@click.group(cls=AliasedGroup, aliases={"drop": "delete", "describe": "status"})
+@click.group(cls=AliasedGroup)
 def cdc() -> None:
     """Publish the rows of a database's tables, and all their changes.
 

@@ -35,7 +35,7 @@ url_argument = click.argument("url", envvar="QUORUMLOG_OUTBOX_URL", metavar="URL
 table_option = click.option("--table", default=DEFAULT_TABLE, show_default=True, metavar="NAME", help="The table of the events.")
 
 
-@click.group(cls=AliasedGroup, aliases={"describe": "status"})
+@click.group(cls=AliasedGroup)
 def outbox() -> None:
     """Publish the events that a service stores in its own database.
 

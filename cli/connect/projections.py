@@ -30,7 +30,7 @@ name_argument = click.argument("projection")
 version_argument = click.argument("version", type=click.IntRange(min=1))
 
 
-@click.group(cls=AliasedGroup, aliases={"drop": "delete"})
+@click.group(cls=AliasedGroup)
 def projections() -> None:
     """Show and switch the versions of tables that services derive from topics.
 

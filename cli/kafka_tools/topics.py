@@ -40,7 +40,7 @@ SYNTAX = Syntax(
     ],
     remedy="see `quorumlog topics --help`",
     refused={
-        "replica-assignment": "give --partitions and --replication-factor, and then see `quorumlog topics move --help`",
+        "replica-assignment": "give --partitions and --replication-factor, and then see `quorumlog topics reassign --help`",
         "delete-config": ALTER_SETTINGS,
         "topic-id": "name the topic with --topic",
     },

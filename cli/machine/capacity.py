@@ -24,7 +24,6 @@ from quorumlog.admin.capacity import (
 )
 from quorumlog.admin.units import duration_ms, size_text
 from quorumlog.admin.wording import counted
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.options import click_type_from, rate
 from quorumlog.cli.output import output_option, print_rows
 
@@ -119,8 +118,6 @@ def duration(text: str) -> int:
 @click.option(
     "--replication-factor",
     "replicas",
-    cls=AliasedOption,
-    aliases=["--replicas"],
     default=3,
     show_default=True,
     type=click.IntRange(min=1),

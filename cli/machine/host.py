@@ -9,7 +9,6 @@ import click
 
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.output import output_option, print_data
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.stopping import StopRequested, StopSignals
@@ -48,8 +47,6 @@ CERTIFICATE_VALIDITY = datetime.timedelta(days=825)
 @click.option(
     "--dry-run",
     "check",
-    cls=AliasedOption,
-    aliases=["--check"],
     is_flag=True,
     help="Only check the file, and show the nodes and their addresses.",
 )

@@ -14,7 +14,7 @@ import click
 from click.core import ParameterSource
 
 from quorumlog.admin.wording import counted
-from quorumlog.cli.aliases import AliasedGroup, AliasedOption
+from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.console import PORT as CONSOLE_PORT
 from quorumlog.cli.local_console import LocalConsole
 from quorumlog.cli.machine.local_start import WATCH_S, apply_to_processes, print_addresses, run_processes
@@ -385,8 +385,6 @@ def add(directory: Path, timeout_s: float) -> None:
     "-n",
     "--max",
     "count",
-    cls=AliasedOption,
-    aliases=["--lines"],
     type=click.IntRange(min=1),
     default=LOG_TAIL_LINES,
     show_default=True,

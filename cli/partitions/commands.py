@@ -123,7 +123,7 @@ def verify(topic: str, wait: bool, admin: Admin, output: str) -> None:
     if any(replica.partition not in checks for replica in replicas) and (
         checks or admin.configs.of_topic(topic).get(ENABLE) == "true"
     ):
-        raise AdminError(f"not all objects of {topic} in the bucket are checked: a leader is missing, or has an older version")
+        raise AdminError(f"not all objects of {topic} in the bucket are checked: a leader is missing, or is not quorumlog")
     results = [*(replica.result for replica in replicas), *(check.result for check in checks.values())]
     if gaps := comparison_gaps(topic, (replica.partition for replica in replicas), comparisons):
         TERMINAL.notify(join_limited(gaps))

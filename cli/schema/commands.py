@@ -25,7 +25,7 @@ from quorumlog.cli.schema.subjects import reference_option, subject_argument, ty
 from quorumlog.cli.schema.transfer import export, import_schemas
 
 
-@click.group(cls=AliasedGroup, aliases={"get": "describe", "create": "register"})
+@click.group(cls=AliasedGroup)
 def schema() -> None:
     """Register, compare and check schemas, in the registry of the cluster or in any other with Confluent's API.
 

@@ -16,7 +16,7 @@ from quorumlog.cli.registry import registry_option
 from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
 
 
-@click.group(cls=AliasedGroup, aliases={"get": "describe", "set": "alter"})
+@click.group(cls=AliasedGroup)
 def compatibility() -> None:
     """Show, change and test the level of compatibility.
 

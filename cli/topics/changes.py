@@ -7,7 +7,6 @@ import click
 from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import counted, utc_text
-from quorumlog.cli.aliases import AliasedOption
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import (
@@ -30,8 +29,6 @@ from quorumlog.cli.stopping import stall_timeout
 @click.option(
     "--delete",
     "deleted",
-    cls=AliasedOption,
-    aliases=["--delete-config"],
     multiple=True,
     metavar="KEY",
     help="Reset a setting to its default. Repeatable.",
@@ -63,22 +60,6 @@ def alter(
     if confirm_alteration(admin, resource, changes, dry_run=dry_run, yes=yes):
         admin.configs.alter(resource, changes)
         click.echo(f"{name}: {counted(len(settings) + len(deleted), 'setting')} changed")
-
-
-@click.command("partitions", hidden=True)
-@click.argument("name", cls=TopicArgument)
-@click.argument("count", type=click.IntRange(min=1))
-@admin_option
-def add_partitions(name: str, count: int, admin: Admin) -> None:
-    """Increase the number of partitions of topic NAME. Afterwards, a key may belong to another partition.
-
-    `quorumlog topics grow --keep-order` keeps the order of each key.
-
-    \b
-    quorumlog topics partitions orders 12
-    """
-    admin.topics.add_partitions(name, count)
-    click.echo(f"{name}: {counted(count, 'partition')}")
 
 
 @click.command("delete-records")

@@ -15,7 +15,7 @@ from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import admin_option, confirm_removal, removal_options, set_option
 from quorumlog.cli.output import output_option, print_data, print_result, print_rows, say, watch_option
 from quorumlog.cli.progress import notify
-from quorumlog.cli.topics.changes import add_partitions, alter, compact, delete_records
+from quorumlog.cli.topics.changes import alter, compact, delete_records
 from quorumlog.cli.topics.grow import grow
 from quorumlog.cli.topics.moves import elect, move, moves
 
@@ -24,12 +24,12 @@ Row = dict[str, Any]
 ALL_TOPICS = "`quorumlog topics list` shows all topics, and `quorumlog cluster status` each partition that has a problem."
 
 
-@click.group(cls=AliasedGroup, aliases={"move": "reassign", "moves": "reassignments"})
+@click.group(cls=AliasedGroup)
 def topics() -> None:
     """List, describe, create, alter, delete and reassign topics."""
 
 
-for command in (move, moves, elect, alter, add_partitions, grow, delete_records, compact):
+for command in (move, moves, elect, alter, grow, delete_records, compact):
     topics.add_command(command)
 
 

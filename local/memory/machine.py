@@ -78,7 +78,7 @@ class Machine:
         format_quorum(store, cluster_id=config.cluster_id, node_id=self.node_id, storage_id=str(uuid.uuid4()), voters=voters)
 
     async def restore(self, old: MemoryObjects, nodes: Sequence[NodeId]) -> None:
-        """Restore the node's data from the object store `old`, as `quorumlog restore` does. It replaces `format`."""
+        """Restore the node's data from the object store `old`, as `quorumlog recover` does. It replaces `format`."""
         from quorumlog.node.recovery.plan import RestoreRefused
         from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
 

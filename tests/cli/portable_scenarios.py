@@ -121,13 +121,13 @@ def a_partition_is_explained(run: Run, cluster: Cluster) -> None:
         return " ".join(json.loads(found.output)["causes"]) if found.exit_code == 0 else found.output
 
     assert run("topics", "create", "puzzle", "--partitions", 1, "--replication-factor", 1, *at).exit_code == 0
-    assert run("topics", "move", "puzzle", "--to", 3, "--wait", *at).exit_code == 0
+    assert run("topics", "reassign", "puzzle", "--to", 3, "--wait", *at).exit_code == 0
     assert "puzzle-0 is whole: node 3 leads" in causes()
     assert run("produce", "puzzle", *at, text="\n".join("x" * 10_000 for _ in range(400))).exit_code == 0
-    assert run("topics", "move", "puzzle", "--to", "1,3", "--throttle", 1, *at).exit_code == 0
+    assert run("topics", "reassign", "puzzle", "--to", "1,3", "--throttle", 1, *at).exit_code == 0
     moving = causes()
     assert "puzzle-0 moves to 1, 3: the old replicas stay until 1 is in sync." in moving and "A throttle limits it" in moving
-    assert run("topics", "move", "puzzle", "--cancel", *at).exit_code == 0
+    assert run("topics", "reassign", "puzzle", "--cancel", *at).exit_code == 0
     cluster.kill(3)
     try:
         wait_until(lambda: "Start node 3: it is down." in causes(), causes, timeout_s=30)
@@ -223,7 +223,7 @@ def a_topic_is_copied(run: Run, cluster: Cluster) -> None:
     assert appended == {number: records + records[-4:] for number, records in origin.items()}
 
     assert run("copy", "first", "first", *at).exit_code == 2
-    succeed(run, "topics", "partitions", "second", PARTITIONS + 1, *at)
+    succeed(run, "topics", "grow", "second", PARTITIONS + 1, "--yes", *at)
     refused = run("copy", "first", "second", *at)
     assert refused.exit_code == 1 and "'second' has 3 partitions, and 'first' has 2" in refused.output
     for name in ("first", "second"):
@@ -256,16 +256,18 @@ def the_service_of_the_page_about_retries(run: Run, cluster: Cluster) -> None:
                 return json.loads(run("dlq", "list", "billing.orders.dlq", "--output", "json", *at).output)
 
             def letters() -> list[Any]:
-                shown = succeed(run, "dlq", "show", "billing.orders.dlq", "--output", "json", *at)
+                shown = succeed(run, "dlq", "describe", "billing.orders.dlq", "--output", "json", *at)
                 return [json.loads(line) for line in shown.splitlines()]
 
             wait_until(is_charged)
             [cause] = wait_until(causes)
             assert cause["letters"] == 1 and cause["example"] == "the total is negative"
-            [letter] = run("dlq", "show", "billing.orders.dlq", "--cause", "GiveUp", "--output", "json", *at).output.splitlines()
+            [letter] = run(
+                "dlq", "describe", "billing.orders.dlq", "--cause", "GiveUp", "--output", "json", *at
+            ).output.splitlines()
             first = json.loads(letter)
             assert (first["key"], first["from"]["topic"], first["cause"]["attempts"]) == ("c2", "orders", 1)
-            assert "the total is negative" in run("dlq", "show", "billing.orders.dlq", "--full", *at).output
+            assert "the total is negative" in run("dlq", "describe", "billing.orders.dlq", "--full", *at).output
             dry = run("dlq", "replay", "billing.orders.dlq", "--dry-run", *at).output
             assert dry == "would replay 1 record to billing.orders.retry.1\n"
             assert run("dlq", "replay", "billing.orders.dlq", *at).output == "1 record replayed\n"

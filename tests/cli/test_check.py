@@ -73,7 +73,7 @@ def test_an_allowed_anomaly_is_printed_with_status_0(run: Run, path: Path) -> No
 def test_many_of_a_kind_are_counted(run: Run, path: Path) -> None:
     """`--limit` caps the printed anomalies of each kind, and the output says how many more there are."""
     write(path, "1 send ok x:a@0 x:b@1 x:c@2 x:d@3 \n 2 poll ok x:[3d]")
-    result = run("check", path, "--limit", 2)
+    result = run("check", path, "--max", 2)
     assert result.output.count("was read by nobody") == 2
     assert "lost-write: 3 (" in result.output
     assert "  and 1 more; --max shows them\n" in result.output

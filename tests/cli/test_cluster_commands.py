@@ -15,15 +15,16 @@ from quorumlog.testing import Cluster
 from tests.support.waiting import wait_until
 
 REFUSED = """
-    topics create other; topics delete orders; topics alter orders --config retention.ms=1; topics partitions orders 2
-    topics delete-records orders --before end; topics compact orders --wait; topics move orders --to 1 --wait
-    topics move orders --to 1 --throttle 5; topics move orders --cancel; topics moves; topics elect; topics elect orders
+    topics create other; topics delete orders; topics alter orders --config retention.ms=1; topics grow orders 2
+    topics delete-records orders --before end; topics compact orders --wait; topics reassign orders --to 1 --wait
+    topics reassign orders --to 1 --throttle 5; topics reassign orders --cancel; topics reassignments
+    topics elect; topics elect orders
     configs describe topic orders; configs describe broker 1; configs describe broker --all-brokers; configs describe group g
     configs alter topic orders --set retention.ms=1; configs alter broker --all-brokers --delete log.retention.ms
     cluster explain orders:0; cluster events; cluster safe-to-stop 1; disk usage
-    quorum status; quorum add 4 --yes; quorum remove 1 --yes; quorum replace 1 4 --yes; quorum update 1 127.0.0.1:1
+    quorum describe; quorum add 4 --yes; quorum remove 1 --yes; quorum replace 1 4 --yes; quorum alter 1 127.0.0.1:1
     features upgrade 7 --yes; balance plan; balance run --wait; balance status; balance stop
-    nodes list; nodes drain 1; nodes undrain 1; nodes decommission 1; nodes remove 1
+    nodes list; nodes drain 1; nodes undrain 1; nodes decommission 1; nodes delete 1
     partitions hot orders; partitions verify orders --wait; topics describe secret
     transactions describe t; transactions list --partition orders; transactions find-hanging
     transactions abort orders:0 --start-offset 0
@@ -121,9 +122,9 @@ def test_a_move_that_does_not_progress_ends_the_wait(run, monkeypatch):
         put_record(cluster)
         other = 1 + cluster.leader("orders", 0) % 3
         cluster.fill_disk(other)
-        ended = run("topics", "move", "orders", "--to", other, "--wait", *at)
+        ended = run("topics", "reassign", "orders", "--to", other, "--wait", *at)
         assert ended.exit_code == 1 and "nothing was copied for 0.1 s" in ended.output, ended.output
-        assert [row["to"] for row in json.loads(run("topics", "moves", "--output", "json", *at).output)] == [[other]]
+        assert [row["to"] for row in json.loads(run("topics", "reassignments", "--output", "json", *at).output)] == [[other]]
 
 
 def test_a_request_that_no_replica_meets_ends_the_wait():

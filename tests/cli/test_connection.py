@@ -92,7 +92,7 @@ def test_options_override_the_environment_which_overrides_a_profile() -> None:
 def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
     """The current profile's credentials are sent to another address only if the user selects the profile explicitly."""
     properties = ("bootstrap.servers=prod:9092", "security.protocol=SASL_PLAINTEXT", "sasl.username=alice")
-    made = run("profile", "set", "prod", *properties, "--password", text="secret\n")
+    made = run("profile", "alter", "prod", *properties, "--password", text="secret\n")
     assert made.exit_code == 0 and "secret" not in made.output, made.output
     implied = choose("127.0.0.1:19092", are_given=False, source=None)
     assert (implied.addresses, implied.security.password) == ("prod:9092", "secret")
@@ -102,13 +102,13 @@ def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
 
 
 def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
-    """Only its owner can read the profiles file, and `profile show` and `profile list` hide the password."""
+    """Only its owner can read the profiles file, and `profile describe` and `profile list` hide the password."""
     properties = tmp_path / "client.properties"
     properties.write_text(JAVA)
-    assert run("profile", "set", "a", "--from", properties).exit_code == 0
+    assert run("profile", "alter", "a", "--file", properties).exit_code == 0
     assert stat.S_IMODE(default_path().stat().st_mode) == 0o600
     assert Profiles.load().get("a")["sasl.password"] == read_file(properties)["sasl.password"] == 'a"b=c;'
-    shown = run("profile", "show", "a").output + run("profile", "list").output
+    shown = run("profile", "describe", "a").output + run("profile", "list").output
     assert "alice" in shown and "b=c" not in shown
     assert "did you mean 'a'" in run("profile", "use", "aa").output
     assert run("profile", "delete", "a").exit_code == 0 and not Profiles.load().by_name

@@ -62,7 +62,7 @@ def test_records_are_listed_and_cancelled(cluster, delays, monkeypatch):
     assert sum(one["waiting"] for one in json.loads(delays("describe", topic).stdout)) == 9
     listed = json.loads(delays("list", topic).stdout)
     assert [one["key"] for one in listed] == [*(f"v{n}" for n in reversed(range(8))), "unnamed"]
-    some = delays("list", topic, "--limit", 3)
+    some = delays("list", topic, "--max", 3)
     assert json.loads(some.stdout) == listed[:3]
     assert "more than 3 records wait" in some.stderr
 

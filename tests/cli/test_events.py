@@ -1,4 +1,4 @@
-"""Tests of the output format of `quorumlog cluster events`, and of its `--since` option."""
+"""Tests of the output format of `quorumlog cluster events`, and of its `--from` option."""
 
 from typing import Any
 
@@ -27,6 +27,6 @@ def test_a_line_has_the_time_the_subject_and_the_reason(known: dict[str, Any], t
 
 
 def test_since_refuses_a_number_without_a_unit(run: Run) -> None:
-    result = run("cluster", "events", "--since", "17", "--bootstrap-server", "127.0.0.1:1")
+    result = run("cluster", "events", "--from", "17", "--bootstrap-server", "127.0.0.1:1")
     assert result.exit_code == 2
     assert "expected is an age like 2h" in result.output

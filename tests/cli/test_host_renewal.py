@@ -70,7 +70,7 @@ def renewed(held):
     ],
 )
 def test_an_unusable_certificate_is_refused(config, run, tmp_path, caplog, fault, reason):
-    held, check = Certificates(config), ("host", "--config", tmp_path / "host.toml", "--check")
+    held, check = Certificates(config), ("host", "--config", tmp_path / "host.toml", "--dry-run")
     assert run(*check).exit_code == 0
     install(tmp_path, "host-1.pem", signed(**fault))
     assert not any(renewed(held)) and reason in caplog.text and REFUSED in held.warning()
@@ -81,7 +81,7 @@ def test_an_address_is_not_a_dns_name(config, run, tmp_path):
     held = Certificates(config)
     install(tmp_path, "host-1.pem", signed(names=[x509.DNSName("127.0.0.1"), *NAMES[1:]]))
     assert renewed(held) == [False, False, True]
-    assert "with IP:127.0.0.1" in str(run("host", "--config", tmp_path / "host.toml", "--check").exception)
+    assert "with IP:127.0.0.1" in str(run("host", "--config", tmp_path / "host.toml", "--dry-run").exception)
 
 
 def test_the_ca_changes_in_steps(config, tmp_path):

@@ -95,7 +95,6 @@ def test_unknown_words_are_usage_errors(run: Run) -> None:
         (["node", "--config", "F", "--set", "rack=a"], ["run", "--config", "F", "--set", "rack=a"]),
         (["rebuild", "--data-dir", "D"], ["rebuild", "--data-dir", "D"]),
         (["recover", "--from", "U"], ["restore", "--from", "U"]),
-        (["restore", "--from", "U"], ["restore", "--from", "U"]),
         (["node", "--help"], ["run", "--help"]),
     ],
 )

@@ -69,7 +69,7 @@ def test_a_balance_moves_replicas_to_an_empty_node(run: Run, cluster: LocalClust
 
 
 def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: LocalCluster) -> None:
-    """`stray restore` recovers a deleted topic from the logs of a node that was down during the deletion."""
+    """`stray salvage` recovers a deleted topic from the logs of a node that was down during the deletion."""
 
     def command(*words: object) -> str:
         return succeed(run, *words, "--bootstrap-server", cluster.bootstrap_servers)
@@ -92,11 +92,11 @@ def test_a_topic_that_was_deleted_by_mistake_is_restored(run: Run, cluster: Loca
         ("lost", number, "the topic was deleted") for number in range(PARTITIONS)
     ]
     directories = [one["directory"] for one in strays]
-    assert "40 records restored to found" in command("stray", "restore", *directories, "--to", "found")
+    assert "40 records restored to found" in command("stray", "salvage", *directories, "--to", "found")
     assert content(read(cluster.bootstrap_servers, "found")) == origin
-    again = run("stray", "restore", *directories, "--to", "found", "--bootstrap-server", cluster.bootstrap_servers)
+    again = run("stray", "salvage", *directories, "--to", "found", "--bootstrap-server", cluster.bootstrap_servers)
     assert again.exit_code == 1 and "topic 'found' exists" in again.output
-    twice = run("stray", "restore", *directories, directories[0], "--to", "x", "--bootstrap-server", cluster.bootstrap_servers)
+    twice = run("stray", "salvage", *directories, directories[0], "--to", "x", "--bootstrap-server", cluster.bootstrap_servers)
     assert twice.exit_code == 1 and "replicas of the same partition" in twice.output
     command("topics", "delete", "found")
 
@@ -170,7 +170,7 @@ def test_nodes_leave_and_return_under_load(run: Run, cluster: LocalCluster) -> N
     promises = produce_with_faults(client, numbered(synthetic_events(count)), count, [restart, leave])
     assert promises.failed == {}
     cluster.stop(4)
-    assert command("nodes", "remove", 4) == "node 4 is removed\n"
+    assert command("nodes", "delete", 4) == "node 4 is removed\n"
     found = read_all(cluster.bootstrap_servers, topic)
     assert len(found) == count and compare_with_acks(promises, found).is_clean
 
@@ -182,7 +182,7 @@ def test_unsafe_or_invalid_node_operations_are_refused_with_the_reason(run: Run,
     for words, reason in (
         (("nodes", "decommission", 3), "has 3 replicas, and 2 nodes would be left; add a node first"),
         (("nodes", "drain", 7), "there is no node 7; there are 1, 2, 3"),
-        (("nodes", "remove", 3), "replicas; move them first: quorumlog nodes decommission 3 --wait"),
+        (("nodes", "delete", 3), "replicas; move them first: quorumlog nodes decommission 3 --wait"),
         (("cluster", "safe-to-stop", 9), "there is no node 9"),
     ):
         refused = run(*words, *at)

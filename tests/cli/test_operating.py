@@ -62,7 +62,7 @@ def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None
     assert run("configs", "alter", "group", "g", "--set", "consumer.session.timeout.ms=50000", *at).exit_code == 0
     assert settings("group", "g")["consumer.session.timeout.ms"] == ("50000", "group")
     assert run("topics", "delete-records", "changed:0", "--before", 2, *at).exit_code == 0
-    assert run("topics", "partitions", "changed", 3, *at).exit_code == 0
+    assert run("topics", "grow", "changed", 3, "--yes", *at).exit_code == 0
     kept = run("consume", "changed", "--until-end", "--output", "json", *at).output.splitlines()
     assert [json.loads(line)["offset"] for line in kept] == [2]
 
@@ -87,7 +87,7 @@ def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluste
     at = ("--bootstrap-server", cluster.bootstrap_servers)
     created = run("topics", "create", "nomad", "--partitions", 2, "--replication-factor", 3, *at)
     assert created.exit_code == 0, created.output
-    moved = run("topics", "move", "nomad", "--to", "2,1", "--throttle", "10MB/s", "--wait", *at)
+    moved = run("topics", "reassign", "nomad", "--to", "2,1", "--throttle", "10MB/s", "--wait", *at)
     assert moved.exit_code == 0 and "-> 2,1" in moved.output and "-> 1,2" in moved.output, moved.output
     assert "nomad-0: on 2,1, in sync 1,2, leader" in moved.output, "it ends with what has come of it"
     described = json.loads(run("topics", "describe", "nomad", "--output", "json", *at).output)
@@ -95,16 +95,16 @@ def test_partitions_move_and_their_leaders_are_elected(run: Run, cluster: Cluste
     assert described["config"] == {}, "the throttle was lifted"
 
     assert run("produce", "nomad", "--partition", 0, *at, text="\n".join("x" * 1000 for _ in range(500))).exit_code == 0
-    assert run("topics", "move", "nomad:0", "--to", "3,2", "--throttle", "1", *at).exit_code == 0
-    (row,) = json.loads(run("topics", "moves", "--output", "json", *at).output)
+    assert run("topics", "reassign", "nomad:0", "--to", "3,2", "--throttle", "1", *at).exit_code == 0
+    (row,) = json.loads(run("topics", "reassignments", "--output", "json", *at).output)
     assert (row["partition"], row["from"], row["to"]) == ("nomad-0", [2, 1], [3, 2]), row
     wait_until(lambda: throttled_rates(run, cluster) == ["1", "1"])
-    back = run("topics", "move", "nomad:0", "--cancel", *at)
+    back = run("topics", "reassign", "nomad:0", "--cancel", *at)
     assert back.exit_code == 0 and "nomad-0: the move was cancelled" in back.output
     wait_until(lambda: not throttled_rates(run, cluster))
-    assert run("topics", "move", "nomad:0", "--cancel", *at).exit_code == 1
-    assert json.loads(run("topics", "moves", "--lift-throttles", "--output", "json", *at).output) == []
-    nowhere = run("topics", "move", "nomad", "--to", "1,9", *at)
+    assert run("topics", "reassign", "nomad:0", "--cancel", *at).exit_code == 1
+    assert json.loads(run("topics", "reassignments", "--lift-throttles", "--output", "json", *at).output) == []
+    nowhere = run("topics", "reassign", "nomad", "--to", "1,9", *at)
     assert nowhere.exit_code == 1 and "broker 9 is not in service; in service are 1, 2, 3" in nowhere.output
 
     elected = json.loads(run("topics", "elect", "nomad", "--output", "json", *at).output)

@@ -37,7 +37,7 @@ def test_events_are_published_and_removed(run: Run, mock_cluster: str, database:
     assert json.loads(run("outbox", "status", url, "--output", "json").output)["waiting"] == 30
     where = ("--bootstrap-server", mock_cluster, "--output", "json")
     metrics = f"127.0.0.1:{ReservedPorts(1).base_port}"
-    result = run("outbox", "run", url, "--until-empty", "--allow-duplicates", "--metrics", metrics, *where)
+    result = run("outbox", "run", url, "--until-end", "--allow-duplicates", "--metrics", metrics, *where)
     assert result.exit_code == 0, result.output
     assert json.loads(result.stdout) == {"published": 30, "held": 0, "problem": None}
     assert result.stderr == "this relay publishes\n"

@@ -33,7 +33,7 @@ def test_versions_are_listed_and_switched(run: Run, tmp_path: Path) -> None:
     for version, status in ((1, 0), (2, 1), (9, 1)):  # unused, live, unknown
         assert run("projections", "delete", "totals", version, "--dry-run", "--url", url).exit_code == status
     assert states() == ["complete", "live", "being filled"]
-    assert run("projections", "drop", "totals", 1, "--url", url).exit_code == 0
+    assert run("projections", "delete", "totals", 1, "--url", url).exit_code == 0
     assert states() == ["live", "being filled"]
 
     refused = run("projections", "switch", "totals", 3, "--url", url)

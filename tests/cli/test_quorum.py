@@ -17,7 +17,7 @@ def node(node_id: int, end: int) -> Fields:
 
 
 def test_each_node_has_a_role() -> None:
-    """The quorum status classifies each node as leader, voter, uncounted, learner or observer.
+    """`quorum describe` classifies each node as leader, voter, uncounted, learner or observer.
 
     Voter 3 has a new disk, so it does not count yet. Node 5 keeps no metadata log.
     """
@@ -84,8 +84,8 @@ class QuorumCommand:
         return result.output
 
     def column(self, name: str) -> dict[int, str]:
-        """Return one column of `quorum status`, by node id."""
-        return {row["id"]: row[name] for row in json.loads(self("status", "--output", "json"))}
+        """Return one column of `quorum describe`, by node id."""
+        return {row["id"]: row[name] for row in json.loads(self("describe", "--output", "json"))}
 
 
 @pytest.mark.process
@@ -120,13 +120,13 @@ def test_a_voter_is_found_at_another_address(run: Run, cluster: LocalCluster) ->
     node = next(node for node in cluster.nodes if node.node_id == moved)
     # A port in the cluster's reserved block: one that the kernel chooses can go to another process while the node is down.
     new = f"127.0.0.1:{int(node.peer.rpartition(':')[2]) + len(cluster.nodes)}"
-    assert f"does not respond at {new}" in command("update", moved, new, status=1)
+    assert f"does not respond at {new}" in command("alter", moved, new, status=1)
     cluster.kill(moved)
     node.config_file.write_text(node.config_file.read_text().replace(f'"{node.peer}"', f'"{new}"'))
     cluster.start(moved)
     wait_until(lambda: command.column("address")[moved] == new)
     name = new.replace("127.0.0.1", "localhost")
-    assert f"peer_advertised = {name}" in command("update", moved, name), "the running node has two addresses"
+    assert f"peer_advertised = {name}" in command("alter", moved, name), "the running node has two addresses"
     for one in cluster.nodes:
         cluster.kill(one.node_id)
     for one in cluster.nodes:

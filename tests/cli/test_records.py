@@ -302,7 +302,7 @@ def test_invalid_or_conflicting_options_are_usage_errors(run: Run) -> None:
     assert run("produce", "t", "--key", "a", "--input", "json").exit_code == 2
     assert run("consume", "t", "--from", "yesterday").exit_code == 2
     assert run("consume", "t", "--max", "0").exit_code == 2
-    assert run("consume", "t", "--to", "5", "--group", "g").exit_code == 2
+    assert run("consume", "t", "--until", "5", "--group", "g").exit_code == 2
 
 
 def test_an_unreachable_cluster_is_one_line(run: Run) -> None:

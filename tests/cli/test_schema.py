@@ -88,7 +88,7 @@ def test_nothing_is_registered_if_one_schema_is_incompatible(run: Run, registry:
     assert data_of(run, "list", "z") == []
     write(schemas, {"schemas.yaml": "subjects: {orders-value: {compatibility: FORWARD}}"})
     assert {row["subject"]: row["status"] for row in data_of(run, "import", schemas)}["orders-value"] == "registered"
-    assert data_of(run, "compatibility", "get", "orders-value")["level"] == "FORWARD"
+    assert data_of(run, "compatibility", "describe", "orders-value")["level"] == "FORWARD"
 
 
 @pytest.mark.parametrize("is_in_hook", [False, True])
@@ -195,7 +195,7 @@ def test_an_export_is_an_exact_copy(
     write(schemas, {"orders-value.avsc": order({"name": "country", "type": "string", "default": ""})})
     data_of(run, "import", schemas)
     assert run("schema", "delete", "orders-value", "--version", 1).exit_code == 0
-    assert run("schema", "compatibility", "set", "full", "cart").exit_code == 0
+    assert run("schema", "compatibility", "alter", "full", "cart").exit_code == 0
     assert run("schema", "export", tmp_path / "copy").exit_code == 0
     with running_registry() as other:
         at = ("--registry", other.url)
@@ -250,7 +250,7 @@ def test_deletion_shows_what_it_would_delete(run: Run, registry: FakeRegistry, s
     assert (row["versions"], row["deleted"]) == ([], [1])
     assert run("schema", "delete", "cart", "--permanent").exit_code == 0
     assert data_of(run, "list", "cart", "--deleted") == []
-    unknown = run("schema", "get", "acount")
+    unknown = run("schema", "describe", "acount")
     assert unknown.exit_code == 1 and "did you mean 'account'?" in unknown.output
 
 
@@ -260,10 +260,10 @@ def test_a_compatibility_test_follows_the_level_of_the_subject(run: Run, registr
     other = write(schemas, {"other.avsc": json.dumps(MONEY | {"fields": [{"name": "sum", "type": "long"}]})}) / "other.avsc"
     result = run("schema", "compatibility", "test", "money", other)
     assert result.exit_code == 1 and "has no default value" in result.output and "errorType" not in result.output
-    assert run("schema", "compatibility", "set", "none", "money").exit_code == 0
+    assert run("schema", "compatibility", "alter", "none", "money").exit_code == 0
     assert run("schema", "compatibility", "test", "money", other).exit_code == 0
-    assert run("schema", "compatibility", "set", "inherited", "money").exit_code == 0
-    assert data_of(run, "compatibility", "get", "money") == {"subject": "money", "level": "BACKWARD", "is_own": False}
+    assert run("schema", "compatibility", "alter", "inherited", "money").exit_code == 0
+    assert data_of(run, "compatibility", "describe", "money") == {"subject": "money", "level": "BACKWARD", "is_own": False}
 
 
 def test_a_subject_does_not_lose_its_other_settings_to_inherit_its_level(run: Run, registry: FakeRegistry) -> None:
@@ -277,10 +277,10 @@ def test_an_older_registered_version_passes_the_check(run: Run, registry: FakeRe
     """`schema check` accepts a file that equals an older registered version, even if it is incompatible with the latest."""
     first, second = (schemas / name for name in ("1.avsc", "2.avsc"))
     write(schemas, {"1.avsc": '{"type": "fixed", "name": "F", "size": 1}', "2.avsc": '{"type": "fixed", "name": "F", "size": 2}'})
-    assert run("schema", "compatibility", "set", "NONE").exit_code == 0
+    assert run("schema", "compatibility", "alter", "NONE").exit_code == 0
     for file in (first, second):
         assert run("schema", "register", "f", file).exit_code == 0
-    assert run("schema", "compatibility", "set", "BACKWARD").exit_code == 0
+    assert run("schema", "compatibility", "alter", "BACKWARD").exit_code == 0
     for file, status in ((first, "unchanged"), (second, "unchanged")):
         alone = write(schemas / status / file.stem, {"f.avsc": file.read_text()})
         assert [one["status"] for one in data_of(run, "check", alone)] == [status]

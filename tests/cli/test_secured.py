@@ -44,7 +44,7 @@ def test_every_client_of_the_commands_authenticates(run: Run, secured: str, tmp_
     assert run("topics", "create", "a", *at).exit_code == 0
     assert run("produce", "a", *at, text="x\n").exit_code == 0
     assert json.loads(run("consume", "a", "--group", "g", "--max", "1", "--output", "json", *at).output)["value"] == "x"
-    for words in (("cluster", "status"), ("groups", "describe", "g"), ("transactions", "list"), ("topics", "moves")):
+    for words in (("cluster", "status"), ("groups", "describe", "g"), ("transactions", "list"), ("topics", "reassignments")):
         result = run(*words, *at)
         assert result.exit_code == 0, result.output
 
@@ -74,7 +74,7 @@ def test_a_delegation_token_is_created_used_renewed_and_expired(run: Run, secure
     assert run("tokens", "create", *worker).exit_code == 1, "a token creates no tokens"
     assert run("tokens", "renew", token["id"], *at).exit_code == 0
     assert token["id"] in run("tokens", "list", *at).output
-    assert run("tokens", "expire", token["id"], *at).exit_code == 0
+    assert run("tokens", "delete", token["id"], *at).exit_code == 0
     assert run("topics", "list", *worker).exit_code == 1
 
 

@@ -74,7 +74,7 @@ def test_a_topic_is_created_written_read_and_deleted(run: Run, cluster: Cluster)
     assert "would delete topic 'life' with 500 records" in run("topics", "delete", "life", "--dry-run", *at).output
     assert run("topics", "delete", "life", *at).exit_code == 0
     assert "life" not in run("topics", "list", *at).output
-    events = json.loads(run("cluster", "events", "--since", "1h", "--topic", "life", "--output", "json", *at).stdout)
+    events = json.loads(run("cluster", "events", "--from", "1h", "--topic", "life", "--output", "json", *at).stdout)
     assert [event["what"] for event in events if event["kind"] == "topic" and event["partition"] is None] == [
         "created",
         "deleted",

@@ -175,7 +175,7 @@ def test_nothing_overtakes_a_refused_event(cluster: Cluster, tmp_path: Path) -> 
             event = os.urandom(5_000) if number == 0 else str(number)
             outbox.add(connection, "limited", "ab"[number % 2], event)
         connection.commit()
-        command = ["outbox", "run", url, "--until-empty", "--bootstrap-server", cluster.bootstrap_servers]
+        command = ["outbox", "run", url, "--until-end", "--bootstrap-server", cluster.bootstrap_servers]
         result = CliRunner().invoke(quorumlog, command)
         assert (result.exit_code, "the events of key 'a' in topic 'limited' wait" in result.stderr) == (1, True), result.output
         assert database.status()["waiting"] == 30

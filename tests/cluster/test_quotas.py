@@ -49,7 +49,7 @@ def test_a_noisy_client_is_slowed_down_and_a_quiet_one_is_not() -> None:
         at = ("--bootstrap-server", cluster.bootstrap_servers)
         for command in (
             ("topics", "create", "shared"),
-            ("quotas", "set", "--client-id", "noisy", f"producer_byte_rate={LIMIT}"),
+            ("quotas", "alter", "--client-id", "noisy", f"producer_byte_rate={LIMIT}"),
         ):
             result = CliRunner().invoke(quorumlog, [*command, *at])
             assert result.exit_code == 0, result.output

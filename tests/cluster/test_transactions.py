@@ -219,8 +219,8 @@ def test_a_capture_publishes_each_change_once(run: Run, cluster: Cluster, tmp_pa
         assert not differences(warehouse, cluster.bootstrap_servers)
         status = json.loads(run("cdc", "status", *at, "--output", "json").output)
         assert (status["state"], status["copied_tables"], status["tables"]) == ("not streaming", 3, 3)
-        assert "removed replication slot quorumlog_warehouse" in run("cdc", "drop", *at).output
-        assert run("cdc", "drop", *at).output == "there is nothing of warehouse\n"
+        assert "removed replication slot quorumlog_warehouse" in run("cdc", "delete", *at).output
+        assert run("cdc", "delete", *at).output == "there is nothing of warehouse\n"
 
 
 @pytest.mark.parametrize("version", [0, 2, 5])

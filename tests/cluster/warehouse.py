@@ -105,7 +105,7 @@ class Warehouse:
             capture.terminate()
         for capture in self.captures:
             capture.wait(TIMEOUT_S)
-        subprocess.run(self._command("--until-current"), check=True, timeout=TIMEOUT_S)
+        subprocess.run(self._command("--until-end"), check=True, timeout=TIMEOUT_S)
 
     def __enter__(self) -> Self:
         return self

@@ -261,10 +261,10 @@ def test_a_copy_after_a_drop_retracts_deleted_rows(url, sql, tmp_path):
             assert result.exit_code == 0, result.output
             return result.stdout
 
-        run("run", "--until-current")
-        assert "removed publication quorumlog_shop" in run("drop")
+        run("run", "--until-end")
+        assert "removed publication quorumlog_shop" in run("delete")
         sql("DELETE FROM a WHERE id = 1")
-        run("run", "--until-current")
+        run("run", "--until-end")
         assert run("verify").startswith("public.a: equal, 1 row")
 
 

@@ -1,4 +1,4 @@
-"""Tests of the generated pages, redirects and navigation that `make docs` passes to MkDocs. MkDocs is not needed."""
+"""Tests of the generated pages and navigation that `make docs` passes to MkDocs. MkDocs is not needed."""
 
 import re
 from pathlib import Path
@@ -7,19 +7,11 @@ import pytest
 
 from quorumlog.wire.errors import ErrorCode
 from tests.docs.blocks import ROOT
-from tools.site import contents, redirects, reference
+from tools.site import contents, reference
 
 
 def test_the_messages_come_from_the_code() -> None:
     assert "## NOT_ENOUGH_REPLICAS\n\n- " in reference.pages_of_the_site()["docs/reference/messages.md"]
-
-
-def test_an_old_address_leads_to_the_page_that_has_its_heading_now() -> None:
-    forwarding = redirects.pages(ROOT)
-    assert '<a href="features/cdc.html">' in forwarding["docs/cdc.html"]
-    assert '"#checking-tables": "reference/cdc.html"' in forwarding["docs/cdc.html"]
-    assert '<a href="../guides/testing.html">' in forwarding["docs/tutorials/faults.html"]
-    assert [old for old in redirects.MOVED if (ROOT / "docs" / old).exists()] == []
 
 
 def test_each_page_has_a_place_in_the_navigation() -> None:

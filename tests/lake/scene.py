@@ -61,14 +61,14 @@ class LakeHarness:
         return CliRunner().invoke(program, self.words(command, *others), catch_exceptions=False)
 
     def capture(self, *others):
-        result = self.call("run", "--until-current", "--output", "json", "--registry", self.cluster.schema_registry_url, *others)
+        result = self.call("run", "--until-end", "--output", "json", "--registry", self.cluster.schema_registry_url, *others)
         assert result.stdout, result.output
         counts = json.loads(result.stdout)
         assert result.exit_code == (3 if counts["rejected"] else 0), result.output
         return counts
 
     def refusal(self, *others):
-        result = self.call("run", "--until-current", *others)
+        result = self.call("run", "--until-end", *others)
         assert result.exit_code == 1, result.output
         return result.stderr
 

@@ -91,12 +91,12 @@ def test_mistakes_are_named(values, change, complaint):
 
 def test_nodes_with_chosen_ids_are_not_left_behind(host, tmp_path):
     (tmp_path / "data" / "node-11").mkdir(parents=True)
-    assert "Keep node_ids" in str(host("--check").exception)
-    assert "belong under [node.ID]" in str(host("--check", tables="[nodes.201]\n").exception)
+    assert "Keep node_ids" in str(host("--dry-run").exception)
+    assert "belong under [node.ID]" in str(host("--dry-run", tables="[nodes.201]\n").exception)
 
 
 def test_the_preview_writes_nothing(host, tmp_path):
-    plan = json.loads(host("--check", "--output", "json").stdout)
+    plan = json.loads(host("--dry-run", "--output", "json").stdout)
     assert (plan["number"], plan["cores"]) == (2, 3)
     assert [(node["id"], node["peer"]) for node in plan["nodes"]] == [(201, "127.0.0.2:19192"), (202, "127.0.0.2:19193")]
     assert host("--output", "json").exit_code == 2
@@ -105,7 +105,7 @@ def test_the_preview_writes_nothing(host, tmp_path):
 
 def test_pinned_nodes_start_on_a_smaller_machine(host, values):
     started(values, cores=6)
-    result = host("--check", pin_cores=True)
+    result = host("--dry-run", pin_cores=True)
     assert result.exit_code == 0 and "5 nodes share 3 cores" in result.output and "3 more than" in result.output
 
 
@@ -114,7 +114,7 @@ def test_a_number_of_another_machine_is_refused(host, run, tmp_path):
     certs = tmp_path / "certs"
     assert "no ca.key to sign it" in str(host(certs_dir=str(certs)).exception)
     run("certs", "--dir", certs, "--cluster-id", "c", "--hosts", ",".join(HOSTS[1:]))
-    assert "another machine is host 2" in str(host("--check", certs_dir=str(certs)).exception)
+    assert "another machine is host 2" in str(host("--dry-run", certs_dir=str(certs)).exception)
     (first := tmp_path / "data" / "node-201").mkdir(parents=True)
     (first / second_node.FILE).write_text("node id 201 is in use\n")
     result = host()
@@ -165,4 +165,4 @@ def test_the_host_repeats_the_warnings_of_its_nodes(values, monkeypatch):
 
 @pytest.mark.parametrize("address", ["::1", "[::1]"])
 def test_the_loopback_address_of_ipv6_is_refused(host, address):
-    assert "listens on IPv4" in str(host("--check", host=address, hosts=[address]).exception)
+    assert "listens on IPv4" in str(host("--dry-run", host=address, hosts=[address]).exception)

@@ -41,7 +41,7 @@ def wait_for(cluster, name, **fields):
     """Wait until the status of every partition of the mirror has the given field values."""
 
     def has_them():
-        partitions = data(cluster, "mirror", "status", name)["partitions"]
+        partitions = data(cluster, "mirror", "describe", name)["partitions"]
         return partitions and all(partition[key] == value for partition in partitions for key, value in fields.items())
 
     wait_until(has_them, f"mirror {name} has {fields}", timeout_s=TIMEOUT_S)

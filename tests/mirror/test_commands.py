@@ -41,7 +41,7 @@ def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new)
     preview = data(new, "mirror", "create", "shop", "--source", old.bootstrap_servers, "--topics", ".?shop-.*", "--dry-run")
     unchanged = {"losses": [], "truncated_to": [], "saves_tail": False}
     assert preview["topics"] == [{"topic": "shop-orders", "partitions": 2, "offsets": 2, "action": "create", **unchanged}]
-    assert data(new, "mirror", "status") == []
+    assert data(new, "mirror", "describe") == []
 
     create(new, "shop", old, "--topics", ".?shop-.*", "--groups", "bill.*")
     assert "exists already" in create(new, "shop", old, "--topic", "other", status=1).output
@@ -71,7 +71,7 @@ def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new)
     assert [value for _, value in values(new, "shop-orders")] == ["a", "b", "c", "d"]
     assert "has ended" in run(new, "mirror", "resume", "shop", status=1).output
     assert data(new, "mirror", "delete", "shop") == {"name": "shop", "result": "deleted"}
-    assert data(new, "mirror", "status") == []
+    assert data(new, "mirror", "describe") == []
 
 
 @on_virtual_time
@@ -84,7 +84,7 @@ def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     wait_for(new, "standby", state="paused")
     write(old, "split", *(f"lost {number}" for number in range(100)))
     assert "split-0: " in run(new, "mirror", "failover", "standby", "--dry-run").output
-    assert data(new, "mirror", "status", "standby")["state"] == "paused"
+    assert data(new, "mirror", "describe", "standby")["state"] == "paused"
     assert "offset 2" in data(new, "mirror", "failover", "standby")["may_be_missing"][0]
     for topic in ("split", "whole"):
         assert write(new, topic, "c", "d") == []
@@ -150,7 +150,7 @@ def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_agai
     old.delete_topic("again")
     write(old, old.create_topic("again"), "x", "y", "z")
     wait_for(new, "again", state="stopped")
-    for words, status in ((("cluster", "health"), 1), (("mirror", "promote", "again"), 1), (("mirror", "status"), 0)):
+    for words, status in ((("cluster", "health"), 1), (("mirror", "promote", "again"), 1), (("mirror", "describe"), 0)):
         assert "again-0 has stopped: " in run(new, *words, status=status).output
     assert "--retry-stopped" in run(new, "mirror", "resume", "again", status=1).output
     run(new, "mirror", "resume", "again", "--retry-stopped")
@@ -174,7 +174,7 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
         )
     finally:
         old.start(1)
-    assert data(new, "mirror", "status", "slow")["state"] == "running"
+    assert data(new, "mirror", "describe", "slow")["state"] == "running"
 
 
 @on_virtual_time
@@ -189,7 +189,7 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
 )
 def test_a_wrong_selection_creates_nothing(old, new, words, message):
     assert message in create(new, "wrong", old, *words, status=1).output
-    assert data(new, "mirror", "status") == []
+    assert data(new, "mirror", "describe") == []
 
 
 @on_virtual_time

@@ -54,7 +54,7 @@ cluster status ->
 cluster health --wait 60 ->
 cluster events -> orders
 nodes list ->
-quorum status ->
+quorum describe ->
 features describe -> quorumlog.version
 balance plan ->
 disk usage ->
@@ -65,26 +65,26 @@ queues create jobs -> jobs
 queues list -> jobs
 topics create later --config quorumlog.delay.enable=true -> created later
 delays describe later ->
-mirror status ->
+mirror describe ->
 tenants list ->
 subscriptions list ->
 users create alice --password-file password -> alice
 users list -> alice
 acls create --user alice --operation read --resource topic:orders ->
 acls list -> alice
-quotas set --user alice producer_byte_rate=100000 ->
+quotas alter --user alice producer_byte_rate=100000 ->
 quotas list -> producer_byte_rate
 tokens list ->
 backup create copies -> orders
 backup restore copies --topic orders --prefix restored- --rules -> restored-orders
-lake run lake --topic orders --raw --until-current -> 1 row written
-lake run tables --topic orders --format iceberg --until-current -> 1 record rejected
+lake run lake --topic orders --raw --until-end -> 1 row written
+lake run tables --topic orders --format iceberg --until-end -> 1 record rejected
 lake migrate tables -> nothing
 support-bundle bundle.tar.gz ->
 profile list ->
 local status --dir cluster ->
 outbox create-table sqlite:///shop.db ->
-outbox run sqlite:///shop.db --until-empty ->
+outbox run sqlite:///shop.db --until-end ->
 check history.jsonl --report plot.png ->
 capacity --rate 5MB/s --partitions 30 ->
 certs --dir certs --cluster-id trial --nodes 1 ->
@@ -146,7 +146,7 @@ def test_a_schema_can_be_registered_and_read(quorumlog: Cluster, directory: Path
     run(f"schema register {file} {file} {at}", directory, {})
     (directory / f"next-{file}").write_text(FILES[file].replace("true];", "true]; int32 id = 2;"))
     run(f"schema register {file} next-{file} {at}", directory, {})  # Protobuf compares it with the first version
-    assert "id" in run(f"schema get {file} --output json {at}", directory, {})
+    assert "id" in run(f"schema describe {file} --output json {at}", directory, {})
 
 
 def test_a_later_edition_of_protobuf_is_refused(quorumlog: Cluster, tmp_path: Path) -> None:

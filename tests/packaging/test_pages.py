@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tools.site.redirects import anchors_of
-
 ROOT = Path(__file__).resolve().parents[2]
 ARCHITECTURE = [ROOT / "ARCHITECTURE.md", *sorted((ROOT / "docs" / "architecture").glob("*.md"))]
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
@@ -150,3 +148,11 @@ def test_links_lead_to_headings(page: Path) -> None:
         if not target.exists() or (anchor and anchor not in anchors_of(target)):
             broken.append(f"{path}#{anchor}")
     assert broken == []
+
+
+def anchors_of(page: Path) -> set[str]:
+    """Return the names that GitHub gives to a page's headings, and those that the page sets itself."""
+    text = page.read_text(encoding="utf-8")
+    headings = re.findall(r"^#+ (.*)$", text, re.MULTILINE)
+    slugs = {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return slugs | set(re.findall(r'<a id="([^"]+)">', text))

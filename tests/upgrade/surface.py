@@ -1,17 +1,15 @@
 """Prints the public interface of the installed quorumlog as JSON: commands, settings, routes and Python API.
 
-    python surface.py MODULES PACKAGES NAMES
+    python surface.py MODULE...
 
-The arguments are JSON lists: the public modules, the packages that this version offers whole, and single names that it may offer.
-
-Each version runs this same file. It therefore imports nothing of the tests, and allows for modules that a version lacks.
+The arguments are the public modules. The last release runs this same file. It therefore imports nothing of the tests, and allows
+for modules that a version lacks.
 """
 
 import dataclasses
 import enum
 import inspect
 import json
-import pkgutil
 import sys
 from collections.abc import Iterable, Iterator
 from importlib import import_module, metadata
@@ -48,18 +46,14 @@ def commands(command: click.Command, path: str) -> Facts:
         yield f"command {path}: argument {index}", {}
     for parameter in command.params:
         facts = {"default": plain(parameter.default) or None, "is_flag": getattr(parameter, "is_flag", False)}
-        for name in (
-            (*parameter.opts, *parameter.secondary_opts, *getattr(parameter, "aliases", ()))
-            if isinstance(parameter, click.Option)
-            else ()
-        ):
+        for name in (*parameter.opts, *parameter.secondary_opts) if isinstance(parameter, click.Option) else ():
             yield f"flag {path} {name}", facts
         name = parameter.opts[-1] if isinstance(parameter, click.Option) else arguments.index(parameter)
         for choice in getattr(parameter.type, "choices", ()):
             yield f"choice {path} {name} {choice}", {}
     if isinstance(command, click.Group):
         context = click.Context(command)
-        for name in (*command.list_commands(context), *getattr(command, "unlisted", ())):
+        for name in command.list_commands(context):
             yield from commands(command.get_command(context, name), f"{path} {name}")
 
 
@@ -75,36 +69,15 @@ def settings() -> Facts:
 
 
 def routes() -> Facts:
-    for route in getattr(module("quorumlog.registry.api"), "ROUTES", ()):
+    for route in module("quorumlog.registry.api").ROUTES:
         yield f"route {route.method} {route.path}", {}
 
 
-def offered_names(public_modules: Iterable[str], open_packages: Iterable[str]) -> Iterator[str]:
-    """Yield `module:name` for each name that this version offers. Early versions do not have `__all__` everywhere."""
+def python_api(public_modules: Iterable[str]) -> Facts:
+    """Yield the members and signatures of each name in the modules' `__all__`."""
     for public in filter(None, map(module, public_modules)):
-        imported = ["Operation", "Outcome", "Send"] if public.__name__ == "quorumlog.checker.history" else []
-        for name in getattr(public, "__all__", [*own_names(public), *imported]):
-            yield f"{public.__name__}:{name}"
-    for package in map(import_module, open_packages):
-        for submodule in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            yield from (f"{submodule.name}:{name}" for name in own_names(import_module(submodule.name)))
-
-
-def own_names(source: ModuleType) -> list[str]:
-    """Return the functions and classes that a module defines, except those with a leading underscore."""
-    return [
-        name
-        for name, value in vars(source).items()
-        if (inspect.isfunction(value) or inspect.isclass(value)) and value.__module__ == source.__name__ and name[0] != "_"
-    ]
-
-
-def python_api(names: Iterable[str]) -> Facts:
-    """Yield the members and signatures of each importable `module:name`. An alias is treated like its target."""
-    for path in names:
-        module_name, _, name = path.partition(":")
-        if hasattr(module(module_name), name):
-            yield from described(path, getattr(module(module_name), name))
+        for name in public.__all__:
+            yield from described(f"{public.__name__}:{name}", getattr(public, name))
 
 
 def fixtures() -> Facts:
@@ -142,15 +115,13 @@ def extras() -> Facts:
 
 
 if __name__ == "__main__":
-    public_modules, open_packages, single_names = map(json.loads, sys.argv[1:])
-    names = sorted({*offered_names(public_modules, open_packages), *single_names})
     facts = [
         *commands(module("quorumlog.cli.main").quorumlog, "quorumlog"),
         *commands(module("quorumlog.node.__main__").main, "quorumlog.node"),
         *settings(),
         *routes(),
-        *python_api(names),
+        *python_api(sys.argv[1:]),
         *fixtures(),
         *extras(),
     ]
-    print(json.dumps({"names": names, "facts": dict(facts)}))
+    print(json.dumps(dict(facts)))

@@ -1,10 +1,10 @@
-"""Tests that the working tree keeps the public interface of every released version."""
+"""Tests that the working tree keeps the public interface of the last release, except for what the upgrade steps name."""
 
 import json
 import re
 import subprocess
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -17,46 +17,52 @@ from packaging.version import Version
 
 from quorumlog.admin import Admin
 from quorumlog.local.cluster import LocalProcesses
-from tools.public_api import OPEN_PACKAGES, PUBLIC_MODULES, RELEASES_WITH_OPEN_PACKAGES, UNLISTED_CLASSES
+from tools.public_api import PUBLIC_MODULES
 
 from .released import RELEASES, ROOT, WORKING_TREE, Program, running
-from .surface import python_api
 
 pytestmark = pytest.mark.slow
 
-# As in Kafka, whose tools take a described rate for a throttle. tests/node/handlers/test_as_kafka.py checks that they remain.
-DESCRIBED_ONLY_IF_SET = {
-    "setting of a broker: follower.replication.throttled.rate",
-    "setting of a broker: leader.replication.throttled.rate",
-    "setting of a broker: replica.alter.log.dirs.io.max.bytes.per.second",
-}
-# Each is run with `--output json`, by the versions that have it.
+# Each is run with `--output json`.
 QUESTIONS = """
 cluster status; cluster health; cluster events; topics list; topics describe orders; groups list; groups describe billing;
 groups reset billing --topic orders --to earliest; configs describe topic orders --all; transactions list; nodes list;
-quorum status; features describe; disk usage; acls list; users list; quotas list; balance plan; balance status; topics moves;
-groups explain billing; cluster explain orders:0; consume orders --from beginning --max 1; transactions find-hanging
+quorum describe; features describe; disk usage; acls list; users list; quotas list; balance plan; balance status;
+topics reassignments; groups explain billing; cluster explain orders:0; consume orders --from beginning --max 1;
+transactions find-hanging
 """
-# Where two releases disagree, the working tree follows the later one.
-CHANGED_BY_A_RELEASE = {"0.1.0": ["setting pipelined_requests_max: default is 100 instead of 1000"]}
-# With these defaults, an outage of 15 s moved all jobs to the dead-letter topic. Existing queues keep their settings.
-CORRECTED = {
-    "0.4.0": [
-        "flag quorumlog queues create --attempts: default is None instead of 5",
-        "flag quorumlog queues create --backoff: default is None instead of '1s'",
-        "parameter quorumlog.admin.queues:Queues.create(attempts): default is None instead of 5",
-        "parameter quorumlog.admin.queues:Queues.create(backoff_ms): default is None instead of 1000",
+
+
+def surface_of(program: Program) -> dict[str, Any]:
+    """Return a description of a version's commands, settings, routes and signatures."""
+    command = [program.python, "-P", Path(__file__).with_name("surface.py"), *PUBLIC_MODULES]
+    return json.loads(subprocess.check_output(command, timeout=120))
+
+
+def names_in_upgrade_steps(changelog: str) -> list[str]:
+    """Return the code spans of the section "Upgrade" of the changelog's newest version."""
+    newest = changelog.split("\n## ")[1]
+    steps = newest.partition("### Upgrade")[2].partition("\n### ")[0]
+    return [" ".join(name.split()) for name in re.findall(r"`([^`]+)`", steps)]
+
+
+ANNOUNCED = names_in_upgrade_steps((ROOT / "CHANGELOG.md").read_text(encoding="utf-8"))
+
+
+def unannounced(changes: Iterable[str], names: Iterable[str]) -> list[str]:
+    """Return the changes whose subject is none of these names, nor a part of one.
+
+    A name must end the subject, as `Topics.create` ends `quorumlog.admin.topics:Topics.create`. The flags and parameters of a
+    command or function count as its parts only if it is gone itself.
+    """
+    changes = list(changes)
+    subjects = {change: re.split(r" is gone$|: \w+ is ", change)[0] for change in changes}
+    named = [
+        change for change, subject in subjects.items() if any(re.search(rf"[ :]{re.escape(name)}$", subject) for name in names)
     ]
-}
-
-
-def surface_of(program: Program) -> tuple[list[str], dict[str, Any]]:
-    """Return a version's public Python names, and a description of its commands, settings, routes and signatures."""
-    script = Path(__file__).with_name("surface.py")
-    open_packages = OPEN_PACKAGES if program.version in RELEASES_WITH_OPEN_PACKAGES else ()
-    command = [program.python, "-P", script, *map(json.dumps, (PUBLIC_MODULES, open_packages, UNLISTED_CLASSES))]
-    surface = json.loads(subprocess.check_output(command, timeout=120))
-    return surface["names"], surface["facts"]
+    gone = [subjects[change].partition(" ")[2] for change in named if change.endswith(" is gone")]
+    parts = [change for change in changes if any(re.match(rf"\w+ {re.escape(whole)}[ :(.]", change) for whole in gone)]
+    return [change for change in changes if change not in (*named, *parts)]
 
 
 def without_constructors_of_admin_attributes(facts: dict[str, Any]) -> dict[str, Any]:
@@ -91,21 +97,29 @@ def test_each_kind_of_difference_is_found() -> None:
     assert [line[0] for line in found] == ["a", "b", "c", "d"]
 
 
-@pytest.fixture(scope="module")
-def surface() -> dict[str, Any]:
-    return surface_of(WORKING_TREE)[1]
+def test_only_the_newest_upgrade_steps_excuse_a_change_and_only_by_its_name() -> None:
+    changelog = """# Changelog
+## [Unreleased]
+### Upgrade
+- `quorumlog a` and `B.f` are gone. Run `quorumlog c`.
+### Fixed
+- `quorumlog d`
+## [0.1.0]
+### Upgrade
+- `quorumlog e`
+"""
+    excused = ["command quorumlog a is gone", "flag quorumlog a --yes is gone", "name m:B.f is gone", "call m:B.f is gone"]
+    others = [f"command quorumlog {name} is gone" for name in ("ab", "d", "e")]
+    others += ["flag quorumlog c --yes is gone", "name m:AB.f is gone", "name m:B.first is gone"]
+    assert unannounced(excused + others, names_in_upgrade_steps(changelog)) == others
 
 
-def test_commands_flags_settings_routes_and_names_are_kept(released: Program, surface: dict[str, Any]) -> None:
-    names, old = surface_of(released)
-    assert {"flag quorumlog topics create --partitions", "setting kafka_listen"} <= set(old)
-    assert "name quorumlog.testing:LocalCluster.kill" in old
-    assert ("name quorumlog.admin.topics:Topics.create" in old) == (released.version not in ("0.1.0", "0.2.0"))
-    assert ("name quorumlog.admin.records.reading:place_of" in old) == (released.version == "0.3.0")
-    assert ("route GET /subjects" in old) == (released.version != "0.1.0"), "the release is imported, not the working tree"
-    new = surface | dict(python_api(names))
-    expected = CHANGED_BY_A_RELEASE.get(released.version, []) + CORRECTED.get(released.version, [])
-    assert differences(without_constructors_of_admin_attributes(old), new) == expected
+def test_commands_flags_settings_routes_and_names_are_kept(released: Program) -> None:
+    old = surface_of(released)
+    assert {"flag quorumlog topics create --partitions", "setting kafka_listen", "route GET /subjects"} <= set(old)
+    assert {"name quorumlog.testing:LocalCluster.kill", "name quorumlog.admin.topics:Topics.create"} <= set(old)
+    changes = differences(without_constructors_of_admin_attributes(old), surface_of(WORKING_TREE))
+    assert unannounced(changes, ANNOUNCED) == []
 
 
 def test_the_working_tree_has_a_version_of_its_own() -> None:
@@ -120,9 +134,8 @@ def served_by(program: Program, cluster: LocalProcesses) -> Iterator[str]:
     program.run("produce", "orders", *at, text="order 1\n")
     program.run("consume", "orders", "--group", "billing", "--from", "beginning", "--max", 1, *at)
     for question in map(str.strip, QUESTIONS.split(";")):
-        done = program.run(*question.split(), "--output", "json", *at, status=0 if program is WORKING_TREE else None)
-        if done.returncode != 2:  # the status of a command that this version does not have
-            yield from fields_of(json.loads(done.stdout), f"quorumlog {question}: ")
+        done = program.run(*question.split(), "--output", "json", *at)
+        yield from fields_of(json.loads(done.stdout), f"quorumlog {question}: ")
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
     for kind, name in ((ResourceType.TOPIC, "orders"), (ResourceType.BROKER, "1"), (ResourceType.GROUP, "billing")):
         [answer] = admin.describe_configs([ConfigResource(kind, name)]).values()
@@ -160,4 +173,4 @@ def test_apis_settings_metrics_and_json_fields_are_kept(released: Program, serve
     with running(released, tmp_path) as cluster:
         old = set(served_by(released, cluster))
     assert {"quorumlog topics list: [].name", "setting of a topic: retention.ms", "GET /readyz"} <= old
-    assert old - served == old & DESCRIBED_ONLY_IF_SET
+    assert unannounced([f"{name} is gone" for name in sorted(old - served)], ANNOUNCED) == []

@@ -142,6 +142,6 @@ def _capture(admin: Admin, topic: str, directory: Path, form: str, count: int) -
 
 def _peak_mib(cluster: LocalCluster, topic: str, directory: Path, form: str) -> float:
     """With commits so small that the short topic needs several."""
-    words = ["capture", "run", str(directory), "--topic", topic, "--format", form, "--until-current", "--commit-size", "4MiB"]
+    words = ["lake", "run", str(directory), "--topic", topic, "--format", form, "--until-end", "--commit-size", "4MiB"]
     program = [sys.executable, "-c", WITH_PEAK, *words, "-b", cluster.bootstrap_servers]
     return int(subprocess.run(program, capture_output=True, check=True, timeout=TIMEOUT_S).stdout.split()[-1]) / 1024

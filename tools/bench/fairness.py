@@ -43,7 +43,7 @@ def command(rounds: int, seconds: float, nodes: int) -> None:
     with LocalCluster(nodes=nodes) as cluster:
         at, pids = cluster.bootstrap_servers, [pid for number in range(1, nodes + 1) if (pid := cluster.pid(number)) is not None]
         create_topic(at, TOPIC, partitions=3, replicas=min(3, nodes))
-        limit = ["quotas", "set", "--client-id-default", f"producer_byte_rate={QUOTA}", "--bootstrap-server", at]
+        limit = ["quotas", "alter", "--client-id-default", f"producer_byte_rate={QUOTA}", "--bootstrap-server", at]
         assert CliRunner().invoke(quorumlog, limit).exit_code == 0
         _together(at, QUOTA / 2, seconds / 2)  # warms up
         for number in range(rounds):

@@ -5,7 +5,7 @@ from typing import Any
 from mkdocs.structure.files import File, Files
 
 from tests.docs.blocks import ROOT
-from tools.site import contents, redirects, reference
+from tools.site import contents, reference
 
 
 def on_files(files: Files, config: Any) -> Files:
@@ -13,7 +13,6 @@ def on_files(files: Files, config: Any) -> Files:
     generated = reference.pages_of_the_site()
     config.nav = contents.navigation(ROOT, names)
     next(section["Reference"] for section in config.nav if "Reference" in section).extend(generated)
-    generated |= redirects.pages(ROOT)
     of_theme = [file for file in files if file.src_dir != config.docs_dir]
     of_repository = [File(name, str(ROOT), config.site_dir, config.use_directory_urls) for name in names]
     of_code = [File(name, None, config.site_dir, config.use_directory_urls) for name in generated]

@@ -71,7 +71,7 @@ class Reassign(Fault):
         self._wait_for_replicas(stage, stage.target.nodes)
 
     def _move(self, stage: FaultContext, nodes: tuple[int, ...], *options: str) -> None:
-        command(stage, "topics", "move", self._topic, "--to", ",".join(map(str, nodes)), *options)
+        command(stage, "topics", "reassign", self._topic, "--to", ",".join(map(str, nodes)), *options)
 
     def _wait_for_replicas(self, stage: FaultContext, nodes: tuple[int, ...]) -> None:
         def have_moved() -> bool:

@@ -1,4 +1,4 @@
-"""Restores the nodes of a cluster from the objects of another one, as `quorumlog restore` does."""
+"""Restores the nodes of a cluster from the objects of another one, as `quorumlog recover` does."""
 
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.image import Image
