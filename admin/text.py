@@ -11,14 +11,14 @@ from quorumlog.host.text import FILE_BYTES_MAX, LINE_BYTES_MAX
 from .errors import InvalidInput
 
 
-def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fallback: str | None = None) -> str:
+def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX) -> str:
     """Read a small text file, and decode it as `decode` does."""
     with _translating_errors():
-        return text.read_text(path, bytes_max=bytes_max, fallback=fallback)
+        return text.read_text(path, bytes_max=bytes_max)
 
 
 def decode(data: bytes, name: str) -> str:
-    """Decode UTF-8, UTF-16 or UTF-32 to text, without a byte order mark, and with LF for each line end."""
+    """Decode UTF-8 to text, without a byte order mark, and with LF for each line end."""
     with _translating_errors():
         return text.decode(data, name)
 
@@ -35,10 +35,10 @@ def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encodin
         yield from text.lines(file, name, bytes_max=bytes_max, encoding=encoding)
 
 
-def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[bytes]:
-    """Yield each line of a file or a pipe as `lines` does, but as UTF-8 bytes. Bytes that are not UTF-8 stay as they are."""
+def raw_lines(file: BinaryIO, name: str) -> Iterator[bytes]:
+    """Yield the bytes between the line feeds of a file or a pipe, unchanged."""
     with _translating_errors():
-        yield from text.byte_lines(file, name, bytes_max=bytes_max, encoding=encoding)
+        yield from text.raw_lines(file, name)
 
 
 @contextmanager

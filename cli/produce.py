@@ -15,7 +15,7 @@ from quorumlog.admin import Servers
 from quorumlog.admin.observer import Advance
 from quorumlog.admin.records import json_input, sources
 from quorumlog.admin.records.delivery import Receipt
-from quorumlog.admin.records.files import UNDECODABLE, Input
+from quorumlog.admin.records.files import Input
 from quorumlog.admin.records.partitioners import PARTITIONERS
 from quorumlog.admin.records.producing import Sending, check_all, send
 from quorumlog.admin.wording import counted
@@ -26,6 +26,7 @@ from quorumlog.cli.output import output_option, print_data, print_item, printabl
 from quorumlog.cli.paths import UserFile, UserPath
 from quorumlog.cli.progress import notify, progress
 from quorumlog.cli.record_options import payloads_of, schema_options
+from quorumlog.host.text import SAVE_AS_UTF_8
 
 FILE = UserPath(exists=True, dir_okay=False, path_type=Path)
 PIPE_WAIT_S = 0.5  # for more lines, before the first ones are sent
@@ -54,7 +55,7 @@ def separator(text: str) -> str:
     help="Format of the input. [default: lines, or json-values for an array or indented JSON]",
 )
 @click.option("--file", type=UserFile("rb"), metavar="FILE", help="Read this file instead of the standard input.")
-@click.option("--encoding", metavar="NAME", help="Encoding of the input, such as cp1252. UTF-8, UTF-16 and UTF-32 are detected.")
+@click.option("--encoding", metavar="NAME", help="Encoding of the input, such as cp1252 or utf-16. The default is UTF-8.")
 @click.option(
     "--csv-separator",
     type=separator,
@@ -128,8 +129,8 @@ def produce(
     With --input json, each line is an object as `quorumlog consume --output json` prints it: key, value (null for a tombstone),
     headers, timestamp_ms and partition. With --input csv, each row below the header becomes a JSON object of strings.
 
-    Text can be UTF-8, UTF-16 or UTF-32, and can be compressed with gzip. Blank lines are left out. With --input raw, each record
-    is exactly the bytes between two line feeds.
+    Text is UTF-8 unless --encoding is given, and can be compressed with gzip. Blank lines are left out. With --input raw,
+    each record is exactly the bytes between two line feeds.
     """
     if file is not None and options["value_files"]:
         raise click.UsageError("--file and --value-file exclude each other")
@@ -158,8 +159,8 @@ def produce(
     else:
         print_data(output, {"topic": topic, "acknowledged": outcome.acknowledged, "failed": outcome.failed})
     if outcome.problems:
-        remedy = f"{UNDECODABLE}, or name its encoding, such as --encoding cp1252 for Excel's CSV"
-        raise click.ClickException(printable("; ".join(outcome.problems).replace(UNDECODABLE, remedy)))
+        remedy = f"{SAVE_AS_UTF_8}, or name its encoding, such as --encoding cp1252 for Excel's CSV or --encoding utf-16"
+        raise click.ClickException(printable("; ".join(outcome.problems).replace(SAVE_AS_UTF_8, remedy)))
 
 
 def _is_default_format() -> bool:

@@ -12,7 +12,6 @@ LOGIN_MODULE = re.compile(r"[\w.$]+\s+(?:required|requisite|sufficient|optional)
 LOGIN_OPTION = re.compile(rf"""\s*([\w.$-]+|{QUOTED})\s*=\s*(?:({QUOTED})|([^\s;"'][^\s;"]*))""", re.DOTALL)
 LOGIN = "sasl.jaas.config"
 BLANKS = " \t\f"
-JAVA_ENCODING = "latin-1"  # of properties that are not UTF-8
 
 
 def parse_properties(text: str) -> dict[str, str]:

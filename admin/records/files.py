@@ -1,17 +1,19 @@
 """The input of a producer as bytes: a file or a pipe, which may be compressed with gzip."""
 
+import codecs
 import gzip
+import io
 import os
 import stat
 import zlib
-from collections.abc import Iterator
+from collections.abc import Buffer, Callable, Iterator
 from contextlib import contextmanager
-from typing import BinaryIO, cast
+from typing import BinaryIO
 
 from quorumlog.admin import text
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.host.terminal import wait_readable
-from quorumlog.host.text import LINE_BYTES_MAX
+from quorumlog.host.text import SAVE_AS_UTF_8
 
 GZIP = b"\x1f\x8b\x08"
 OTHERS = {
@@ -20,8 +22,8 @@ OTHERS = {
     b"\x28\xb5\x2f\xfd": "compressed with zstd",
     b"\xfd7zX": "compressed with xz",
 }
+WIDE_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)  # that of UTF-32-LE begins with the first
 CHUNK_BYTES = 1 << 16
-UNDECODABLE = "save the file as UTF-8"  # the end of each message about a wrong encoding
 
 
 class Input:
@@ -34,7 +36,6 @@ class Input:
         self._file = file
         self.name = name
         self._encoding = encoding
-        self._head = b""
         self.position = 0  # in the file, before decompression
 
     @property
@@ -65,7 +66,7 @@ class Input:
                 for _ in trial.lines() if needs_text else trial.byte_lines():
                     pass
         except InvalidInput as error:
-            if str(error).endswith(UNDECODABLE):
+            if str(error).endswith(SAVE_AS_UTF_8):
                 raise
 
     @contextmanager
@@ -81,33 +82,28 @@ class Input:
         return text.lines(self._unpacked(), self.name, encoding=self._encoding)
 
     def byte_lines(self) -> Iterator[bytes]:
-        """Yield the lines of the input in UTF-8, decompressed if necessary. Bytes that are not UTF-8 stay as they are."""
-        for line in text.byte_lines(self._unpacked(), self.name, encoding=self._encoding):
-            yield line.removeprefix(b"\xef\xbb\xbf")  # files that were joined have several marks
+        """Yield the lines of the input without LF or CRLF, decompressed if necessary, and converted from a named encoding.
+
+        Without one, bytes that are not UTF-8 stay as they are. Text that would become useless records is refused.
+        """
+        if self._encoding is not None:
+            yield from (line.encode() for line in self.lines())
+            return
+        stream = self._unpacked()
+        for number, raw_line in enumerate(text.raw_lines(stream, self.name), start=1):
+            if number == 1 and raw_line.startswith(WIDE_MARKS):
+                raise InvalidInput(f"{self.name}, line 1: it has the byte order mark of UTF-16 or UTF-32; {SAVE_AS_UTF_8}")
+            line = raw_line.removesuffix(b"\r")
+            if number == 1 and b"\r" in line and raw_line.endswith(b"\r") and not stream.peek(1):
+                raise InvalidInput(f"{self.name} has CR as its line end; give --encoding utf-8 for text, or --input raw")
+            yield line.removeprefix(codecs.BOM_UTF8)  # files that were joined have several marks
 
     def raw_lines(self) -> Iterator[bytes]:
         """Yield the bytes between line feeds, without decoding or decompressing them."""
-        count = 0
-        pending = bytearray()
-        while chunk := self.read(CHUNK_BYTES):
-            first, *later_lines = chunk.split(b"\n")
-            pending += first
-            if len(pending) > LINE_BYTES_MAX:
-                raise InvalidInput(f"{self.name}, line {count + 1}: the line is longer than {LINE_BYTES_MAX} bytes")
-            if later_lines:
-                yield from (bytes(pending), *later_lines[:-1])
-                count = count + len(later_lines)
-                pending = bytearray(later_lines[-1])
-        if pending:
-            yield bytes(pending)
+        return text.raw_lines(_stream_of(self._read), self.name)
 
-    def read(self, size: int) -> bytes:
+    def _read(self, size: int) -> bytes:
         """Read up to `size` bytes. From a pipe, return what is available instead of waiting for more."""
-        data = self._head[:size]
-        self._head = self._head[size:]
-        return data or self._take(size)
-
-    def _take(self, size: int) -> bytes:
         try:
             data: bytes = getattr(self._file, "read1", self._file.read)(size)
         except OSError as error:
@@ -115,23 +111,44 @@ class Input:
         self.position += len(data)
         return data
 
-    def _unpacked(self) -> BinaryIO:
+    def _unpacked(self) -> io.BufferedReader[_Reader]:
         """Return the input as a stream, decompressed if it is gzip. Raises InvalidInput for other archives and for workbooks."""
-        while len(self._head) < 4 and b"\n" not in self._head and (more := self._take(CHUNK_BYTES)):
-            self._head += more
-        if kind := OTHERS.get(self._head[:4]):
+        head = b""
+        while len(head) < 4 and b"\n" not in head and (more := self._read(4 - len(head))):
+            head += more
+        if kind := OTHERS.get(head):
             remedy = "; if it is from Excel, save it as CSV" if "workbook" in kind else ""
             raise InvalidInput(f"{self.name} is {kind}; expected is text, which may be compressed with gzip{remedy}")
-        return cast(BinaryIO, _Unzipped(self) if self._head.startswith(GZIP) else self)
+        unread = io.BytesIO(head)
+        stream = _stream_of(lambda size: unread.read(size) or self._read(size))
+        if not head.startswith(GZIP):
+            return stream
+        unzipped = gzip.GzipFile(fileobj=stream, mode="rb")
+
+        def unzip(size: int) -> bytes:
+            try:
+                return unzipped.read1(size)
+            except (OSError, EOFError, zlib.error) as error:
+                raise InvalidInput(f"{self.name} is damaged or incomplete (gzip): {error}") from error
+
+        return _stream_of(unzip)
 
 
-class _Unzipped:
-    def __init__(self, source: Input) -> None:
-        self._source = source
-        self._file = gzip.GzipFile(fileobj=cast(BinaryIO, source), mode="rb")
+class _Reader(io.RawIOBase):
+    """A stream of the bytes that a function returns."""
 
-    def read(self, size: int) -> bytes:
-        try:
-            return self._file.read1(size)
-        except (OSError, EOFError, zlib.error) as error:
-            raise InvalidInput(f"{self._source.name} is damaged or incomplete (gzip): {error}") from error
+    def __init__(self, read: Callable[[int], bytes]) -> None:
+        self._read = read
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Buffer) -> int:
+        view = memoryview(buffer)
+        data = self._read(len(view))
+        view[: len(data)] = data
+        return len(data)
+
+
+def _stream_of(read: Callable[[int], bytes]) -> io.BufferedReader[_Reader]:
+    return io.BufferedReader(_Reader(read), CHUNK_BYTES)

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 
 from quorumlog.admin.errors import InvalidInput
-from quorumlog.host.text import LINE_BYTES_MAX
+from quorumlog.host.text import LINE_BYTES_MAX, SAVE_AS_UTF_8
 
-from .files import UNDECODABLE, Input
+from .files import Input
 from .sources import Piece, lines_of
 
 TOKEN = re.compile(rb'"(?:[^"\\]++|\\.)*+"?|[\[\]{},:]|[^ \t\r"\[\]{},:]+')  # a string cannot span lines
@@ -158,7 +158,7 @@ def _value(name: str, first: Token, tokens: Iterator[Token]) -> Piece:
         SYNTAX.decode(spaced.decode())
     except UnicodeDecodeError as error:
         number = first_line + spaced.count(b"\n", 0, error.start)
-        raise InvalidInput(f"{name}, line {number}: the byte 0x{spaced[error.start]:02x} is not UTF-8; {UNDECODABLE}") from None
+        raise InvalidInput(f"{name}, line {number}: the byte 0x{spaced[error.start]:02x} is not UTF-8; {SAVE_AS_UTF_8}") from None
     except json.JSONDecodeError as error:
         if error.pos == len(error.doc):
             raise _malformed(name, first_line, "the value that begins here is never closed") from None

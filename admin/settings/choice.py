@@ -17,7 +17,7 @@ from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.properties import PropertyError
 from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, read_security, relevant
 from quorumlog.admin.text import read_text
-from quorumlog.host.properties import JAVA_ENCODING, parse_properties
+from quorumlog.host.properties import parse_properties
 from quorumlog.host.text import expand_path, prefix_with_location
 
 VARIABLES = {
@@ -46,12 +46,12 @@ class PropertySource:
     def locate(self, error: PropertyError) -> str:
         """Return the error's message with the name of this source and, for a file, the line. A pipe cannot be read again."""
         is_file = not self.is_profile and os.path.isfile(self.name)
-        return prefix_with_location(str(error), read_text(self.name, fallback=JAVA_ENCODING) if is_file else "", self.name)
+        return prefix_with_location(str(error), read_text(self.name) if is_file else "", self.name)
 
 
 def read_file(path: Path) -> dict[str, str]:
     """Read a properties file, and return the properties that concern the connection. Raises InvalidInput."""
-    text = read_text(expand_path(str(path)), fallback=JAVA_ENCODING)
+    text = read_text(expand_path(str(path)))
     try:
         return relevant(parse_properties(text))
     except PropertyError as error:

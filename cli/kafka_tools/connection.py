@@ -16,7 +16,7 @@ from quorumlog.admin.text import read_text
 from quorumlog.cli.kafka_tools.arguments import Arguments, Option, UsageError, integer
 from quorumlog.cli.kafka_tools.output import warn
 from quorumlog.cli.kafka_tools.properties import CLIENT_ID, WAITS, tuning_of
-from quorumlog.host.properties import JAVA_ENCODING, parse_properties
+from quorumlog.host.properties import parse_properties
 
 WAIT_S = 60.0  # the default.api.timeout.ms of Kafka's clients
 PAUSE_S = 0.25
@@ -46,7 +46,7 @@ def target_of(
     `own` has the properties of a producer or a consumer, which go to `Servers.tuning`. Raises UsageError and InvalidInput.
     """
     path = arguments.value("command-config")
-    in_file = {} if path is None else parse_properties(read_text(path, fallback=JAVA_ENCODING))
+    in_file = {} if path is None else parse_properties(read_text(path))
     properties = {**in_file, **(overrides or {})}
     tuning = tuning_of(in_file, overrides or {}, own or {})
     if any(name.startswith(("ssl.truststore.", "ssl.keystore.")) for name in properties):

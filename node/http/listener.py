@@ -130,12 +130,9 @@ class HttpListener:
 def read_users(file: str) -> list[bytes]:
     """Read and validate the `NAME:PASSWORD` lines of the users who may read /metrics. Raises ConfigError."""
     try:
-        with open(file, "rb") as opened:
-            lines = list(text.byte_lines(opened, file))
+        lines = text.read_text(file).encode().split(b"\n")
     except text.TextError as error:
         raise ConfigError(f"http_users_file: {error}") from error
-    except OSError as error:
-        raise ConfigError(f"http_users_file {file}: {error.strerror}") from error
     users = [line for line in lines if line.strip()]
     if not users or not all(name and password for name, _, password in (line.partition(b":") for line in users)):
         raise ConfigError(f"http_users_file {file}: each line must be NAME:PASSWORD")

@@ -29,8 +29,24 @@ def rows(content, key: Any = "Id", encoding=None, separator=None):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_encodings_line_ends_and_gzip_do_not_matter(packed, encoding, end):
-    assert lines(packed("key:é\n\n \nb\n\n".replace("\n", end).encode(encoding))) == ["key:é".encode(), b"b"]
-    assert rows(packed(TABLE.replace("\n", end).encode(encoding))) == ROWS
+    named = None if encoding.startswith("utf-8") and end != "\r" else encoding
+    text = packed("key:é\n\n \nb\n\n".replace("\n", end).encode(encoding))
+    assert [piece.content for piece in lines_of(Input(io.BytesIO(text), "f", named))] == ["key:é".encode(), b"b"]
+    assert rows(packed(TABLE.replace("\n", end).encode(encoding)), encoding=None if "8" in encoding else encoding) == ROWS
+
+
+@pytest.mark.parametrize("line", [b"\0A\0B\0C", b"A\0B\0", b"\xff\x00\x80", b"a\rb", b"\x08\x96\x01\x12\0"])
+def test_binary_lines_stay_as_they_are(line):
+    assert lines(line) == lines(line + b"\n") == [line]
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [("a\nb\n".encode("utf-16"), "mark of UTF-16"), ("a\n".encode("utf-32"), "or UTF-32"), (b"a\rb\r", "CR as its line end")],
+)
+def test_text_that_would_become_useless_records_is_refused(content, cause):
+    with pytest.raises(InvalidInput, match=cause):
+        lines(content)
 
 
 def test_raw_input_is_not_interpreted():

@@ -49,9 +49,11 @@ def security_in(path):
 )
 def test_a_file_is_read_alike_however_it_was_saved(saved, read, text):
     clean = read(saved(text))
-    for encoding in ("utf-8-sig", "utf-16", "utf-16-be", "utf-32"):
-        for end in ("\r\n", "\r", " \n\n"):
-            assert read(saved(text.replace("\n", end), encoding)) == clean
+    for end in ("\r\n", "\r", " \n\n"):
+        assert read(saved(text.replace("\n", end), "utf-8-sig")) == clean
+    for encoding in ("utf-16", "utf-16-be", "utf-32"):
+        with pytest.raises(Exception, match=r"line 1: .*save the file as UTF-8"):
+            read(saved(text, encoding))
 
 
 def test_settings_can_be_lists_where_they_have_several_values(saved):
@@ -96,8 +98,7 @@ def test_a_profile_can_be_written_by_hand(saved):
     ],
 )
 def test_properties_are_read_as_kafka_reads_them(saved, text):
-    for encoding in ("utf-8", "latin-1"):
-        assert security_in(saved(text, encoding)) == Security("SASL_SSL", user="zoë", password="hunter2")
+    assert security_in(saved(text)) == Security("SASL_SSL", user="zoë", password="hunter2")
 
 
 def test_a_delegation_token_is_recognized(saved):

@@ -55,7 +55,8 @@ def test_command_lines_in_the_style_of_kafka_tools_work(run, address):
     [("produce", "--fixed-key --topic a"), ("consume", "-- --topic a"), ("groups reset", "g --topic a"), ("node", "--topic a")],
 )
 def test_own_options_and_values_are_not_translated(command, words):
-    assert with_our_options(resolved(command), words.split()) == words.split()
+    group = resolved(command.rpartition(" ")[0])
+    assert with_our_options(group, resolved(command), words.split()) == words.split()
 
 
 @pytest.mark.parametrize(

@@ -58,7 +58,9 @@ def piped(file):
         ("a.txt", INDENTED, VALUES),
         ("a.JSON", json.dumps(ORDERS), VALUES),
         ("a.txt --key id", json.dumps(ORDERS), VALUES),
-        pytest.param("a.json.gz", gzip.compress(INDENTED.replace("\n", "\r\n").encode("utf-16")), VALUES, id="windows"),
+        pytest.param(
+            "a.json.gz --encoding utf-16", gzip.compress(INDENTED.replace("\n", "\r\n").encode("utf-16")), VALUES, id="windows"
+        ),
         ("a.txt", '{}\n{\n"a": 1.10, "b": "\\u00e9 "\n}{"c": 1e400}', [b"{}", b'{"a":1.10,"b":"\\u00e9 "}', b'{"c":1e400}']),
         ("a.json", "[]", []),
         ("a.log", "[INFO] a [main]\n{\nb", [b"[INFO] a [main]", b"{", b"b"]),

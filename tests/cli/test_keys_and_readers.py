@@ -144,7 +144,7 @@ def test_produce_prints_offsets_and_preserves_binary_values(ask, cluster, tmp_pa
 
 def test_csv_rows_become_records_until_an_invalid_row(ask, cluster):
     topic = cluster.create_topic(partitions=1)
-    failed = ask("produce", topic, "--input", "csv", "--key", "id", text="id;n\r\nc1;1,5\r\nc2\r\n".encode("utf-16"), status=1)
+    failed = ask("produce", topic, "--input", "csv", "--key", "id", text="id;n\r\nc1;1,5\r\nc2\r\n".encode("utf-8-sig"), status=1)
     assert "line 3: it has 1 field," in failed.stderr and "the 1 record before it was sent" in failed.stderr
     assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"c1", b'{"id": "c1", "n": "1,5"}')]
 

@@ -100,12 +100,12 @@ def test_a_bad_request_stores_nothing(rest, topic, form, body, code):
     assert rest.get(f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 0
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_bodies_with_a_byte_order_mark_or_in_utf_16_are_accepted(rest, topic, encoding):
-    body = '{"records": [\r\n{"value": "£"}]}\r\n'.encode(encoding)
+def test_bodies_with_a_byte_order_mark_are_accepted_only_in_utf_8(rest, topic):
+    assert "not JSON in UTF-8" in rest.post(f"/topics/{topic}/records", '"£"'.encode("utf-16"), fails=400)
+    body = '{"records": [\r\n{"value": "£"}]}\r\n'.encode("utf-8-sig")
     assert type_of("json") in rest.post(f"/topics/{topic}", body, fails=422)
     rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("json")})
-    rest.post(f"/topics/{topic}/records", '"£"\r\n'.encode(encoding))
+    rest.post(f"/topics/{topic}/records", '"£"\r\n'.encode("utf-8-sig"))
     assert rest.values(topic) == ["£", "£"]
     as_event = {"Content-Type": "application/cloudevents+json"}
     assert "byte order mark" in rest.post(f"/topics/{topic}/records", body, headers=as_event, fails=400)

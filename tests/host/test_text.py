@@ -1,11 +1,11 @@
-"""Tests of reading text files with various encodings and line endings, and of the errors for invalid files."""
+"""Tests of reading text files with various line endings, and of the errors for invalid files."""
 
 import io
 import os
 
 import pytest
 
-from quorumlog.host.text import TextError, byte_lines, decode, expand_path, lines, parse_toml, prefix_with_location, read_text
+from quorumlog.host.text import TextError, decode, expand_path, lines, parse_toml, prefix_with_location, raw_lines, read_text
 
 ROWS = ['name = "Zoë 東京 🙂"', "", "size = 3"]
 
@@ -21,26 +21,26 @@ class Trickle(io.BytesIO):
         return self.read(self.size)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 @pytest.mark.parametrize("mark", ["", "\ufeff"])
-def test_encodings_and_line_ends_give_the_same_text(encoding, mark):
+def test_a_byte_order_mark_and_line_ends_give_the_same_text(mark):
     for end in ("\n", "\r\n", "\r"):
-        data = (mark + end.join(ROWS) + end).encode(encoding)
+        data = (mark + end.join(ROWS) + end).encode()
         assert decode(data, "f") == "\n".join(ROWS) + "\n"
         for size in (1, 3, 7, 1000):
             assert list(lines(Trickle(data, size), "f")) == ROWS, (end, size)
 
 
-@pytest.mark.parametrize("line", [b"\0\0\0\0\x01\x06abc", b"\xff\x00\x80", b"a\rb", b"\0A", b"\x08\x96\x01\x12\0"])
+@pytest.mark.parametrize("line", [b"\0\0\0\0\x01\x06abc", b"\xff\x00\x80", b"a\rb", b"\0A\0B\0C", b"a\r", b"\x08\x96\x01\x12\0"])
 def test_binary_lines_stay_as_they_are(line):
-    assert list(byte_lines(io.BytesIO(line + b"\n"), "f")) == [line]
+    assert list(raw_lines(io.BytesIO(line + b"\n"), "f")) == [line]
 
 
 @pytest.mark.parametrize(
     ("data", "message"),
     [
         ("a\nb\nZoë".encode("cp1252"), "f, line 3: the byte 0xeb is not UTF-8"),
-        ("a\nb".encode("utf-16") + b"\0", "f, line 2: the byte 0x00 is not UTF-16"),
+        ("a\nb".encode("utf-16"), "f, line 1: the byte 0xff is not UTF-8; save the file as UTF-8"),
+        ("a\nb".encode("utf-16-le"), "f, line 1: it has a NUL character.*save the file as UTF-8"),
     ],
 )
 def test_undecodable_bytes_are_named_with_their_line(data, message):
@@ -53,12 +53,16 @@ def test_a_named_encoding_is_used():
     with pytest.raises(TextError, match="'hex' is no known encoding"):
         list(lines(io.BytesIO(b"a"), "f", encoding="hex"))
     assert list(lines(io.BytesIO("Zoë €\n".encode("cp1252")), "f", encoding="cp1252")) == ["Zoë €"]
+    assert list(lines(io.BytesIO("Zoë\r\n€".encode("utf-16")), "f", encoding="utf-16")) == ["Zoë", "€"]
+    with pytest.raises(TextError, match="f is not UTF-16"):
+        list(lines(io.BytesIO(b"abc"), "f", encoding="utf-16"))
 
 
-def test_a_long_line_is_refused_before_its_end_is_read():
-    file = io.BytesIO(b"12345\r\n" + b"x" * 1_000_000)
+@pytest.mark.parametrize("read", [lines, raw_lines])
+def test_a_long_line_is_refused_before_its_end_is_read(read):
+    file = io.BytesIO(b"12345\n" + b"x" * 1_000_000)
     with pytest.raises(TextError, match="f, line 2: the line is longer than 5 bytes"):
-        list(byte_lines(file, "f", bytes_max=5))
+        list(read(file, "f", bytes_max=5))
     assert file.tell() < 200_000
 
 
@@ -77,11 +81,9 @@ def test_large_and_missing_files_are_refused(tmp_path):
         read_text(tmp_path / "none")
 
 
-@pytest.mark.parametrize(
-    ("row", "cause"), [("b = “secret”", "typographic"), ("b\xa0= 1", "invisible"), ('b = "C:\\secret"', "single quotation")]
-)
-def test_mistakes_in_toml_are_explained_without_the_value(row, cause):
-    with pytest.raises(TextError, match=f"f is not TOML: line 2: .*{cause}") as caught:
+@pytest.mark.parametrize("row", ["b = “secret”", 'b = "C:\\secret"', 'b = """secret'])
+def test_a_mistake_in_toml_is_named_by_its_line_and_without_the_value(row):
+    with pytest.raises(TextError, match="f is not TOML: line 2: ") as caught:
         parse_toml(f"a = 1\n{row}\n", "f")
     assert "secret" not in str(caught.value)
 

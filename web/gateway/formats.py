@@ -81,7 +81,7 @@ def _converted(message: Message, form: Format, schemas: CachedSchemas, *, text_k
             return content
         try:
             if form == "json":
-                return msgspec.Raw(compact(in_utf8(content)))
+                return msgspec.Raw(compact(content.removeprefix(codecs.BOM_UTF8)))
             return msgspec.Raw(compact(schemas.decoded(content, schema_header(headers, name), subject_of(topic, name))))
         except ValueError as error:
             if name == KEY and form == "json" and text_keys:
@@ -104,13 +104,6 @@ def size_of(message: Message) -> int:
     """Return the bytes that a record counts against the size limit of a response."""
     headers = sum(len(name) + len(value or b"") for name, value in headers_or_mark(message) or ())
     return RECORD_BYTES + len(message.key() or b"") + len(message) + headers
-
-
-def in_utf8(text: bytes) -> bytes:
-    """Return the text as UTF-8 without a byte order mark. UTF-16 with such a mark is converted. Raises ValueError."""
-    if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return text.decode("utf-16").encode()
-    return text.removeprefix(codecs.BOM_UTF8)
 
 
 def compact(text: bytes | bytearray) -> bytes:

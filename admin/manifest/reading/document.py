@@ -10,14 +10,13 @@ from typing import Any
 
 import yaml
 
-from quorumlog.host.text import LOOKALIKES
-
 DEPTH_MAX = 20
 NODE_WEIGHT = 64  # a node weighs this much, and one more for each character of its text
 WEIGHT_MAX = 32 << 20  # of the document, with each alias replaced by its anchor: half a million nodes
 NULLS = ("", "~", "null", "Null", "NULL")
 MERGE = "<<"
 # Without quotation marks, these would silently become a part of a name: typographic ones, invisible characters, and variables.
+LOOKALIKES = {"“”„‘’": 'typographic quotation marks; use "', "\xa0\u202f\u200b\ufeff": "an invisible character"}
 SUSPICIOUS = re.compile(rf"[{''.join(LOOKALIKES)}]|\$\{{")
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from quorumlog.host.properties import JAVA_ENCODING, parse_properties
+from quorumlog.host.properties import parse_properties
 from quorumlog.host.text import TextError, read_text
 
 from ..address import ConfigError
@@ -84,7 +84,7 @@ def canonical(name: str) -> str:
 def read_file(path: str) -> Iterator[tuple[str, Given]]:
     """Yield the settings of a `server.properties` file. Raises ConfigError."""
     try:
-        properties = parse_properties(read_text(path, fallback=JAVA_ENCODING))
+        properties = parse_properties(read_text(path))
     except TextError as error:
         raise ConfigError(str(error)) from error
     for number, (name, value) in enumerate(properties.items(), start=1):

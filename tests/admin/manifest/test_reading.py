@@ -140,11 +140,10 @@ def test_an_alias_bomb_a_huge_file_and_an_empty_one_are_refused(tmp_path):
     assert "the file is empty" in str(refusal(write(tmp_path, "# nothing\n")))
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_from_windows_is_read(tmp_path, encoding):
+def test_a_file_from_windows_is_read(tmp_path):
     path = write_shop(tmp_path)
     expected = read_manifest(path)
-    path.write_bytes(f"{SHOP}---\n".replace("\n", "\r\n").encode(encoding))
+    path.write_bytes(f"{SHOP}---\n".replace("\n", "\r\n").encode("utf-8-sig"))
     assert read_manifest(path) == expected
 
 

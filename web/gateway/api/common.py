@@ -1,5 +1,6 @@
 """What the routes share: media types, bodies, and their description in OpenAPI."""
 
+import codecs
 import re
 from collections.abc import Callable, Collection, Sequence
 from typing import Annotated, Any
@@ -10,7 +11,7 @@ from fastapi import Depends, Query, Request, Response
 
 from quorumlog.web.gateway.callers import TOPIC_NAME, Caller, GatewayCall, require_partition
 from quorumlog.web.gateway.failures import Failure, GatewayError, GatewayErrorCode
-from quorumlog.web.gateway.formats import Format, Undecodable, in_utf8, masked
+from quorumlog.web.gateway.formats import Format, Undecodable, masked
 from quorumlog.web.gateway.producing import ProduceTarget
 
 V2, JSON = "application/vnd.kafka.v2+json", "application/json"
@@ -103,7 +104,7 @@ def body_of[Body](request: Request, kind: type[Body], code: int = 422, *, usage:
     if body := request.state.body:
         format_of(request)
     try:
-        text = masked(in_utf8(body) or b"{}")
+        text = masked(body.removeprefix(codecs.BOM_UTF8) or b"{}")
     except ValueError as error:
         raise GatewayError(400, f"the body is not JSON in UTF-8: {error}") from None
     try:
