@@ -28,7 +28,7 @@ from quorumlog.wire.values import Value
 from ..budgets import MemoryShare
 from ..keys import Keys, delete_kind
 from ..log.directory import Location
-from ..log.part import DiscardPoint, StoredBatch
+from ..log.part import DiscardPoint, DropPoint, StoredBatch
 from ..pausable import Pausable
 from ..results import EarlierEventIds
 from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
@@ -200,7 +200,7 @@ class Dedup:
                     self.ids.restore(rest.marks, rest.pairs())
         self._report_size()
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
         """Do nothing when the log start rises: an id is remembered for its window, even if its record is deleted."""
 
     def has_data_from(self, offset: Offset) -> bool:

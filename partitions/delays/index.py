@@ -15,7 +15,7 @@ from quorumlog.wire.records.delay_entries import FLOOR_BYTES_MAX, floor_in, is_e
 from quorumlog.wire.records.rewriting import emptied
 
 from ..keys import Keys
-from ..log.part import DiscardPoint, StoredBatch
+from ..log.part import DiscardPoint, DropPoint, StoredBatch
 
 NOTHING = -1
 OFFSET_MAX = 1 << 62
@@ -78,11 +78,11 @@ class EntryIndex:
             self._delete(offset, OFFSET_MAX, batch)
             self.newest = self._find_newest(offset)
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
         """Remove the entries below the new log start from the index."""
         if self.newest != NOTHING:
-            self._delete(0, start_offset, batch)
-            self.newest = self.newest if self.newest >= start_offset else NOTHING
+            self._delete(point.dropped_to, point.start_offset, batch)
+            self.newest = self.newest if self.newest >= point.start_offset else NOTHING
 
     def has_data_from(self, offset: Offset) -> bool:
         """Return whether the index has an entry at or above `offset`."""

@@ -26,7 +26,7 @@ from ..settings import PartitionSettings
 from .directory import Location
 from .epochs import LeaderEpochs
 from .index import OffsetIndex, SegmentPlace
-from .part import DerivedData, DiscardPoint, StoredBatch
+from .part import DerivedData, DiscardPoint, DropPoint, StoredBatch
 from .segment import Segment
 
 # A snapshot pays off after this many new log bytes per producer; each producer takes about 150 bytes in it.
@@ -67,6 +67,7 @@ class Derived:
         self._in_producers = 0  # so many of them are applied to the producers, but not to the index
         self._unapplied_from = SegmentPlace(0, 0, 0)
         self._writes = WriteBatch()  # reused by `on_append`; empty between two calls
+        self._dropped_to: Offset = 0  # the store has no derived data below this offset
         self._bytes_since_snapshot = 0
         self.is_snapshot_due = False  # `checkpoint_interval_bytes` were appended since the last snapshot
         self._failure = ""  # the error message of a failed append; once set, appends and snapshots are refused
@@ -208,6 +209,7 @@ class Derived:
         self.catch_up()
         for part in self._parts:
             part.forget_from(cut, batch)
+        self._dropped_to = 0  # the log may continue below it
         # The catalogue no longer describes that segment. Without its entry, the next recovery scans it.
         keys = self._location.keys
         batch.delete_range(keys.segment(min(cut.offset, segment_base)), keys.end_of(b"s"))
@@ -219,9 +221,10 @@ class Derived:
         """
         self.catch_up()
         for part in self._parts:
-            part.drop_below(start_offset, first_base, batch)
+            part.drop_below(DropPoint(start_offset, first_base, self._dropped_to), batch)
         keys = self._location.keys
-        batch.delete_range(keys.segment(0), keys.segment(first_base))
+        batch.delete_range(keys.segment(self._dropped_to), keys.segment(first_base))
+        self._dropped_to = first_base
 
     def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store has any data that was derived from batches at or above `offset`."""

@@ -25,7 +25,7 @@ from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..keys import EPOCH, Keys
-from .part import DiscardPoint, StoredBatch
+from .part import DiscardPoint, DropPoint, StoredBatch
 
 UNDEFINED_EPOCH = -1
 
@@ -118,12 +118,12 @@ class LeaderEpochs:
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
         batch.delete_range(self._keys.epoch(self.latest + 1), self._keys.end_of(b"e"))  # the store may have later epochs
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        """Forget the epochs that end at or below `start_offset`.
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
+        """Forget the epochs that end at or below the log start offset.
 
         The newest always stays, as the lower limit for the next batch.
         """
-        dropped_count = max(0, bisect_right(self.starts, start_offset) - 1)
+        dropped_count = max(0, bisect_right(self.starts, point.start_offset) - 1)
         for leader_epoch in self.epochs[:dropped_count]:
             batch.delete(self._keys.epoch(leader_epoch))
         del self.epochs[:dropped_count], self.starts[:dropped_count]

@@ -24,7 +24,7 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.values import Value
 
 from ..keys import Keys
-from .part import DiscardPoint, StoredBatch
+from .part import DiscardPoint, DropPoint, StoredBatch
 
 BLOCK_ENTRIES = 128
 TAIL_ENTRIES_MAX = 2048  # the most entries that stay in memory after they were written to the store
@@ -248,10 +248,10 @@ class OffsetIndex:
         block = _Block.decode(last[1])
         return block.segment_base + block.deltas[-1] >= offset
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        self._delete_front(bisect_left(self._bases, first_base))
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
+        self._delete_front(bisect_left(self._bases, point.first_base))
         self._cached = None
-        batch.delete_range(self._keys.index(0), self._keys.index(first_base))
+        batch.delete_range(self._keys.index(point.dropped_to), self._keys.index(point.first_base))
 
     def replace(self, base_offset: Offset, end_offset: Offset, blocks: Sequence[tuple[int, bytes]], batch: WriteBatch) -> None:
         """Replace the entries from `base_offset` up to `end_offset` with the encoded blocks of a compacted segment.

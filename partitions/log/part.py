@@ -42,6 +42,14 @@ class DiscardPoint(NamedTuple):
     epochs_from: Offset  # the leader epochs and aborted transactions below it were synced
 
 
+class DropPoint(NamedTuple):
+    """The offsets below which derived data is dropped, because the log start offset has risen."""
+
+    start_offset: Offset
+    first_base: Offset  # of the first remaining segment
+    dropped_to: Offset  # the data below it is already gone; a range from 0 would make the store search its deleted keys again
+
+
 class DerivedData(Protocol):
     """One kind of data that is derived from the batches of a log, such as the index or the leader epochs.
 
@@ -54,8 +62,8 @@ class DerivedData(Protocol):
     def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
         """Remove the data that was derived from batches at or above the offsets in `cut`."""
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        """Remove the data about records below the new log start offset. The first remaining segment begins at `first_base`."""
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
+        """Remove the data about records below the new log start offset."""
 
     def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store has any data that was derived from batches at or above `offset`."""

@@ -91,10 +91,10 @@ class AbortedIndex:
         batch.delete_range(self._keys.aborted(offset), self._keys.end_of(b"a"))
         self.newest = self._find_newest(offset)
 
-    def drop_below(self, offset: Offset, batch: WriteBatch) -> None:
-        """Remove the transactions whose markers are below `offset`, the new log start offset."""
+    def drop_below(self, offset: Offset, batch: WriteBatch, *, dropped_to: Offset) -> None:
+        """Remove the transactions whose markers are below `offset`, the new log start offset. None is below `dropped_to`."""
         if self.newest != NOTHING:
-            batch.delete_range(self._keys.aborted(0), self._keys.aborted(offset))
+            batch.delete_range(self._keys.aborted(dropped_to), self._keys.aborted(offset))
             self.newest = self.newest if self.newest >= offset else NOTHING
 
     def _find_newest(self, below: int = 1 << 62) -> int:

@@ -13,7 +13,7 @@ from quorumlog.wire.records.markers import read_marker
 from quorumlog.wire.records.producer_reset import is_reset
 
 from ..keys import Keys
-from ..log.part import DiscardPoint, StoredBatch
+from ..log.part import DiscardPoint, DropPoint, StoredBatch
 from ..log.segment import Segment
 from .aborted import AbortedIndex
 from .states import ProducerStates
@@ -61,9 +61,9 @@ class ProducerHistory:
         self._newest = [offset for offset in self._newest_offsets() if offset <= cut.replayed_from]
         batch.delete_range(self._keys.producers(cut.replayed_from + 1), self._keys.end_of(b"p"))
 
-    def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        batch.delete_range(self._keys.producers(0), self._keys.producers(first_base))
-        self._aborted.drop_below(start_offset, batch)
+    def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
+        batch.delete_range(self._keys.producers(point.dropped_to), self._keys.producers(point.first_base))
+        self._aborted.drop_below(point.start_offset, batch, dropped_to=point.dropped_to)
 
     def has_data_from(self, offset: Offset) -> bool:
         newest = self.newest_snapshot(OFFSET_MAX)

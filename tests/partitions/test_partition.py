@@ -3,6 +3,7 @@
 import errno
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -261,6 +262,24 @@ def test_retention_by_size_and_by_time_stays_below_the_high_watermark() -> None:
     assert partition.log_start_offset == partition.log_end_offset == 40
     assert send(partition, [b"next"]) == 40
     assert refused(partition.reader.read, first, max_bytes=100) is ErrorCode.offset_out_of_range
+
+
+def test_each_deletion_of_segments_begins_where_the_last_one_has_ended(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The store would otherwise search all deleted keys again. No key of a deleted segment stays."""
+    host = Host()
+    partition = host.leader()
+    for _ in range(40):
+        send(partition, [b"x" * 200])
+    host.flush(partition)
+    ranges, keys = [], partition.log.keys
+    delete_range = WriteBatch.delete_range
+    monkeypatch.setattr(WriteBatch, "delete_range", lambda batch, *ends: (ranges.append(ends), delete_range(batch, *ends)))
+    for offset in (10, 20, 30):
+        partition.appender.delete_records(offset)
+    first_base = partition.log.segments[0].base_offset
+    assert len(ranges) >= 9 and all(end <= start for (_, end), (start, _) in pairwise(sorted(ranges)))
+    for key_of in (keys.segment, keys.index, keys.producers):
+        assert list(host.store.scan(key_of(0), key_of(first_base))) == []
 
 
 def test_segment_whose_records_were_all_deleted_goes_once_it_is_rolled() -> None:

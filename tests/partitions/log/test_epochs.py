@@ -8,6 +8,7 @@ from hypothesis import given
 from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.epochs import LeaderEpochs
+from quorumlog.partitions.log.part import DropPoint
 from tests.fakes.store import SimStore
 from tests.partitions.stage import TOPIC_ID
 
@@ -53,8 +54,8 @@ def test_epochs_below_the_log_start_go_and_the_newest_stays() -> None:
     history, batch = LeaderEpochs(keys), WriteBatch()
     for epoch, start in ((1, 0), (2, 10), (3, 20)):
         history.assign(epoch, start, batch)
-    history.drop_below(15, 0, batch)
+    history.drop_below(DropPoint(15, 0, 0), batch)
     assert history.epochs == [2, 3]
-    history.drop_below(500, 0, batch)
+    history.drop_below(DropPoint(500, 0, 0), batch)
     store.write(batch)
     assert LeaderEpochs.load(store, keys).epochs == history.epochs == [3]

@@ -9,7 +9,7 @@ from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log import index as index_module
 from quorumlog.partitions.log.index import IndexEntry, OffsetIndex
-from quorumlog.partitions.log.part import DiscardPoint
+from quorumlog.partitions.log.part import DiscardPoint, DropPoint
 from tests.fakes.store import SimStore
 from tests.partitions.stage import TOPIC_ID
 
@@ -71,7 +71,7 @@ def run(steps: list[tuple[str, int]]) -> None:
                 bases = sorted({own for own, _ in twin.entries})
                 if bases:
                     keep = bases[len(bases) // 2]
-                    index.drop_below(keep, keep, batch)
+                    index.drop_below(DropPoint(keep, keep, 0), batch)
                     twin.entries = [pair for pair in twin.entries if pair[0] >= keep]
             case "reopen":
                 index.drain(batch, below=offset + 1, all_entries=True)
