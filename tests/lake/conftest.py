@@ -34,4 +34,9 @@ def run_released(tmp_path_factory):
     program = install(
         next(release for release in RELEASES if release.commit.startswith("996e0cd2")), tmp_path_factory.mktemp("released")
     )
-    return lambda scene, *others, status=0: program.run(*scene.words("run", "--until-end", *others), status=status)
+
+    def run(scene, *others, status=0):
+        _, *words = scene.words("run", "--until-current", *others)  # that release has other names for the command and the option
+        return program.run("capture", *words, status=status)
+
+    return run

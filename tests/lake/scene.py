@@ -55,7 +55,7 @@ class LakeHarness:
             self.form,
             *(() if command == "migrate" else ("-b", self.cluster.bootstrap_servers)),
         ]
-        return ["capture", command, *place, "--topic", self.topic, *others]
+        return ["lake", command, *place, "--topic", self.topic, *others]
 
     def call(self, command, *others):
         return CliRunner().invoke(program, self.words(command, *others), catch_exceptions=False)
