@@ -7,7 +7,8 @@
                    the last batch of `journaled` is only in the journal.
     main/bucket/   Its bucket, with pages (from 0.3 on).
     backup/        Its backup, which two runs have written (from 0.2 on).
-    source/        The source of its mirror. The Raft log has a level that was lowered to 1, and raised again (0.2 to 0.6).
+    source/        The source of its mirror. In its Raft log, the level was lowered to 1, and raised again (0.2 to 0.6). The
+                   snapshot is from the time between.
     primary/       A pair of clusters that have changed their roles (from 0.5 on).
     standby/
     transactions/  Three buckets without upload watermarks (only 0.3).

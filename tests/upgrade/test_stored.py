@@ -25,6 +25,7 @@ from tests.tiering.shop import write
 
 from .contents import TIMEOUT_S, call_registry, read_contents, read_transactions, read_values
 from .frozen import PASSWORD, SCHEMAS, FrozenData, differences, releases_since, set_source, unpacked
+from .released import Release
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -180,7 +181,7 @@ def test_the_tasks_in_a_queue_of_celery_run(node: OpenedNode, tmp_path: Path) ->
 
 @since("0.3")
 def test_a_mirror_continues_and_is_promoted(node: OpenedNode) -> None:
-    """The source is the cluster with a lowered level in its Raft log."""
+    """The source opens with a Raft snapshot of level 1."""
     with node.frozen.running("source") as source:
         assert differences(node.frozen.expected["source"], read_contents(source, node.frozen.release)) == {}
         write(source, "copied", [(None, "c")])
@@ -190,6 +191,15 @@ def test_a_mirror_continues_and_is_promoted(node: OpenedNode) -> None:
         run(node.cluster, "mirror", "promote", "copy", "--ignore-clients")
     write(node.cluster, "copied", [(None, "d")])
     assert read_values(node.cluster, "copied") == ["a", "b", "c", "d"]
+
+
+@pytest.mark.parametrize("release", releases_since("0.2"))
+def test_a_raft_log_with_a_lowered_and_raised_level_is_replayed(release: Release, tmp_path: Path) -> None:
+    """The release took a snapshot after it had lowered the level. Without that, all entries are replayed."""
+    with unpacked(release, tmp_path) as frozen:
+        (tmp_path / "source/node-1/raft/snapshot").unlink()
+        with frozen.running("source") as cluster:
+            assert differences(frozen.expected["source"], read_contents(cluster, release)) == {}
 
 
 @since("0.2")
