@@ -64,6 +64,7 @@ def put_record(cluster):
     assert producer.flush(30) == 0
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("words", commands(REFUSED))
 def test_a_missing_permission_gives_one_error_message(run, restricted, words):
     result = run(*words.split(), "--bootstrap-server", restricted, "--timeout", 10)
@@ -82,6 +83,7 @@ def test_a_bundle_names_the_parts_that_are_not_permitted(run, restricted, tmp_pa
     assert result.exit_code == 0 and "not available: quorum, disks, broker_settings, topic_settings" in result.output
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_top_and_health_outlive_a_rolling_restart_and_an_outage():
     with Cluster() as cluster, Admin(cluster.bootstrap_servers, timeout_s=1) as admin:
@@ -103,6 +105,7 @@ def test_top_and_health_outlive_a_rolling_restart_and_an_outage():
             wait_until(reports_all_nodes)
 
 
+@pytest.mark.extended
 def test_health_names_a_wrong_clock_until_it_is_corrected():
     with Cluster() as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.step_clock(2, seconds=-3600.5)
@@ -114,6 +117,7 @@ def test_health_names_a_wrong_clock_until_it_is_corrected():
         wait_until(lambda: check_health(admin).healthy)
 
 
+@pytest.mark.extended
 def test_a_move_that_does_not_progress_ends_the_wait(run, monkeypatch):
     monkeypatch.setattr("quorumlog.cli.topics.moves.STALLED_S", 0.1)
     with Cluster() as cluster:

@@ -54,6 +54,7 @@ def test_advancing_the_clocks_makes_records_due_and_no_others(cluster):
     assert values(cluster, topic).count(b"two") == 1
 
 
+@pytest.mark.extended
 def test_records_are_listed_and_cancelled(cluster, delays, monkeypatch):
     monkeypatch.setattr(waiting_records, "PAGE_RECORDS", 2)
     topic = cluster.create_topic(partitions=2, configs=ENABLED | {"cleanup.policy": "compact"})
@@ -77,6 +78,7 @@ def test_records_are_listed_and_cancelled(cluster, delays, monkeypatch):
     assert values(cluster, topic) == [b"v3", b"v4", b"v5"]
 
 
+@pytest.mark.extended
 def test_records_wait_through_a_deletion_of_records_and_without_the_setting(cluster, admin, delays):
     topic = cluster.create_topic(partitions=1, configs=ENABLED)
     send(cluster, topic, (b"later", {"deliver-after-ms": HOUR, "deliver-id": "x"}), (b"deleted", {}))
@@ -120,6 +122,7 @@ def test_a_leader_whose_clock_jumps_delivers_nothing_early(cluster, admin):
     assert values(cluster, topic) == []
 
 
+@pytest.mark.extended
 def test_a_copy_warns_of_waiting_records_and_delays_none_again(cluster, admin, run):
     topic = cluster.create_topic(partitions=1)
     send(cluster, topic, (b"from before", {"deliver-after-ms": HOUR}))
@@ -147,6 +150,7 @@ def test_restarts_of_all_nodes_deliver_nothing_early_or_again_and_lose_nothing_o
             assert values(cluster, topic) == sorted(expected)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_once(cluster):
     """A group that produces each consumed record again with a delay gets it once per round, with a new consumer each time."""
@@ -167,6 +171,7 @@ def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_on
     assert [name for name, _ in messages[0].headers()] == ["delayed-until"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_share_groups_and_other_libraries_get_a_record_when_it_is_due(cluster, admin):
     topic, servers = cluster.create_topic(partitions=1, configs=ENABLED), cluster.bootstrap_servers

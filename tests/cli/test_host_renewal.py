@@ -56,6 +56,7 @@ def renewed(held):
     return [certificate.value is not old for certificate, old in zip(held.all, before, strict=True)]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [

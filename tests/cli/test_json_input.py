@@ -52,6 +52,7 @@ def piped(file):
     return (piece.content for piece in pieces)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("words", "content", "expected"),
     [

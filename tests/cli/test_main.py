@@ -168,6 +168,7 @@ def test_a_command_runs_again_while_it_is_watched(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().out == "a result\na result\nError: no answer\na result\na result\n"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("words", "message"), [("status", "no cluster in "), ("up", "cannot use ")])
 def test_known_failures_are_one_line(tmp_path: Path, words: str, message: str) -> None:
     """A missing cluster or an unusable directory gives a one-line error and exit status 1, without a traceback."""
@@ -179,6 +180,7 @@ def test_known_failures_are_one_line(tmp_path: Path, words: str, message: str) -
     assert result.stderr.startswith(f"Error: {message}") and result.stderr.count("\n") == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_closed", [False, True])
 def test_an_invalid_argument_is_silent_only_if_the_output_is_closed(is_closed: bool) -> None:
     """On Windows, an EINVAL error is reported unless standard output is closed.
@@ -194,6 +196,7 @@ def test_an_invalid_argument_is_silent_only_if_the_output_is_closed(is_closed: b
     assert (output, errors) == (("", "") if is_closed else ("a record\n", "Error: a system call failed: Invalid argument\n"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("first_error", ["EPIPE", "EINVAL"])
 @pytest.mark.parametrize("buffer", ["io.BufferedWriter", ""])
 def test_a_closed_pipe_of_windows_is_silent(first_error: str, buffer: str) -> None:

@@ -67,10 +67,12 @@ def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None
     assert [json.loads(line)["offset"] for line in kept] == [2]
 
 
+@pytest.mark.extended
 def test_disk_usage_shows_free_space_and_forecasts_growth(run: Run, cluster: Cluster) -> None:
     portable_scenarios.what_fills_the_disks(run, cluster)
 
 
+@pytest.mark.extended
 def test_a_cluster_wide_setting_applies_to_each_broker(run: Run, cluster: Cluster) -> None:
     portable_scenarios.settings_of_all_brokers_at_once(run, cluster)
 
@@ -131,6 +133,7 @@ def test_the_feature_level_neither_falls_nor_exceeds_that_of_the_nodes(run: Run,
     assert level() == newest
 
 
+@pytest.mark.extended
 def test_status_shows_a_lost_node(run: Run, cluster: Cluster) -> None:
     """`cluster status` shows under-replicated partitions while a node is down, and none after it has returned."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -144,6 +147,7 @@ def test_status_shows_a_lost_node(run: Run, cluster: Cluster) -> None:
     assert healed["controller"] in (1, 2, 3)
 
 
+@pytest.mark.extended
 def test_partitions_hot_names_the_hot_key_and_proposes_a_better_one(run: Run, cluster: Cluster) -> None:
     portable_scenarios.a_hot_partition_and_a_better_key(run, cluster)
 
@@ -152,10 +156,12 @@ def test_health_names_what_is_missing(run: Run, cluster: Cluster) -> None:
     portable_scenarios.health_names_what_is_missing(run, cluster)
 
 
+@pytest.mark.extended
 def test_a_partition_is_explained(run: Run, cluster: Cluster) -> None:
     portable_scenarios.a_partition_is_explained(run, cluster)
 
 
+@pytest.mark.extended
 def test_top_shows_where_records_go(run: Run, cluster: Cluster) -> None:
     """`cluster top` lists the partition that receives records during the measurement, and omits an idle one."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -209,6 +215,7 @@ def wait_for_status(run: Run, at: tuple[str, str], is_expected: Callable[[dict[s
     return wait_until(expected_status, timeout_s=30, pause_s=0.1, retry_on=AssertionError)
 
 
+@pytest.mark.extended
 def test_a_reassignment_warns_of_a_broken_link(run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Nodes, "broken_links", lambda _: [BrokenLinkReport(1, 3, "node-3:9192", "no answer")])
     cluster.create_topic("across", partitions=1, replicas=1)
@@ -217,6 +224,7 @@ def test_a_reassignment_warns_of_a_broken_link(run: Run, cluster: Cluster, monke
     assert "warning" not in run(*words, "1,2").stderr
 
 
+@pytest.mark.extended
 def test_a_reassignment_warns_of_a_shared_host(run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Nodes, "services", lambda _: {1: Service(host="a"), 2: Service(host="b"), 3: Service(host="b")})
     cluster.create_topic("together", partitions=1, replicas=1)

@@ -237,6 +237,7 @@ def test_diff_reports_the_compatibility_in_both_directions(run: Run, registry: F
     assert found["problems"]["old_reads_new"] == [] and "[B] are gone" in found["problems"]["new_reads_old"][0]
 
 
+@pytest.mark.extended
 def test_deletion_shows_what_it_would_delete(run: Run, registry: FakeRegistry, schemas: Path) -> None:
     """`schema delete` supports a dry run, soft deletion and permanent deletion, and refuses a schema that is referenced."""
     data_of(run, "import", schemas)
@@ -376,6 +377,7 @@ def test_a_protobuf_file_without_definitions_is_reported(run: Run, tmp_path: Pat
     assert all(words in result.output for words in ("the file is empty", "NO_DEFINITIONS", "'OBJECT' is not one of"))
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("registry")
 def test_a_failed_import_counts_the_exported_versions_that_it_has_registered(run: Run, schemas: Path, tmp_path: Path) -> None:
     """If a file added to an export is invalid, the error says how many exported versions were already registered.

@@ -107,7 +107,6 @@ def test_compaction_keeps_the_last_value_of_each_key(run: Run, cluster: Cluster)
     assert refused.exit_code == 1 and "is not compacted" in refused.output
 
 
-@pytest.mark.essential
 def test_a_group_consumes_and_is_described_reset_and_deleted(run: Run, cluster: Cluster) -> None:
     """`consume --group` resumes at its committed offsets, and the `groups` commands describe, reset and delete the group."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -181,11 +180,11 @@ def test_a_topic_is_copied(run: Run, cluster: Cluster) -> None:
     portable_scenarios.a_topic_is_copied(run, cluster)
 
 
-@pytest.mark.essential
 def test_the_example_service_of_the_retries_page_works(run: Run, cluster: Cluster) -> None:
     portable_scenarios.the_service_of_the_page_about_retries(run, cluster)
 
 
+@pytest.mark.extended
 def test_the_commands_of_the_backup_page_succeed(run: Run, cluster: Cluster) -> None:
     """Each command in docs/features/backup.md succeeds in order, if the topics are deleted before each restore."""
     page = (Path(__file__).parents[2] / "docs" / "features" / "backup.md").read_text(encoding="utf-8")
@@ -215,6 +214,7 @@ def test_a_backup_notices_what_the_cluster_loses(run: Run, cluster: Cluster) -> 
     portable_scenarios.a_backup_notices_what_the_cluster_loses(run, cluster)
 
 
+@pytest.mark.extended
 def test_produce_and_consume_use_the_registry_of_the_nodes(run: Run, cluster: Cluster, tmp_path: Path) -> None:
     """`produce --schema` and `consume --schema` find the nodes' schema registry, even on a non-default port."""
     at = ("--bootstrap-server", cluster.bootstrap_servers)
@@ -229,5 +229,6 @@ def test_produce_and_consume_use_the_registry_of_the_nodes(run: Run, cluster: Cl
     assert shown.stdout == '{"n": 2}\n', shown.output
 
 
+@pytest.mark.extended
 def test_groups_list_and_explain_show_the_lag_and_its_member(run: Run, cluster: Cluster) -> None:
     portable_scenarios.what_holds_a_group_back(run, cluster)

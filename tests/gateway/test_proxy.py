@@ -75,6 +75,7 @@ def test_json_keeps_its_digits_and_a_key_has_one_spelling(rest, topic):
     assert rest.values(topic)[0] == json.loads(value, parse_float=Decimal)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("form", "body", "code"),
     [
@@ -158,6 +159,7 @@ def test_produced_avro_is_readable_by_the_avro_library(rest, topic):
     rest.produce(topic, [1], "avro", value_schema='"int"', fails=40801)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("form", "schema", "value", "shown", "wrong"),
     [
@@ -238,6 +240,7 @@ def test_the_operator_chooses_the_default_for_undecodable_records(cluster, topic
         assert [record["value"]] == rest.values(topic) == ["/w=="] and record["error"]
 
 
+@pytest.mark.extended
 def test_an_idle_instance_with_a_full_buffer_does_not_stop_a_rebalance(rest, cluster, monkeypatch):
     monkeypatch.setattr(member, "RESPONSE_BYTES_MAX", 100)
     monkeypatch.setattr(member, "UNPOLLED_S", 0)
@@ -254,6 +257,7 @@ def test_an_idle_instance_with_a_full_buffer_does_not_stop_a_rebalance(rest, clu
     assert len({(one["partition"], one["offset"]) for one in seen}) == 4_000 >= len(seen) - 1
 
 
+@pytest.mark.extended
 def test_an_instance_expires_and_its_last_response_is_delivered_again(rest, topic, monkeypatch):
     rest.produce(topic, [1])
     for _ in range(2):
@@ -281,6 +285,7 @@ def test_an_assignment_directly_after_a_subscription_lasts(rest, topic):
     assert rest.get(f"{one}/assignments") == {"partitions": [place(topic)]}
 
 
+@pytest.mark.extended
 def test_a_commit_without_a_body_reports_a_partition_that_another_member_has_taken(rest, cluster):
     topic = cluster.create_topic("taken", partitions=2)
     rest.post(f"/topics/{topic}", {"records": [{"partition": 0}, {"partition": 1}]})

@@ -74,6 +74,7 @@ def test_a_mirror_can_be_previewed_created_paused_promoted_and_deleted(old, new)
     assert data(new, "mirror", "describe") == []
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     for topic in ("split", "whole"):
@@ -103,6 +104,7 @@ def test_failover_and_failback_report_lost_records_before_truncating(old, new):
         assert [value for _, value in values(old, topic)] == ["a", "b", "c", "d"]
 
 
+@pytest.mark.extended
 def test_a_compacted_copy_that_may_have_missed_tombstones_is_replaced(old, new):
     producer = producer_of(old)
     for topic, timestamp_ms in (("keyed-recent", 0), ("keyed-stale", 1000)):  # 0 means now
@@ -125,6 +127,7 @@ def test_an_unrelated_topic_of_the_same_name_is_not_taken_over(old, new):
     assert values(new, "twin") == [(0, "mine")]
 
 
+@pytest.mark.extended
 def test_a_promotion_aborts_an_open_transaction_only_on_request_and_says_so(old, new):
     write(old, old.create_topic("open"), "a")
     producer = producer_of(old, **{"transactional.id": "open"})
@@ -141,6 +144,7 @@ def test_a_promotion_aborts_an_open_transaction_only_on_request_and_says_so(old,
     assert [value for _, value in values(new, "open")] == ["a", "b"]
 
 
+@pytest.mark.slow
 @on_virtual_time
 def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_again(old, new):
     write(old, old.create_topic("again"), "a", "b")
@@ -162,6 +166,7 @@ def test_a_stopped_partition_makes_the_cluster_unhealthy_until_it_is_copied_agai
     wait_until(lambda: run(new, "cluster", "health", status=None).exit_code == 0, "health", timeout_s=TIMEOUT_S)
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     write(old, old.create_topic("slow"), "a")
@@ -177,6 +182,7 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     assert data(new, "mirror", "describe", "slow")["state"] == "running"
 
 
+@pytest.mark.sampled(every=4)
 @on_virtual_time
 @pytest.mark.parametrize(
     ("words", "message"),
@@ -192,6 +198,7 @@ def test_a_wrong_selection_creates_nothing(old, new, words, message):
     assert data(new, "mirror", "describe") == []
 
 
+@pytest.mark.extended
 @on_virtual_time
 def test_a_topic_that_the_source_has_deleted_is_removed_so_that_the_rest_can_be_promoted(old, new):
     for topic in ("gone", "added"):
@@ -219,6 +226,7 @@ def test_a_throttle_is_set_and_removed(old, new):
             assert admin.configs.describe(resource_of("limited"))["throttle.bytes.per.second"].value == value
 
 
+@pytest.mark.extended
 def test_schemas_keep_their_ids(old, new):
     for kind in ("long", "string"):
         body, headers = json.dumps({"schema": f'"{kind}"'}).encode(), {"Content-Type": "application/json"}
@@ -236,6 +244,7 @@ def test_a_cluster_is_not_its_own_source(new):
     assert "own" in new.topics()
 
 
+@pytest.mark.sampled(every=6)
 @on_virtual_time
 @pytest.mark.parametrize("command", ["status", "pause", "resume", "promote", "failover", "delete"])
 def test_an_unknown_mirror_is_named(new, command):
