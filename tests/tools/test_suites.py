@@ -35,7 +35,9 @@ def test_property(value): pass
 
 
 def output_of(*command):
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=500, check=True).stdout
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=500, check=False)
+    assert done.returncode == 0, done.stdout[-3000:] + done.stderr
+    return done.stdout
 
 
 def collect(*options):
