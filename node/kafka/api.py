@@ -41,7 +41,7 @@ class Call[Request]:
     def is_from_own_tool(self) -> bool:
         """Whether the client says that it is one of quorumlog's commands, console, `Admin` or mirrors.
 
-        Their released versions rely on a few responses that differ from Kafka's. Any client can claim that, so this must
+        They rely on a few responses that differ from Kafka's. Any client can claim that, so this must
         never decide a permission.
         """
         return (self.client_id or "").startswith(OWN_PREFIX) or self.client.software[0].startswith(OWN_PREFIX)

@@ -87,7 +87,7 @@ def report_of(plan: RestorePlan, survey: Survey) -> RestoreReport:
     if set(image.brokers) != set(plan.nodes):
         notes.append(f"the old cluster had the nodes {sorted(image.brokers)}: replicas are placed again, without regard to racks")
     if fewer := [f"{topic} (it had {count})" for topic, count in reduced_topics(plan, survey).items()]:
-        unseen = f". At level {image.level}, `cluster health` does not warn about this" * (image.level < DISASTER_RECOVERY)
+        unseen = ". With so old a bucket, `cluster health` does not warn about this" * (image.level < DISASTER_RECOVERY)
         notes.append(f"these topics get a replication factor of only {len(plan.nodes)}: {', '.join(fewer)}{unseen}")
     by_topic = groupby((source for source in survey.sources if source.topic != TRANSACTIONS_TOPIC), lambda source: source.topic)
     return RestoreReport(
