@@ -60,6 +60,7 @@ class Acls:
         """Create these ACLs. An ACL that exists already is left as it is.
 
         Raises PartialFailure. Denials are created first. If one of them fails, no ACL that allows something is created.
+        The ACLs of the cluster resource are an exception: they are sent last, in one request.
         """
         for stage in _stages(acls, first=Permission.DENY):
             self._change(stage, ApiKey.CREATE_ACLS, ("creations", "results"), CREATION)
@@ -68,6 +69,7 @@ class Acls:
         """Delete the ACLs that equal these exactly.
 
         Raises PartialFailure. Denials are deleted last, and only if the ACLs that allow something are gone.
+        The ACLs of the cluster resource are an exception: they are sent last, in one request.
         """
         for stage in _stages(acls, first=Permission.ALLOW):
             self._change(stage, ApiKey.DELETE_ACLS, ("filters", "filter_results"), FILTER)

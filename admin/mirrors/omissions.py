@@ -121,16 +121,18 @@ def _unsafe_acls(wanted: Collection[Acl]) -> list[str]:
 
 
 def _refuse_open_destination(admin: Admin, source: Admin) -> None:
-    """Raise InvalidInput if this cluster opens resources without ACLs to everybody, and the source is known to close them."""
+    """Raise InvalidInput if this cluster opens resources without ACLs to everybody, unless the source is known to."""
     here = read_policy(admin)
     if here is None or not (here.is_enforced and here.allow_without_acl):
         return
     there = read_policy(source)
-    if there is not None and there.is_enforced and not there.allow_without_acl:
-        raise InvalidInput(
-            "the source denies access to a resource without ACLs, but this cluster allows it to everybody, so the copy would "
-            "allow more than the source. Turn off allow_everyone_if_no_acl_found on the nodes of this cluster"
-        )
+    if there is not None and (there.allow_without_acl or not there.is_enforced):
+        return
+    finding = "does not show whether it allows" if there is None else "denies"
+    raise InvalidInput(
+        f"the source {finding} access to a resource without ACLs, but this cluster allows it to everybody, so the copy could "
+        "allow more than the source. Turn off allow_everyone_if_no_acl_found on the nodes of this cluster"
+    )
 
 
 def _omitted_tenants(admin: Admin, source: Admin, topics: Collection[str], acls: Sequence[Acl]) -> Iterator[str]:

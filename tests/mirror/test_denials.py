@@ -11,6 +11,7 @@ from quorumlog.admin.mirrors.status import status_of
 from quorumlog.metadata.access import acls as controller_acls
 from quorumlog.node.handlers import describe_acls
 from quorumlog.security.acl_copies import pattern_of, placeholder
+from quorumlog.wire.acls import CLUSTER_NAME
 from tests.mirror.operating import TIMEOUT_S, create, on_virtual_time, run, standby
 from tests.support.waiting import wait_until
 
@@ -122,6 +123,16 @@ def test_a_topic_whose_acls_are_all_withheld_does_not_become_open_to_everybody(s
 def test_the_acls_of_a_closed_cluster_are_not_mirrored_into_an_open_one(old, start):
     refused = create(start(OPEN), "move", old, "--topic", "orders", "--acls", status=1)
     assert "Turn off allow_everyone_if_no_acl_found" in refused.output
+
+
+@on_virtual_time
+def test_acls_are_not_mirrored_into_an_open_cluster_if_the_source_hides_its_policy(start):
+    old = start(OPEN | {"super_users": "User:root"})
+    old.create_topic("orders")
+    about_cluster = replace(GRANT, resource_type=ResourceType.CLUSTER, resource_name=CLUSTER_NAME, principal="User:ANONYMOUS")
+    old.client.acls.create([replace(about_cluster, operation=Operation.DESCRIBE)])
+    refused = create(start(OPEN), "move", old, "--topic", "orders", "--acls", status=1)
+    assert "does not show whether it allows" in refused.output
 
 
 @pytest.mark.slow
