@@ -79,7 +79,10 @@ def _own_registry(servers: Servers, notify: Callable[[str], None]) -> Registry:
 def _named_registry(servers: Servers, notify: Callable[[str], None]) -> Registry:
     """Return a client for the registry that the user has named. It may be that of any cluster or system. Raises AdminError."""
     urls = servers.registry.split(",")
-    registry = Registry(urls, _tls(urls, servers), servers.registry_login)
+    tls = _tls(urls, servers)
+    if tls is not None and any(urlsplit(url).hostname not in _hosts(servers) for url in urls):
+        tls.load_default_certs()  # a registry of another system need not have a certificate of the cluster's CA
+    registry = Registry(urls, tls, servers.registry_login)
     # The incarnation is no secret, so a server elsewhere could repeat it.
     are_on_cluster_hosts = all(urlsplit(url).hostname in _hosts(servers) and _is_private(url) for url in urls)
     if registry.has_login or not servers.security.uses_sasl or not are_on_cluster_hosts:
@@ -163,16 +166,8 @@ def _hosts(servers: Servers) -> set[str]:
 
 
 def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
-    """Return the cluster's TLS context for these URLs, or None if none uses HTTPS.
-
-    For hosts other than those of the bootstrap addresses, the context also accepts every CA that this machine trusts.
-    """
-    if not any(url.startswith("https:") for url in urls):
-        return None
-    context = servers.security.tls_context()
-    if any(urlsplit(url).hostname not in _hosts(servers) for url in urls):
-        context.load_default_certs()
-    return context
+    """Return a new TLS context with the cluster's settings, or None if none of the URLs uses HTTPS."""
+    return servers.security.tls_context() if any(url.startswith("https:") for url in urls) else None
 
 
 def _is_private(url: str) -> bool:

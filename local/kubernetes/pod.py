@@ -47,6 +47,7 @@ def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Share
     }
     if release.maintenance:
         for node, of_node in settings.items():
+            del of_node["http_advertised"]  # no command needs it, and those of the last release refuse it in a file
             config = "".join(f"{name} = {json.dumps(value, ensure_ascii=False)}\n" for name, value in of_node.items())
             shared.config_of(node).write_text(config, "utf-8")
             logger.info("node %d stays stopped for maintenance; its settings are in %s", node, shared.config_of(node))
