@@ -83,6 +83,7 @@ from .links.monitor import LinkMonitor
 from .links.watched_peers import WatchedPeers
 from .log_levels import LogLevels
 from .machine import Host
+from .peers.last_release import refuse_older_nodes
 from .refresh_hints.sender import HintSender
 from .repair.damage_reports import DamageReports
 from .repair.digest_server import DigestServer
@@ -150,6 +151,7 @@ class Node:
         self._tasks = Tasks(on_fatal)
         self._incarnation_id = host.new_uuid()
         self.log_levels = LogLevels(config.log_level)
+        self._activation: asyncio.Task[None] | None = None  # of the controller, while it waits for other nodes
         self.cluster = ClusterView(config.cluster_id)
         self.peers = WatchedPeers(config.node_id, host.peers, host.clock.now, patience_s=config.session_timeout_ms / 1000)
         self.failure_detector = FailureDetector(self.cluster, self.peers)
@@ -761,12 +763,26 @@ class Node:
             self._on_fatal(error)
 
     def _activate(self, term: Term) -> None:
+        image = self.cluster.image
+        if image.brokers and image.level < self.host.levels.least:
+            self._activation = self._tasks.spawn(self._activate_on_old_data(term), "look for older nodes")
+        else:
+            self._activate_now(term)
+
+    async def _activate_on_old_data(self, term: Term) -> None:
+        """Activate the controller, which raises the level, unless an older node still runs. Raises ClusterTooOld."""
+        await refuse_older_nodes(self.peers, sorted(set(self.cluster.image.brokers) - {self.config.node_id}))
+        self._activate_now(term)
+
+    def _activate_now(self, term: Term) -> None:
         assert self.controller is not None
         self.controller.activate(term)
         self._tasks.spawn(self.controller_server.probe_silent_brokers(), "probe brokers")
 
     def _deactivate(self) -> None:
         assert self.controller is not None
+        if self._activation is not None:
+            self._activation.cancel()
         self.controller.deactivate()
 
     def _close_clients(self, reason: str) -> None:

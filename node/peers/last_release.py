@@ -4,10 +4,13 @@ An observer of 0.6 starts with an empty image, and therefore requests its first 
 `metadata`. Each message there is a kind (1 byte), an index (int64, big endian), and a snapshot or records.
 """
 
+import asyncio
 import json
 import struct
+from collections.abc import Iterable
+from contextlib import suppress
 
-from quorumlog.host.ports import Peers, UnknownMethod
+from quorumlog.host.ports import PeerGone, Peers, UnknownMethod
 from quorumlog.metadata.levels import LAST_RELEASE, WAYS_TO_UPGRADE
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.raft.errors import StorageRefused
@@ -15,6 +18,7 @@ from quorumlog.wire.ids import NodeId
 
 OLD_METADATA_STREAM = "metadata"
 STREAM_SINCE_LAST_RELEASE = "ProbeLink"  # each node of 0.6 serves it, and no older one
+CONNECT_TIMEOUT_S = 1.0
 
 HEAD = struct.Struct(">Bq")
 SNAPSHOT, RECORDS = 0, 1
@@ -33,6 +37,16 @@ async def refuse_older_node(peers: Peers, node_id: NodeId, timeout_s: float) -> 
             f"node {node_id} runs a version before {LAST_RELEASE}, which cannot work with this one. {WAYS_TO_UPGRADE}"
         ) from None
     await stream.close()
+
+
+async def refuse_older_nodes(peers: Peers, node_ids: Iterable[NodeId]) -> None:
+    """Raise ClusterTooOld if one of these nodes runs a version before the last release. Those that are down pass."""
+
+    async def check(node_id: NodeId) -> None:
+        with suppress(PeerGone):
+            await refuse_older_node(peers, node_id, CONNECT_TIMEOUT_S)
+
+    await asyncio.gather(*map(check, node_ids))
 
 
 def old_metadata_update(message: bytes) -> bytes:

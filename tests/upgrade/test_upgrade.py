@@ -1,5 +1,6 @@
 """Tests of rolling upgrades from the last release to the working tree, and back, while clients produce."""
 
+import asyncio
 import contextlib
 import itertools
 import re
@@ -16,6 +17,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 from quorumlog.admin import Admin
+from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import LocalClusterError, ReservedPorts
@@ -188,6 +190,17 @@ def test_a_rolling_upgrade_and_the_way_back_lose_nothing(cluster: MixedVersionCl
         raise
 
 
+async def start_beside_older_observer(cluster: MixedVersionCluster) -> None:
+    """Start the only voter with the working tree, while node 2 responds like a node before 0.6: it lacks the newer streams."""
+    peers = GrpcPeers(cluster_id=cluster.new.layout.cluster_id, node_id=2)
+    host, _, port = cluster.new.nodes[1].peer.rpartition(":")
+    await peers.start(host, int(port))
+    try:
+        await asyncio.to_thread(cluster.new.start, 1, timeout_s=PATIENCE_S)
+    finally:
+        await peers.stop(grace_s=0)
+
+
 @pytest.mark.timeout(600)
 def test_a_cluster_whose_level_was_never_raised_needs_a_stop_of_all_nodes(released: Program, tmp_path: Path) -> None:
     """Commands and nodes refuse a running cluster of an old level, and change nothing. After a stop, the level rises."""
@@ -203,6 +216,12 @@ def test_a_cluster_whose_level_was_never_raised_needs_a_stop_of_all_nodes(releas
         with pytest.raises(LocalClusterError, match=ways):
             cluster.new.start(2, timeout_s=PATIENCE_S)
         cluster.old.start(2, timeout_s=PATIENCE_S)
+
+        cluster.old.kill_all()
+        with pytest.raises(LocalClusterError, match=r"node 2 runs a version before 0\.6"):
+            asyncio.run(start_beside_older_observer(cluster))
+        cluster.old.up(timeout_s=PATIENCE_S)
+        assert re.search(ways, WORKING_TREE.run("topics", "list", *at, status=1).stderr)
 
         cluster.old.kill_all()
         cluster.new.up(timeout_s=PATIENCE_S)
