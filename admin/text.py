@@ -29,14 +29,16 @@ def read_toml(path: str | PathLike[str]) -> dict[str, Any]:
         return text.parse_toml(text.read_text(path), str(path))
 
 
-def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:
-    """Yield each line of a file or a pipe without its line end, as soon as it is complete. Blank lines are included."""
+def lines(
+    file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None, newline: str | None = None
+) -> Iterator[str]:
+    """Yield each line of a file or a pipe with its line end, as soon as it is complete. `newline` is that of `open`."""
     with _translating_errors():
-        yield from text.lines(file, name, bytes_max=bytes_max, encoding=encoding)
+        yield from text.lines(file, name, bytes_max=bytes_max, encoding=encoding, newline=newline)
 
 
 def raw_lines(file: BinaryIO, name: str) -> Iterator[bytes]:
-    """Yield the bytes between the line feeds of a file or a pipe, unchanged."""
+    """Yield the bytes of a file or a pipe up to and with each line feed, unchanged."""
     with _translating_errors():
         yield from text.raw_lines(file, name)
 

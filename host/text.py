@@ -1,7 +1,7 @@
 """The one reader of text files that people write. It imports nothing of quorumlog, so that each package can use it.
 
 encoding     UTF-8, with or without a byte order mark, unless the caller names another one; nothing is detected
-line ends    LF, CRLF and CR
+line ends    LF, CRLF and CR, unless the caller says otherwise
 errors       name the file, the line and the cause, and never the content, which may be a secret
 """
 
@@ -37,18 +37,19 @@ def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX) -> 
 
 def decode(data: bytes, name: str) -> str:
     """Decode a text file's bytes as UTF-8, with LF for each line end. `name` is for messages. Raises TextError."""
-    text = "\n".join(lines(io.BytesIO(data), name))
-    return f"{text}\n" if data.endswith((b"\n", b"\r")) else text
+    return "".join(lines(io.BytesIO(data), name))
 
 
-def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:
-    """Yield each line of a file or pipe as soon as it is complete, without its line end. Blank lines are included.
+def lines(
+    file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None, newline: str | None = None
+) -> Iterator[str]:
+    """Yield each line of a file or pipe with its line end, as soon as it is complete. `newline` is that of `open`.
 
     Raises TextError for a line that is not text in this encoding, and as soon as a line exceeds `bytes_max`.
     """
     encoding = encoding or "utf-8"
     try:
-        reader = io.TextIOWrapper(file, encoding, errors="surrogateescape")  # so that an invalid byte is found in its line
+        reader = io.TextIOWrapper(file, encoding, "surrogateescape", newline)  # so that an invalid byte is found in its line
     except LookupError:
         raise TextError(f"{encoding!r} is no known encoding") from None
     try:
@@ -69,20 +70,19 @@ def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encodin
                 raise _too_long(name, number, bytes_max)
             if "\0" in line:
                 raise _not_text(name, number, "it has a NUL character, as UTF-16 and binary files do")
-            yield line.removesuffix("\n").removeprefix(BYTE_ORDER_MARK)  # files that were joined have several marks
+            yield line.removeprefix(BYTE_ORDER_MARK)  # files that were joined have several marks
     finally:
         if not reader.closed:
             reader.detach()  # the caller closes the file
 
 
 def raw_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX) -> Iterator[bytes]:
-    """Yield the bytes between the line feeds of a file or pipe, unchanged. Raises TextError if there are over `bytes_max`."""
+    """Yield the bytes of a file or pipe up to and with each line feed. Raises TextError for a line over `bytes_max`."""
     for number in count(1):
         line = file.readline(bytes_max + 1)
         if not line:
             return
-        line = line.removesuffix(b"\n")
-        if len(line) > bytes_max:
+        if len(line) > bytes_max and not line.endswith(b"\n"):
             raise _too_long(name, number, bytes_max)
         yield line
 

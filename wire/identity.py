@@ -19,7 +19,7 @@ from .wording import join_limited
 
 PINNED_TOPICS_MAX = 32
 INCARNATION_HEADER = "Quorumlog-Incarnation"  # in the response of a schema registry to `GET /`
-# The first word of an incarnation says how it began. A downgrade drops it, so an upgrade gives the same cluster a new one.
+# The first word of an incarnation says how it began. A cluster from before level 5 gets it with its upgrade.
 FORMATTED, RESTORED, UPGRADED = "formatted", "restored", "upgraded"
 
 

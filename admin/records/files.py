@@ -79,28 +79,35 @@ class Input:
             self._file.seek(start)
 
     def lines(self) -> Iterator[str]:
-        return text.lines(self._unpacked(), self.name, encoding=self._encoding)
+        """Yield the lines of the input with their ends, as `csv` needs them. CRLF becomes LF, and a CR alone stays."""
+        lines = text.lines(self._unpacked(), self.name, encoding=self._encoding, newline="")
+        return (line.replace("\r\n", "\n") for line in lines)
 
     def byte_lines(self) -> Iterator[bytes]:
         """Yield the lines of the input without LF or CRLF, decompressed if necessary, and converted from a named encoding.
 
         Without one, bytes that are not UTF-8 stay as they are. Text that would become useless records is refused.
         """
-        if self._encoding is not None:
-            yield from (line.encode() for line in self.lines())
-            return
-        stream = self._unpacked()
-        for number, raw_line in enumerate(text.raw_lines(stream, self.name), start=1):
-            if number == 1 and raw_line.startswith(WIDE_MARKS):
-                raise InvalidInput(f"{self.name}, line 1: it has the byte order mark of UTF-16 or UTF-32; {SAVE_AS_UTF_8}")
-            line = raw_line.removesuffix(b"\r")
-            if number == 1 and b"\r" in line and raw_line.endswith(b"\r") and not stream.peek(1):
-                raise InvalidInput(f"{self.name} has CR as its line end; give --encoding utf-8 for text, or --input raw")
-            yield line.removeprefix(codecs.BOM_UTF8)  # files that were joined have several marks
+        if self._encoding is None:
+            lines = text.raw_lines(self._unpacked(), self.name)
+        else:
+            lines = (line.encode() for line in text.lines(self._unpacked(), self.name, encoding=self._encoding, newline="\n"))
+        for number, line in enumerate(lines, start=1):
+            if number == 1:
+                self._check_first_line(line)
+            yield line.removesuffix(b"\n").removesuffix(b"\r").removeprefix(codecs.BOM_UTF8)  # joined files have several marks
+
+    def _check_first_line(self, line: bytes) -> None:
+        if line.startswith(WIDE_MARKS):
+            raise InvalidInput(f"{self.name}, line 1: it has the byte order mark of UTF-16 or UTF-32; {SAVE_AS_UTF_8}")
+        if not line.endswith(b"\n") and b"\r" in line.removesuffix(b"\r"):
+            raise InvalidInput(
+                f"{self.name} has CR as its line end; save it with LF or CRLF, or give --input raw for binary data"
+            )
 
     def raw_lines(self) -> Iterator[bytes]:
         """Yield the bytes between line feeds, without decoding or decompressing them."""
-        return text.raw_lines(_stream_of(self._read), self.name)
+        return (line.removesuffix(b"\n") for line in text.raw_lines(_stream_of(self._read), self.name))
 
     def _read(self, size: int) -> bytes:
         """Read up to `size` bytes. From a pipe, return what is available instead of waiting for more."""

@@ -25,7 +25,7 @@ class Table:
     def __init__(
         self, lines: Iterable[str], name: str, *, separator: str | None = None, key: str | None = None, pads: bool = False
     ) -> None:
-        """Read the header. With `pads`, a row may have fewer fields than the header."""
+        """Read the header from `lines`, which have their line ends. With `pads`, a row may have fewer fields than the header."""
         self._lines = iter(lines)
         self._name = name
         self._pads = pads
@@ -53,9 +53,10 @@ class Table:
         widest: Counter[str | None] = Counter()  # the most columns of the lines above, by separator
         for line in self._lines:
             self._header_line += 1
-            if not first and (declared := DECLARED.fullmatch(line)):
+            content = line.rstrip("\r\n")
+            if not first and (declared := DECLARED.fullmatch(content)):
                 self._given = self._given or declared[1]
-            elif line.strip(SEPARATORS + ' "'):
+            elif content.strip(SEPARATORS + ' "'):
                 self._take_header(line)
                 first = first or self.columns
                 is_row = len(self.columns) <= widest[self._separator]  # a value may be the same word as the key
@@ -76,8 +77,7 @@ class Table:
         self._has_blanks = self._separator != " " and 0 < unquoted.count(f"{self._separator} ") == unquoted.count(self._separator)
         lines = chain([line], islice(self._lines, TITLE_LINES_MAX))  # a name in quotation marks can have a line break
         is_open = bool(line.count('"') % 2)  # a quotation mark that is never closed would make the rows a part of a name
-        ended = (f"{text}\n" for text in lines)
-        reader = csv.reader(ended, delimiter=self._separator, skipinitialspace=self._has_blanks, strict=is_open)
+        reader = csv.reader(lines, delimiter=self._separator, skipinitialspace=self._has_blanks, strict=is_open)
         try:
             self.columns = _names(next(reader))
         except csv.Error as error:
@@ -85,8 +85,7 @@ class Table:
         self._header_line += reader.line_num - 1
 
     def _rows(self) -> Iterator[list[str]]:
-        lines = (f"{line}\n" for line in self._lines)
-        self._reader = csv.reader(lines, delimiter=self._separator or ",", skipinitialspace=self._has_blanks, strict=True)
+        self._reader = csv.reader(self._lines, delimiter=self._separator or ",", skipinitialspace=self._has_blanks, strict=True)
         done = 0
         try:
             for fields in self._reader:

@@ -28,8 +28,8 @@ class ReportLoads:
     node_id: NodeId
     broker_epoch: BrokerEpoch
     topics: tuple[TopicLoads, ...]
-    has_more: bool = False  # thousands are reported in parts, from level 3 on
-    only_changes: bool = False  # from level 4 on: those that were reported without traffic, and are unchanged, are left out
+    has_more: bool = False  # thousands are reported in parts
+    only_changes: bool = False  # those that were reported without traffic, and are unchanged, are left out
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,22 +27,34 @@ def rows(content, key: Any = "Id", encoding=None, separator=None):
 
 @pytest.mark.parametrize("packed", [bytes, gzip.compress])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
-@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_encodings_line_ends_and_gzip_do_not_matter(packed, encoding, end):
-    named = None if encoding.startswith("utf-8") and end != "\r" else encoding
+    named = None if encoding.startswith("utf-8") else encoding
     text = packed("key:é\n\n \nb\n\n".replace("\n", end).encode(encoding))
     assert [piece.content for piece in lines_of(Input(io.BytesIO(text), "f", named))] == ["key:é".encode(), b"b"]
-    assert rows(packed(TABLE.replace("\n", end).encode(encoding)), encoding=None if "8" in encoding else encoding) == ROWS
+    assert rows(packed(TABLE.replace("\n", end).encode(encoding)), encoding=named) == ROWS
+
+
+@pytest.mark.parametrize("encoding", [None, "cp1252"])
+def test_a_cr_inside_a_line_or_a_field_is_data(encoding):
+    assert [piece.content for piece in lines_of(Input(io.BytesIO(b"5%\r9%\nb\n"), "f", encoding))] == [b"5%\r9%", b"b"]
+    for end in (b"\n", b"\r\n", b"\r"):
+        assert rows(end.join([b"Id,Name", b'1,"x\ry"', b""]), encoding=encoding) == [(b"1", {"Id": "1", "Name": "x\ry"})]
 
 
 @pytest.mark.parametrize("line", [b"\0A\0B\0C", b"A\0B\0", b"\xff\x00\x80", b"a\rb", b"\x08\x96\x01\x12\0"])
 def test_binary_lines_stay_as_they_are(line):
-    assert lines(line) == lines(line + b"\n") == [line]
+    assert lines(line + b"\n" + line) == [line, line]
 
 
 @pytest.mark.parametrize(
     ("content", "cause"),
-    [("a\nb\n".encode("utf-16"), "mark of UTF-16"), ("a\n".encode("utf-32"), "or UTF-32"), (b"a\rb\r", "CR as its line end")],
+    [
+        ("a\nb\n".encode("utf-16"), "mark of UTF-16"),
+        ("a\n".encode("utf-32"), "or UTF-32"),
+        (b"a\rb\r", "CR as its line end"),
+        (b"a\rb", "CR as its line end"),
+    ],
 )
 def test_text_that_would_become_useless_records_is_refused(content, cause):
     with pytest.raises(InvalidInput, match=cause):

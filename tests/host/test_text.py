@@ -27,12 +27,12 @@ def test_a_byte_order_mark_and_line_ends_give_the_same_text(mark):
         data = (mark + end.join(ROWS) + end).encode()
         assert decode(data, "f") == "\n".join(ROWS) + "\n"
         for size in (1, 3, 7, 1000):
-            assert list(lines(Trickle(data, size), "f")) == ROWS, (end, size)
+            assert list(lines(Trickle(data, size), "f")) == [f"{row}\n" for row in ROWS], (end, size)
 
 
 @pytest.mark.parametrize("line", [b"\0\0\0\0\x01\x06abc", b"\xff\x00\x80", b"a\rb", b"\0A\0B\0C", b"a\r", b"\x08\x96\x01\x12\0"])
 def test_binary_lines_stay_as_they_are(line):
-    assert list(raw_lines(io.BytesIO(line + b"\n"), "f")) == [line]
+    assert list(raw_lines(io.BytesIO(line + b"\n"), "f")) == [line + b"\n"]
 
 
 @pytest.mark.parametrize(
@@ -52,8 +52,8 @@ def test_undecodable_bytes_are_named_with_their_line(data, message):
 def test_a_named_encoding_is_used():
     with pytest.raises(TextError, match="'hex' is no known encoding"):
         list(lines(io.BytesIO(b"a"), "f", encoding="hex"))
-    assert list(lines(io.BytesIO("Zoë €\n".encode("cp1252")), "f", encoding="cp1252")) == ["Zoë €"]
-    assert list(lines(io.BytesIO("Zoë\r\n€".encode("utf-16")), "f", encoding="utf-16")) == ["Zoë", "€"]
+    assert list(lines(io.BytesIO("Zoë €\n".encode("cp1252")), "f", encoding="cp1252")) == ["Zoë €\n"]
+    assert list(lines(io.BytesIO("Zoë\r\n€".encode("utf-16")), "f", encoding="utf-16")) == ["Zoë\n", "€"]
     with pytest.raises(TextError, match="f is not UTF-16"):
         list(lines(io.BytesIO(b"abc"), "f", encoding="utf-16"))
 
@@ -70,7 +70,7 @@ def test_a_line_of_an_open_pipe_is_not_held_back():
     reading, writing = os.pipe()
     with open(reading, "rb") as source, open(writing, "wb", buffering=0) as target:
         target.write(b"a\n")
-        assert next(lines(source, "f")) == "a"
+        assert next(lines(source, "f")) == "a\n"
 
 
 def test_large_and_missing_files_are_refused(tmp_path):
