@@ -67,7 +67,7 @@ OUTAGES: tuple[Mutant, ...] = (
         "forgets-an-uncompared-epoch",
         "Each replica learns that a leader has continued without a witness.",
         "An older disk that leads alone, and then another leader.",
-        edit("quorumlog.partitions.replication.leading:Leader.uncompared_epoch_for", ("is_current and ", "False and ")),
+        edit("quorumlog.partitions.replication.leading:Leader.uncompared_epoch_for", ("if position.", "if False and position.")),
         scope="lagging-replica",
     ),
     _in_plan(

@@ -23,7 +23,7 @@ TIERING: tuple[Mutant, ...] = (
         "An upload while a transaction is open.",
         edit(
             "quorumlog.node.features.tiering.packing:pack_local",
-            ("start, end, view", "start, end := partition.high_watermark, ScanMode.READABLE"),
+            ("start, end, ScanMode.STABLE_STORED", "start, end := partition.high_watermark, ScanMode.READABLE"),
             ("dict.fromkeys(read.aborted)", "dict.fromkeys(partition.reader.aborted_between(start, read.next_offset))"),
         ),
     ),
