@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from confluent_kafka import Message, Producer
 
 from quorumlog.admin import Admin
-from quorumlog.admin.records.decoding import Decoder, LenientDecoder
+from quorumlog.admin.records.decoding import LenientDecoder
 from quorumlog.admin.records.exporting import csv_rows
 from quorumlog.admin.records.positions import spans
 from quorumlog.admin.records.reading import Reader
@@ -158,14 +158,6 @@ def test_produce_finds_references_in_the_context_of_the_schema(cluster: Cluster,
     registry.send("POST", "subjects", f":.us:{topic}-value", "versions", body=body)
     command(cluster, "produce", topic, "--schema", text='["S"]')
     assert command(cluster, "consume", topic, "--until-end", "--schema", "--raw") == '["S"]'
-
-
-@pytest.mark.usefixtures("messages")
-def test_the_decoder_of_version_0_3_takes_bytes(registry: Registry) -> None:
-    schema_id = register(registry, "words-value", "string")
-    decoder, framed = Decoder(lambda: registry), b"\0" + schema_id.to_bytes(4) + b"\4hi"
-    assert [decoder.decoded(content) for content in (framed, b"plain", b"")] == [b'"hi"', b"plain", b""]
-    assert (decoder.shown(framed, 100).schema_id, decoder.shown(None, 100), decoder.problem) == (schema_id, None, None)
 
 
 @pytest.mark.usefixtures("messages")

@@ -7,7 +7,7 @@ import logging
 import pytest
 
 from quorumlog.node.kafka.request_log import LINES_PER_S_MAX
-from quorumlog.node.log_levels import ALIASES, FIXED, REQUESTS, threshold_of
+from quorumlog.node.log_levels import FIXED, KAFKA_NAMES, REQUESTS, threshold_of
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -64,7 +64,7 @@ async def test_a_logger_can_still_be_changed_by_its_name_in_version_0_5(cluster)
 
 
 def test_the_loggers_that_are_named_in_tables_exist():
-    assert {*ALIASES.values(), *FIXED} <= logging.root.manager.loggerDict.keys()
+    assert {*KAFKA_NAMES.values(), *FIXED} <= logging.root.manager.loggerDict.keys()
 
 
 def test_a_change_is_audited_and_does_not_silence_the_audit_log(tmp_path):
