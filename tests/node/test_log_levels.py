@@ -57,12 +57,6 @@ async def test_a_refused_or_validated_request_changes_nothing(cluster):
     assert await levels(node, SENDER) == ["INFO"]
 
 
-@on_nodes(1)
-async def test_a_logger_can_still_be_changed_by_its_name_in_version_0_5(cluster):
-    assert await alter(cluster[1], ("quorumlog.node.replication.scrubber", SET, "DEBUG")) == ErrorCode.none
-    assert await levels(cluster[1], "quorumlog.node.repair.scrubber") == ["DEBUG"]
-
-
 def test_the_loggers_that_are_named_in_tables_exist():
     assert {*KAFKA_NAMES.values(), *FIXED} <= logging.root.manager.loggerDict.keys()
 

@@ -106,7 +106,12 @@ MIRRORING: tuple[Mutant, ...] = (
         name="forgets-the-report-of-a-failover",
         breaks="The request that ends a mirror stores its report.",
         needs="A failover that is repeated.",
-        edits=(edit("quorumlog.admin.mirrors.ending:_end", ("if not topics and", "if topics and")),),
+        edits=(
+            edit(
+                "quorumlog.admin.mirrors.ending:_end",
+                ("changes.append(Change(REPORT, Operation.SET, encode_report(report)))", "pass"),
+            ),
+        ),
         seeds=24,
         judge="everything",
     ),
