@@ -771,7 +771,9 @@ class Node:
 
     async def _activate_on_old_data(self, term: Term) -> None:
         """Activate the controller, which raises the level, unless an older node still runs. Raises ClusterTooOld."""
-        await refuse_older_nodes(self.peers, sorted(set(self.cluster.image.brokers) - {self.config.node_id}))
+        image = self.cluster.image
+        await refuse_older_nodes(self.peers, sorted(set(image.brokers) - {self.config.node_id}))
+        logger.info("raising the level from %d to %d; older versions cannot run it", image.level, self.host.levels.least)
         self._activate_now(term)
 
     def _activate_now(self, term: Term) -> None:

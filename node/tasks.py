@@ -12,6 +12,8 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any
 
+from quorumlog.raft.errors import StorageRefused
+
 logger = logging.getLogger(__name__)
 
 OnFatal = Callable[[BaseException], None]
@@ -85,4 +87,5 @@ def _error_of(task: asyncio.Task[Any]) -> BaseException | None:
 
 
 def _log(task: asyncio.Task[Any], error: BaseException) -> None:
-    logger.critical("the task %r ended by an error", task.get_name(), exc_info=error)
+    if not isinstance(error, StorageRefused):  # that is no crash, and the process ends with its message
+        logger.critical("the task %r ended by an error", task.get_name(), exc_info=error)
