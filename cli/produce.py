@@ -29,6 +29,10 @@ from quorumlog.cli.record_options import payloads_of, schema_options
 from quorumlog.host.text import SAVE_AS_UTF_8
 
 FILE = UserPath(exists=True, dir_okay=False, path_type=Path)
+ENCODING_REMEDY = (
+    f"{SAVE_AS_UTF_8}, or name its encoding, such as --encoding cp1252 for Excel's CSV or --encoding utf-16. "
+    "Binary data needs --input raw"
+)
 PIPE_WAIT_S = 0.5  # for more lines, before the first ones are sent
 
 
@@ -159,20 +163,18 @@ def produce(
     else:
         print_data(output, {"topic": topic, "acknowledged": outcome.acknowledged, "failed": outcome.failed})
     if outcome.problems:
-        remedy = f"{SAVE_AS_UTF_8}, or name its encoding, such as --encoding cp1252 for Excel's CSV or --encoding utf-16"
-        raise click.ClickException(printable("; ".join(outcome.problems).replace(SAVE_AS_UTF_8, remedy)))
+        raise click.ClickException(printable("; ".join(outcome.problems).replace(SAVE_AS_UTF_8, ENCODING_REMEDY)))
 
 
 def _is_default_format() -> bool:
     return click.get_current_context().get_parameter_source("input_format") is ParameterSource.DEFAULT
 
 
-def _check_text(source: Input, *, input_format: str, **more: Any) -> None:
+def _check_text(source: Input) -> None:
     """Check the encoding of the input, and warn if a CSV file is about to be read as plain lines."""
     if _is_default_format() and str(source.name).lower().removesuffix(".gz").endswith((".csv", ".tsv")):
         notify(f"{source.name} is read as plain lines, including its header; --input csv sends each row as a JSON object")
-    is_json = more["key_field"] is not None or (more["has_schema"] and more["key_separator"] is None)
-    source.check_encoding(needs_text=is_json or input_format != "lines")
+    source.check_encoding()
 
 
 def _reader(
@@ -231,7 +233,7 @@ def _pieces(
         yield from sources.files_of(value_files)
         return
     if input_format != "raw":
-        _check_text(source, input_format=input_format, **more)
+        _check_text(source)
     if input_format == "csv":
         yield from sources.rows_of(source, more["key_field"], more["csv_separator"])
         return

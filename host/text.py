@@ -51,7 +51,7 @@ def lines(
     try:
         reader = io.TextIOWrapper(file, encoding, "surrogateescape", newline)  # so that an invalid byte is found in its line
     except LookupError:
-        raise TextError(f"{encoding!r} is no known encoding") from None
+        raise TextError(f"{encoding!r} is no known encoding; examples are cp1252 and utf-16") from None
     try:
         for number in count(1):
             try:
@@ -60,8 +60,8 @@ def lines(
             except UnicodeEncodeError as error:
                 (byte,) = line[error.start].encode(errors="surrogateescape")
                 raise _not_text(name, number, f"the byte 0x{byte:02x} is not {encoding.upper()}") from None
-            except UnicodeError:
-                raise TextError(f"{name} is not {encoding.upper()}; {SAVE_AS_UTF_8}") from None
+            except UnicodeDecodeError as error:
+                raise TextError(f"{name} is not {encoding.upper()}: {error.reason}; {SAVE_AS_UTF_8}") from None
             except OSError as error:
                 raise TextError(f"cannot read {name}: {error.strerror}") from error
             if not line:

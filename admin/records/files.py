@@ -1,6 +1,5 @@
 """The input of a producer as bytes: a file or a pipe, which may be compressed with gzip."""
 
-import codecs
 import gzip
 import io
 import os
@@ -22,7 +21,6 @@ OTHERS = {
     b"\x28\xb5\x2f\xfd": "compressed with zstd",
     b"\xfd7zX": "compressed with xz",
 }
-WIDE_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)  # that of UTF-32-LE begins with the first
 CHUNK_BYTES = 1 << 16
 
 
@@ -54,7 +52,7 @@ class Input:
         except OSError, ValueError:  # it is in memory
             return True
 
-    def check_encoding(self, *, needs_text: bool) -> None:
+    def check_encoding(self) -> None:
         """Read a regular file in advance, raise InvalidInput if its encoding is wrong, and rewind it.
 
         Other errors are left to the real pass, which first sends the lines before them.
@@ -63,7 +61,7 @@ class Input:
             return
         try:
             with self.trial() as trial:
-                for _ in trial.lines() if needs_text else trial.byte_lines():
+                for _ in trial.lines():
                     pass
         except InvalidInput as error:
             if str(error).endswith(SAVE_AS_UTF_8):
@@ -84,26 +82,11 @@ class Input:
         return (line.replace("\r\n", "\n") for line in lines)
 
     def byte_lines(self) -> Iterator[bytes]:
-        """Yield the lines of the input without LF or CRLF, decompressed if necessary, and converted from a named encoding.
-
-        Without one, bytes that are not UTF-8 stay as they are. Text that would become useless records is refused.
-        """
-        if self._encoding is None:
-            lines = text.raw_lines(self._unpacked(), self.name)
-        else:
-            lines = (line.encode() for line in text.lines(self._unpacked(), self.name, encoding=self._encoding, newline="\n"))
-        for number, line in enumerate(lines, start=1):
-            if number == 1:
-                self._check_first_line(line)
-            yield line.removesuffix(b"\n").removesuffix(b"\r").removeprefix(codecs.BOM_UTF8)  # joined files have several marks
-
-    def _check_first_line(self, line: bytes) -> None:
-        if line.startswith(WIDE_MARKS):
-            raise InvalidInput(f"{self.name}, line 1: it has the byte order mark of UTF-16 or UTF-32; {SAVE_AS_UTF_8}")
-        if not line.endswith(b"\n") and b"\r" in line.removesuffix(b"\r"):
-            raise InvalidInput(
-                f"{self.name} has CR as its line end; save it with LF or CRLF, or give --input raw for binary data"
-            )
+        """Yield the lines of the input in UTF-8, without LF or CRLF. A CR alone is data."""
+        for number, line in enumerate(text.lines(self._unpacked(), self.name, encoding=self._encoding, newline="\n"), start=1):
+            if number == 1 and not line.endswith("\n") and "\r" in line.removesuffix("\r"):
+                raise InvalidInput(f"{self.name} has CR as its line end; save it with LF or CRLF")
+            yield line.removesuffix("\n").removesuffix("\r").encode()
 
     def raw_lines(self) -> Iterator[bytes]:
         """Yield the bytes between line feeds, without decoding or decompressing them."""

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 
 from quorumlog.admin.errors import InvalidInput
-from quorumlog.host.text import LINE_BYTES_MAX, SAVE_AS_UTF_8
+from quorumlog.host.text import LINE_BYTES_MAX
 
 from .files import Input
 from .sources import Piece, lines_of
@@ -156,9 +156,6 @@ def _value(name: str, first: Token, tokens: Iterator[Token]) -> Piece:
             raise InvalidInput(f"{name}, line {first_line}: the JSON value does not end within {LINE_BYTES_MAX} bytes")
     try:
         SYNTAX.decode(spaced.decode())
-    except UnicodeDecodeError as error:
-        number = first_line + spaced.count(b"\n", 0, error.start)
-        raise InvalidInput(f"{name}, line {number}: the byte 0x{spaced[error.start]:02x} is not UTF-8; {SAVE_AS_UTF_8}") from None
     except json.JSONDecodeError as error:
         if error.pos == len(error.doc):
             raise _malformed(name, first_line, "the value that begins here is never closed") from None

@@ -42,21 +42,22 @@ def test_a_cr_inside_a_line_or_a_field_is_data(encoding):
         assert rows(end.join([b"Id,Name", b'1,"x\ry"', b""]), encoding=encoding) == [(b"1", {"Id": "1", "Name": "x\ry"})]
 
 
-@pytest.mark.parametrize("line", [b"\0A\0B\0C", b"A\0B\0", b"\xff\x00\x80", b"a\rb", b"\x08\x96\x01\x12\0"])
+@pytest.mark.parametrize("line", [b"\0A\0B\0C", b"A\0B\0", b"\xff\x00\x80", b"a\r", b"\x08\x96\x01\x12\0"])
 def test_binary_lines_stay_as_they_are(line):
-    assert lines(line + b"\n" + line) == [line, line]
+    assert lines(line + b"\n" + line, is_raw=True) == [line, line]
 
 
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
-        ("a\nb\n".encode("utf-16"), "mark of UTF-16"),
-        ("a\n".encode("utf-32"), "or UTF-32"),
+        ("a\nb\n".encode("utf-16"), "line 1: the byte 0xff is not UTF-8"),
+        ("a\nb\n".encode("utf-16-le"), "line 1: it has a NUL character"),
+        ("a\nJosé\n".encode("cp1252"), "line 2: the byte 0xe9 is not UTF-8"),
         (b"a\rb\r", "CR as its line end"),
         (b"a\rb", "CR as its line end"),
     ],
 )
-def test_text_that_would_become_useless_records_is_refused(content, cause):
+def test_lines_that_are_not_utf_8_text_are_refused(content, cause):
     with pytest.raises(InvalidInput, match=cause):
         lines(content)
 

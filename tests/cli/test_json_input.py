@@ -102,9 +102,7 @@ def test_nothing_is_sent_of_a_malformed_or_ambiguous_file(produce, words, conten
     assert (result.exit_code, values) == (1, []) and message in result.stderr, result.output
 
 
-@pytest.mark.parametrize(
-    "text", [b"[INFO] a,\n{\n[", b"[2030-01-31] a\nb", b'{"a": 1}\n{"a":\nb', b"{", b"[1, 2]", b"{\xff\n\xfe"]
-)
+@pytest.mark.parametrize("text", [b"[INFO] a,\n{\n[", b"[2030-01-31] a\nb", b'{"a": 1}\n{"a":\nb', b"{", b"[1, 2]"])
 def test_plain_lines_stay(text):
     assert list(piped(io.BytesIO(text))) == text.split(b"\n")
 

@@ -69,12 +69,13 @@ def test_delays_are_explained(ask, cluster):
 @pytest.mark.parametrize(
     ("options", "content"),
     [
+        ("--input lines", b"Ann\nM\xfcller\n"),
         ("--input csv", b"name\nAnn\nM\xfcller\n"),
         ("--input csv", gzip.compress(b"name\nAnn\nM\xfcller\n")),
         ("--input json", b'{"value": "Ann"}\n{"value": "M\xfcller"}'),
         ("--key name", b'{"name": "Ann"}\n{"name": "M\xfcller"}'),
     ],
-    ids=["csv", "gzip", "json", "key"],
+    ids=["lines", "csv", "gzip", "json", "key"],
 )
 def test_nothing_is_sent_of_a_file_in_another_encoding(ask, cluster, tmp_path, options, content):
     (file := tmp_path / "names").write_bytes(content)
@@ -87,7 +88,7 @@ def test_nothing_is_sent_of_a_file_in_another_encoding(ask, cluster, tmp_path, o
 def test_a_wrong_format_and_a_misspelt_topic_are_named(ask, cluster, tmp_path):
     refusal = ask("produce", cluster.create_topic("orders"), text=b"PK\x03\x04", status=1).stderr
     assert "save it as CSV" in refusal and "before it" not in refusal
-    (file := tmp_path / "ORDERS.CSV").write_bytes(b"M\xfcller\n")
+    (file := tmp_path / "ORDERS.CSV").write_bytes(b"Miller\n")
     assert "--input csv" in ask("produce", "orders", "--file", file).stderr
     assert "--input csv" not in ask("produce", "orders", "--file", file, "--input", "lines").stderr
     assert "did you mean 'orders'" in ask("produce", "ordres", text="a").stderr

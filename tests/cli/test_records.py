@@ -53,7 +53,7 @@ def test_lines_come_back_with_their_keys(run: Run, mock_cluster: str, topic: str
         assert [json.loads(str(record["value"]))["number"] for record in mine] == list(range(int(key[1]), 30, 3))
 
 
-def test_from_to_and_max_select_the_records_to_consume(run: Run, mock_cluster: str, topic: str) -> None:
+def test_from_until_and_max_select_the_records_to_consume(run: Run, mock_cluster: str, topic: str) -> None:
     """`consume` reads exactly the range that `--from`, `--to` and `--max` select, with absolute or relative offsets."""
     numbers = "".join(f"{number}\n" for number in range(10))
     assert run("produce", topic, "--partition", 1, "--bootstrap-server", mock_cluster, text=numbers).exit_code == 0
@@ -70,10 +70,10 @@ def test_from_to_and_max_select_the_records_to_consume(run: Run, mock_cluster: s
     assert values("--from", "end", "--until-end") == []
     assert values("--from", "end", "--timeout", 0.3) == []
     assert values("--from", 10, "--until-end") == []
-    assert values("--from", 3, "--to", 5) == ["3", "4"]
-    assert values("--to", -7) == ["0", "1", "2"]
-    assert values("--from", 8, "--to", 100) == ["8", "9"]
-    assert values("--from", 5, "--to", 5) == values("--to", "beginning") == []
+    assert values("--from", 3, "--until", 5) == ["3", "4"]
+    assert values("--until", -7) == ["0", "1", "2"]
+    assert values("--from", 8, "--until", 100) == ["8", "9"]
+    assert values("--from", 5, "--until", 5) == values("--until", "beginning") == []
 
 
 def test_fewer_records_than_asked_for_is_a_failure(run: Run, mock_cluster: str, topic: str) -> None:
@@ -91,7 +91,7 @@ def test_fewer_records_than_asked_for_is_a_failure(run: Run, mock_cluster: str, 
 
 def test_binary_values_are_printed_without_loss(run: Run, mock_cluster: str, topic: str) -> None:
     """A value that is not UTF-8 is printed as base64 in JSON output, and unchanged in table output to a pipe."""
-    assert run("produce", topic, "--bootstrap-server", mock_cluster, text=b"\xff\x00\n").exit_code == 0
+    assert run("produce", topic, "--input=raw", "--bootstrap-server", mock_cluster, text=b"\xff\x00\n").exit_code == 0
     (record,) = read(run, topic, mock_cluster, "--until-end")
     assert (record["value_base64"], record["key"]) == ("/wA=", None)
     table = run("consume", topic, "--bootstrap-server", mock_cluster, "--until-end").stdout_bytes
