@@ -18,6 +18,6 @@ def read_password(file: BinaryIO | None = None, *, twice: bool = False) -> str:
     if file is None and sys.stdin.isatty():
         return str(click.prompt("Password", hide_input=True, confirmation_prompt=twice))
     name = getattr(file, "name", "the standard input")
-    if password := next(lines(file or sys.stdin.buffer, name, bytes_max=PASSWORD_BYTES_MAX), ""):
+    if password := next(lines(file or sys.stdin.buffer, name, bytes_max=PASSWORD_BYTES_MAX), "").removesuffix("\n"):
         return password
     raise click.UsageError("the password is empty")

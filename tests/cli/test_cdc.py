@@ -15,6 +15,6 @@ def test_wrong_files_are_explained(run: Run, mock_cluster: str, tmp_path: Path) 
     path.write_text('name = "shop"\ntables = ["public.*"]\ndatabase = "postgresql://127.0.0.1:1/shop"\nslot = "s"')
     assert "shop.toml, line 4: there is no setting 'slot'; allowed are name, tables, database" in run("cdc", "run", *at).output
     path.write_text('name = "shop"\ntables = ["public.*"]\ndatabase = "postgresql://127.0.0.1:1/shop"')
-    for command in ("run", "drop"):
+    for command in ("run", "delete"):
         result = run("cdc", command, *at)
         assert (result.exit_code, "Connection refused" in result.output) == (1, True)

@@ -1,4 +1,4 @@
-"""Tests that a running node and `quorumlog host --check` refuse the same unusable certificates at a renewal."""
+"""Tests that a running node and `quorumlog host --dry-run` refuse the same unusable certificates at a renewal."""
 
 import time
 from datetime import UTC, datetime, timedelta

@@ -54,7 +54,7 @@ def test_lines_come_back_with_their_keys(run: Run, mock_cluster: str, topic: str
 
 
 def test_from_until_and_max_select_the_records_to_consume(run: Run, mock_cluster: str, topic: str) -> None:
-    """`consume` reads exactly the range that `--from`, `--to` and `--max` select, with absolute or relative offsets."""
+    """`consume` reads exactly the range that `--from`, `--until` and `--max` select, with absolute or relative offsets."""
     numbers = "".join(f"{number}\n" for number in range(10))
     assert run("produce", topic, "--partition", 1, "--bootstrap-server", mock_cluster, text=numbers).exit_code == 0
 

@@ -72,7 +72,7 @@ def test_a_directory_becomes_versions_in_the_order_of_their_references(run: Run,
     assert {row["status"] for row in data_of(run, "import", schemas)} == {"unchanged"}
     rows = {row["subject"]: (row["versions"], row["type"]) for row in data_of(run, "list")}
     assert rows["orders-value"] == ([1], "AVRO") and rows["account"] == ([1], "PROTOBUF") and rows["cart"] == ([1], "JSON")
-    assert data_of(run, "get", "orders-value")["references"] == [{"name": "shop.Money", "subject": "money", "version": 1}]
+    assert data_of(run, "describe", "orders-value")["references"] == [{"name": "shop.Money", "subject": "money", "version": 1}]
 
 
 def test_nothing_is_registered_if_one_schema_is_incompatible(run: Run, registry: FakeRegistry, schemas: Path) -> None:

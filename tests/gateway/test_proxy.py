@@ -102,7 +102,8 @@ def test_a_bad_request_stores_nothing(rest, topic, form, body, code):
 
 
 def test_bodies_with_a_byte_order_mark_are_accepted_only_in_utf_8(rest, topic):
-    assert "not JSON in UTF-8" in rest.post(f"/topics/{topic}/records", '"£"'.encode("utf-16"), fails=400)
+    wide = '{"records": [{"value": "£"}]}'.encode("utf-16")
+    assert "not JSON in UTF-8" in rest.post(f"/topics/{topic}", wide, headers={"Content-Type": type_of("json")}, fails=400)
     body = '{"records": [\r\n{"value": "£"}]}\r\n'.encode("utf-8-sig")
     assert type_of("json") in rest.post(f"/topics/{topic}", body, fails=422)
     rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("json")})

@@ -246,6 +246,6 @@ def test_a_cluster_is_not_its_own_source(new):
 
 @pytest.mark.sampled(every=6)
 @on_virtual_time
-@pytest.mark.parametrize("command", ["status", "pause", "resume", "promote", "failover", "delete"])
+@pytest.mark.parametrize("command", ["describe", "pause", "resume", "promote", "failover", "delete"])
 def test_an_unknown_mirror_is_named(new, command):
     assert "mirror 'absent'" in run(new, "mirror", command, "absent", status=1).output

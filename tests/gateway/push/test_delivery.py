@@ -128,7 +128,7 @@ def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
 
 
 def test_the_authorization_header_reaches_only_its_receiver(trial, tmp_path):
-    (file := tmp_path / "header").write_text("Bearer hunter2\r\n", encoding="utf-16")
+    (file := tmp_path / "header").write_text("Bearer hunter2\r\n", encoding="utf-8-sig")
     hook = trial.subscribe("--authorization-file", str(file))
     trial.write("one", headers={"authorization": "of the record"})
     assert hook.wait_for(1)[0].headers.get_all("authorization") == ["Bearer hunter2"]
