@@ -57,7 +57,7 @@ def test_produce_uses_the_partitioner_of_the_existing_records(ask, cluster, part
     """
     topic = filled(cluster, partitioner)
     assert placed(cluster, topic) == {(key, partitioner.partition(key, 6)) for key in KEYS}
-    said = ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES).stderr
+    said = ask("produce", topic, "--key-separator", ":", "--tombstones", "--input=raw", text=TOMBSTONES).stderr
     assert placed(cluster, topic, tombstones=True) == placed(cluster, topic)
     assert (f"follow the partitioner {partitioner.name}" in said) == (partitioner is not MURMUR2)
     ask("produce", topic, "-k", "new", text="v")
@@ -67,7 +67,7 @@ def test_produce_uses_the_partitioner_of_the_existing_records(ask, cluster, part
 @pytest.mark.extended
 def test_tombstones_find_keys_that_follow_no_single_partitioner(ask, cluster):
     topic = filled(cluster, MURMUR2, KEYS[5:], filled(cluster, CRC32, KEYS[:15]))
-    ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES)
+    ask("produce", topic, "--key-separator", ":", "--tombstones", "--input=raw", text=TOMBSTONES)
     assert placed(cluster, topic, tombstones=True) == placed(cluster, topic)
 
 
@@ -77,7 +77,7 @@ def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
     topic = filled(cluster)
     assert (
         "crc32 (librdkafka), not murmur2"
-        in ask("produce", topic, "--key-separator", ":", "--tombstones", *option, text=TOMBSTONES).stderr
+        in ask("produce", topic, "--key-separator", ":", "--tombstones", "--input=raw", *option, text=TOMBSTONES).stderr
     )
     assert placed(cluster, topic, tombstones=True) == {(key, MURMUR2.partition(key, 6)) for key in KEYS}
 

@@ -59,7 +59,7 @@ def call(s3, source, tmp_path):
             "create": ["backup", "create", s3.url(target), "--topic", "orders", *server],
             "verify": ["backup", "verify", s3.url("backup")],
             "restore": ["backup", "restore", s3.url("backup"), "--topic", "orders", "--prefix", target, *server],
-            "recover": ["recover", "--from", s3.url("old"), *(f"--set={setting}" for setting in node)],
+            "recover": ["restore", "--from", s3.url("old"), *(f"--set={setting}" for setting in node)],
             "parquet": lake,
             "iceberg": [*lake, "--catalog", f"sqlite:///{tmp_path / target}.db"],
         }
