@@ -23,6 +23,7 @@ from quorumlog.metadata.machine import MetadataMachine, dump_image, load_image
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import ReportLoads
 from quorumlog.metadata.requests import (
+    NOT_YET,
     AllocateProducerIds,
     AllocateProducerIdsReply,
     AlterConfigs,
@@ -163,7 +164,10 @@ class ControllerStateMachine(RuleBasedStateMachine):
         if known is None or known.storage_id != storage:
             self.incomplete |= {key for key, state in partitions(self.controller.image).items() if node in state.replicas}
         address = Endpoint("localhost", 1)
-        if self.submit(RegisterBroker(node, incarnation, storage, address, address)) is not None:
+        decision = self.submit(RegisterBroker(node, incarnation, storage, address, address))
+        if decision is not None and decision.reply.broker_epoch == NOT_YET:  # it must wait for the others, and try again
+            self.running.discard(node)
+        elif decision is not None:
             self.running.add(node)
             assert not self.controller.image.is_live(node)
         if ready:

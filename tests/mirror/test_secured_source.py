@@ -51,7 +51,7 @@ def source_config(file, old, authority, listener, **more):
 def everything_shown(new, name):
     with Admin(new.bootstrap_servers) as admin:
         settings = admin.configs.describe(resource_of(name))
-    return f"{settings} {run(new, 'mirror', 'status', name, '--output', 'json').output} {new.log(1)}"
+    return f"{settings} {run(new, 'mirror', 'describe', name, '--output', 'json').output} {new.log(1)}"
 
 
 def test_a_password_is_checked_used_replaced_and_never_shown(old, new, authority, tmp_path):
