@@ -11,7 +11,6 @@ from contextlib import suppress
 from enum import Enum
 
 from quorumlog.host.network.race import SHARED_RESOLVER, dial_blocking
-from quorumlog.metadata.levels import FEATURE, why_too_old
 from quorumlog.wire.client.conversation import (
     KEYS_UNAVAILABLE,
     Conversation,
@@ -21,6 +20,7 @@ from quorumlog.wire.client.conversation import (
     UnsupportedVersion,
 )
 from quorumlog.wire.codec import DecodeError, EncodeError, Struct
+from quorumlog.wire.levels import FEATURE, why_too_old
 
 from .errors import InvalidInput, Unavailable, Unsupported
 from .handshakes import finishing_before_exit

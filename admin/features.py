@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
-from quorumlog.metadata import levels
+from quorumlog.wire import levels
 from quorumlog.wire.client.conversation import OWN_SOFTWARE
 from quorumlog.wire.codes import ApiKey
 

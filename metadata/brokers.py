@@ -4,13 +4,13 @@ from collections.abc import Callable
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
+from quorumlog.wire.levels import FEATURE
 
 from . import elections, records
 from .configs.maintenance import without_node
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
-from .levels import FEATURE
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .requests import (
     NOT_YET,

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
+from quorumlog.wire.levels import SUPPORTED, Levels
 from quorumlog.wire.values import Value
 
 from .configs.maintenance import drained_nodes
 from .configs.topic import effective_min_isr, unclean_election_allowed
 from .features.conflicts import check_features
 from .image import Broker, Image, PartitionState
-from .levels import SUPPORTED, Levels
 from .records import Record
 from .replay import replay, replay_all
 from .requests import Reply

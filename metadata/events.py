@@ -14,6 +14,7 @@ from dataclasses import replace
 from itertools import islice
 
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.levels import FEATURE
 from quorumlog.wire.values import Value
 from quorumlog.wire.wording import counted
 
@@ -24,7 +25,6 @@ from .configs.group import GROUP_SETTINGS
 from .configs.maintenance import DECOMMISSIONED_NODES, NODE_LISTS, decommissioned_nodes, drained_nodes
 from .configs.topic import TOPIC_SETTINGS
 from .image import NO_LEADER, Image, PartitionState
-from .levels import FEATURE
 from .links.broken import Links, LinksRecord
 from .receipts import ReceiptRecord, Receipts
 from .records import (

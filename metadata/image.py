@@ -9,11 +9,11 @@ from enum import StrEnum
 from uuid import UUID
 
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch
+from quorumlog.wire.levels import FIRST
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.pairs import Standby
 
 from .access.entries import AccessImage
-from .levels import FIRST
 from .links.broken import Links
 from .log_order import LogEnd
 from .persistent import PersistentMap
@@ -254,7 +254,7 @@ class Image:
 
     cluster_id: str
     index: int = 0  # of the last metadata log entry that is in it
-    level: int = FIRST  # of the formats that all nodes support: see levels.py
+    level: int = FIRST  # of the formats that all nodes support: see wire/levels.py
     time_ms: int = 0  # when the controller decided on that entry, by its wall clock; 0: not known
     brokers: PersistentMap[NodeId, Broker] = field(default_factory=PersistentMap)
     topics: PersistentMap[str, Topic] = field(default_factory=PersistentMap)

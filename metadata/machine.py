@@ -1,7 +1,7 @@
 """The cluster image as the quorum's state machine: committed commands change it, and snapshots save and load it.
 
 The machine lives as long as the node. A snapshot (proto `Snapshot`) contains the records that recreate the image, in a fixed
-order, so that equal images have equal bytes on every node. The format of a snapshot is the cluster's level (levels.py).
+order, so that equal images have equal bytes on every node. The format of a snapshot is the cluster's level (wire/levels.py).
 """
 
 from collections.abc import Callable, Iterator
@@ -12,12 +12,12 @@ from typing import Any
 from quorumlog.proto import metadata_pb2
 from quorumlog.wire.identity import FORMATTED, UPGRADED
 from quorumlog.wire.ids import Term
+from quorumlog.wire.levels import SUPPORTED, Levels
 
 from .access.records import records_that_make_access
 from .codec import decode_batch, record_messages, records_of
 from .dataclass_protobuf import parse
 from .image import FIRST_BROKER_EPOCH, Image
-from .levels import SUPPORTED, Levels
 from .links.broken import LinksRecord
 from .old_levels import DISASTER_RECOVERY, INCARNATIONS, PSEUDONYMS
 from .persistent import PersistentMap

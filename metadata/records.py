@@ -134,7 +134,7 @@ class ProducerIds(Value, frozen=True):
 
 
 class LevelRecord(Value, frozen=True):
-    """A change of the cluster's format level. Later entries contain only what this level allows. See levels.py."""
+    """A change of the cluster's format level. Later entries contain only what this level allows. See wire/levels.py."""
 
     level: int
 

@@ -13,10 +13,10 @@ from typing import assert_never, cast
 from uuid import UUID
 
 from quorumlog.wire.ids import BrokerEpoch, NodeId
+from quorumlog.wire.levels import FIRST
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord, replay_access
 from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic, collision_key
-from .levels import FIRST
 from .links.broken import LinksRecord
 from .old_levels import with_level
 from .persistent import PersistentMap

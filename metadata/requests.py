@@ -9,6 +9,7 @@ from uuid import UUID
 
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch
+from quorumlog.wire.levels import SUPPORTED, Levels
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.pairs import Standby
 from quorumlog.wire.values import Value
@@ -24,7 +25,6 @@ from .access.requests import (
     PutToken,
 )
 from .image import Bucket, DeferredSetting, Endpoint, Evidence, Listener, PartitionState, RemoteLog, TornTail
-from .levels import SUPPORTED, Levels
 from .links.broken import BrokenLink, ReportLinks
 from .records import ResourceKind
 from .replicas.requests import DescribeBalance, DescribeBalanceReply, ReportLoads
@@ -73,7 +73,7 @@ class BrokerHeartbeatReply(Value, frozen=True):
 
 
 class UpdateLevel(Value, frozen=True):
-    """A request to raise the level of the formats that all nodes use. See levels.py."""
+    """A request to raise the level of the formats that all nodes use. See wire/levels.py."""
 
     level: int
     direction: str = "upgrade"  # not read any more, but a controller of version 0.6 needs it

@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 
 from quorumlog.wire.ids import NodeId
-
-from .levels import Levels
+from quorumlog.wire.levels import Levels
 
 
 class Sessions:

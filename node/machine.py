@@ -9,8 +9,8 @@ from quorumlog.host.dialing import Dial, dial_tcp
 from quorumlog.host.disk_counters import DiskCounters
 from quorumlog.host.objects import ObjectStore
 from quorumlog.host.ports import Clock, Disk, KVStore, Peers, Volume, Worker
-from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.raft.driver import QuorumDriver
+from quorumlog.wire.levels import SUPPORTED, Levels
 
 from .compaction.cleaner import Cleaner
 

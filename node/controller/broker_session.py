@@ -14,7 +14,6 @@ from quorumlog.host.ports import Clock, PeerGone, Peers, PeerStream
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.codec import encode_request
 from quorumlog.metadata.image import Endpoint, Listener
-from quorumlog.metadata.levels import SUPPORTED, Levels, why_too_old
 from quorumlog.metadata.links.broken import BrokenLink
 from quorumlog.metadata.requests import (
     NOT_YET,
@@ -26,6 +25,7 @@ from quorumlog.metadata.requests import (
 )
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
+from quorumlog.wire.levels import SUPPORTED, Levels, why_too_old
 
 from ..config import NodeConfig
 from ..peers.last_release import ClusterTooOld

@@ -4,11 +4,11 @@
 """Returns the APIs and versions that this node offers, which are those in the table, and the cluster's features."""
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import FEATURE, SUPPORTED
 from quorumlog.wire import requests
 from quorumlog.wire.api_versions import VersionedFeature, encode_api_versions, is_valid_client_software
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.levels import FEATURE, SUPPORTED
 
 from ..kafka.api import Api, Call
 from ..kafka.services import ConnectionServices

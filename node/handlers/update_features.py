@@ -6,11 +6,11 @@ All other features are Kafka's, and cannot be changed here.
 """
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import FEATURE
 from quorumlog.metadata.requests import UpdateLevel
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.levels import FEATURE
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import ALTER_CLUSTER

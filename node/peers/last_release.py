@@ -11,10 +11,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from quorumlog.host.ports import PeerGone, Peers, UnknownMethod
-from quorumlog.metadata.levels import LAST_RELEASE, WAYS_TO_UPGRADE
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.raft.errors import StorageRefused
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.levels import LAST_RELEASE, WAYS_TO_UPGRADE
 
 OLD_METADATA_STREAM = "metadata"
 STREAM_SINCE_LAST_RELEASE = "ProbeLink"  # each node of 0.6 serves it, and no older one

@@ -6,12 +6,12 @@ from uuid import UUID
 
 from quorumlog.metadata.image import NO_LEADER, Endpoint, Image, PartitionState
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC, is_internal
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import BrokerRecord, ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay
 from quorumlog.raft.journal import FIRST_ENTRY
 from quorumlog.wire.ids import LeaderEpoch, NodeId
+from quorumlog.wire.levels import SUPPORTED
 
 from .remains import FoundTopic
 

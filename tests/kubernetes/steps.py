@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.wire.levels import SUPPORTED
 from tests.kubernetes.namespace import CHART, CommandFailed, InstalledRelease, run, wait_for
 
 OTHER_KEY = "from quorumlog.local.kubernetes import steps; steps._kubernetes().as_account('quorumlog-node-1')"

@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from uuid import UUID
 
 from quorumlog.metadata.image import Endpoint, Image, PartitionState
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.records import BrokerRecord, ConfigRecord, PartitionRecord, Record, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.requests import AlterConfigs, ConfigChange, ConfigOperation, ResourceChanges
+from quorumlog.wire.levels import SUPPORTED
 
 TOPIC_ID = UUID(int=0x70)
 COUNT = 10

@@ -24,13 +24,13 @@ from quorumlog.metadata.access.requests import (
 )
 from quorumlog.metadata.controller import Controller, ControllerConfig, ControllerResult
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import Record
 from quorumlog.metadata.replay import replay_all
 from quorumlog.metadata.requests import Request
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.levels import SUPPORTED
 from tests.metadata.given import uuid
 
 READ_ORDERS = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:a", "*", Operation.READ, Permission.ALLOW)

@@ -7,11 +7,11 @@ import pytest
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import Controller
 from quorumlog.metadata.image import Endpoint, Image
-from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.metadata.machine import MetadataMachine, UnsupportedLevel, dump_image, load_image
 from quorumlog.metadata.records import LevelRecord
 from quorumlog.metadata.requests import BrokerHeartbeat, RegisterBroker, UnregisterBroker, UpdateLevel
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.levels import SUPPORTED, Levels
 
 from .conftest import ControllerOf
 from .given import image_of, uuid

@@ -52,13 +52,18 @@ def producer_of(cluster, **settings):
     return Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, "linger.ms": 0, **settings})
 
 
-def write(cluster, topic, *values, partition=0):
-    """Produce each value in a separate batch, and return the names of the delivery errors."""
+def write(cluster, topic, *values, partition=0, timestamp=0):
+    """Produce each value in a separate batch, and return the names of the delivery errors. Timestamp 0 stands for now."""
     if isinstance(cluster, VirtualNode):
         return list(_write_virtual(cluster, topic, values, partition))
     producer, errors = producer_of(cluster, **{"batch.num.messages": 1, "max.in.flight": 1}), []
+
+    def note_error(error, _message):
+        if error:
+            errors.append(error.name())
+
     for value in values:
-        producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: error and errors.append(error.name()))
+        producer.produce(topic, value, partition=partition, timestamp=timestamp, on_delivery=note_error)
     assert producer.flush(TIMEOUT_S) == 0
     return errors
 

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from quorumlog.admin import Admin
-from quorumlog.metadata.levels import FEATURE
 from quorumlog.node.handlers import api_versions
+from quorumlog.wire.levels import FEATURE
 
 KAFKA = None  # it has no such feature
 

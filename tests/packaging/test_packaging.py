@@ -14,7 +14,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = sorted(marker.parent.name for marker in ROOT.glob("*/py.typed"))
-SHIPPED = ("*.py", "*.pyi", "*.proto", "*.txt", "py.typed")
+SHIPPED = ("*.py", "*.pyi", "*.proto", "*.txt", "py.typed", "OPTIONS-*")
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
-from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.wire.batches import HEADER, HEADER_SIZE, BatchHeader
+from quorumlog.wire.levels import SUPPORTED, Levels
 from tests.fakes.disk import SECTOR_BYTES
 from tests.sim.machine import FIRST_PORT, Machine
 from tests.sim.pipe import Direction

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from quorumlog.host.ports import StorageError
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.config import NodeConfig, load_config
 from quorumlog.node.machine import Host
@@ -16,6 +15,7 @@ from quorumlog.node.node import Node
 from quorumlog.raft.errors import DiskRolledBack
 from quorumlog.raft.identity import format_quorum, needs_journal
 from quorumlog.raft.quorum import Quorum
+from quorumlog.wire.levels import SUPPORTED
 from tests.fakes.disk import SimDisk
 from tests.fakes.loop import Process
 from tests.fakes.store import SimStore

@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.wire.levels import SUPPORTED
 from tests.sim.drawn import finish, run_seeds
 from tests.sim.faults import NEXT_VERSION
 from tests.sim.scenarios.levels import world_of, world_with_old_data

@@ -34,8 +34,8 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.admin.mirrors.status import resource_of
 from quorumlog.local.layout import ReservedPorts, read_layout
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.testing import LocalCluster
+from quorumlog.wire.levels import SUPPORTED
 
 from .released import RELEASES, Release
 

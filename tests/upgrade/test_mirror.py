@@ -1,5 +1,6 @@
 """Tests that a pair of clusters that a release has written continues with the working tree."""
 
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -27,7 +28,9 @@ def test_a_pair_that_has_changed_its_roles_continues_and_fences_the_right_cluste
         Admin(standby.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
         Admin(primary.bootstrap_servers, timeout_s=TIMEOUT_S) as of_primary,
     ):
-        assert write(primary, "orders", "c") == []
+        # A mirror of 0.5 has copied the source's limit for timestamps, and the present is far ahead of the nodes' clock.
+        send = partial(write, timestamp=frozen.expected["killed at ms"])
+        assert send(primary, "orders", "c") == []
         wait_until(lambda: read_values(standby, "orders") == ["a", "b", "c"], "the copy", timeout_s=TIMEOUT_S)
         set_source(admin, "shop", primary)
         set_source(of_primary, "shop", standby)
@@ -35,7 +38,7 @@ def test_a_pair_that_has_changed_its_roles_continues_and_fences_the_right_cluste
         wait_until(lambda: status_of(admin, "shop").can_take_over, "the standby", timeout_s=TIMEOUT_S)
 
         run(standby, "mirror", "promote", "shop")
-        assert (write(primary, "orders", "late"), write(standby, "orders", "d")) == (["POLICY_VIOLATION"], [])
+        assert (send(primary, "orders", "late"), send(standby, "orders", "d")) == (["POLICY_VIOLATION"], [])
         assert read_values(standby, "orders") == ["a", "b", "c", "d"]
         assert admin.groups.offsets("billing") == {TopicPartition("orders", 0): 1}
         settings = admin.configs.describe(Resource.topic("returns")).values()

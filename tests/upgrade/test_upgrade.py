@@ -21,7 +21,7 @@ from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.local.cluster import LocalProcesses, quoted_log
 from quorumlog.local.controls import TEST_SETTINGS
 from quorumlog.local.layout import LocalClusterError, ReservedPorts
-from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.wire.levels import SUPPORTED
 from tests.cluster.leaders import wait_in_sync
 from tests.support.events import EventProducer, compare_with_acks, create_topic, numbered, read_all, synthetic_events
 

@@ -23,7 +23,6 @@ from uuid import UUID
 from quorumlog.metadata.codec import decode_batch, encode_records
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import Endpoint, Image, PartitionState
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.machine import MetadataMachine, dump_image, load_image
 from quorumlog.metadata.records import BrokerRecord, PartitionRecord, Record, ResourceKind, TopicRecord
 from quorumlog.metadata.replay import replay_all
@@ -47,6 +46,7 @@ from quorumlog.node.controller.active_controller import ActiveController
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.metadata_stream import MetadataObserver, MetadataPublisher
 from quorumlog.proto.peers_pb2 import MetadataUpdate
+from quorumlog.wire.levels import SUPPORTED
 
 ROUNDS = 3
 HEARTBEATS = 2000

@@ -12,13 +12,13 @@ from quorumlog.host.ports import Worker
 from quorumlog.metadata.configs.mirror import SourceConfig
 from quorumlog.metadata.configs.setting import split_list
 from quorumlog.metadata.image import Endpoint
-from quorumlog.metadata.levels import FEATURE, why_too_old
 from quorumlog.partitions.mirroring import MirrorStopped, SourceBehind
 from quorumlog.wire.client.conversation import Conversation, LoginFailed, OutgoingRequest, SaslLogin, UnsupportedVersion
 from quorumlog.wire.client.sasl import PlainLogin, ScramLogin
 from quorumlog.wire.codec import DecodeError, EncodeError, Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
+from quorumlog.wire.levels import FEATURE, why_too_old
 from quorumlog.wire.reports import ReportName, text_in
 from quorumlog.wire.values import Value
 

@@ -6,7 +6,6 @@ from contextvars import copy_context
 from typing import Any
 from uuid import UUID
 
-from quorumlog.metadata.levels import SUPPORTED, Levels
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.config import load_config
 from quorumlog.node.kafka.api import Call
@@ -16,6 +15,7 @@ from quorumlog.raft.identity import format_quorum
 from quorumlog.security.client import Client
 from quorumlog.wire.codec import decode_request, decode_response, encode_request
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
+from quorumlog.wire.levels import SUPPORTED, Levels
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, LoopClock

@@ -3,9 +3,9 @@
 from unittest.mock import patch
 
 from quorumlog.metadata import brokers
-from quorumlog.metadata.levels import FEATURE, SUPPORTED, Levels
 from quorumlog.node.handlers.api_versions import features_of
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.levels import FEATURE, SUPPORTED, Levels
 from tests.fakes.virtual_time import run
 from tests.node.handlers.feature_updates import AGREED, SAFE_DOWNGRADE, update
 from tests.node.handlers.stage import NodeHarness

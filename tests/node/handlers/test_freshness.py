@@ -13,7 +13,6 @@ import pytest
 
 from quorumlog.metadata.controller import ControllerConfig
 from quorumlog.metadata.image import Broker, Endpoint, Image
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.requests import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply, Request
 from quorumlog.node.config import NodeConfig
@@ -35,6 +34,7 @@ from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from quorumlog.wire.ids import NO_TOPIC_ID, TopicPartition
+from quorumlog.wire.levels import SUPPORTED
 from quorumlog.wire.produce import ProducedPartition
 from tests.fakes.clock import SimClock
 from tests.node.asking import UNCHECKED

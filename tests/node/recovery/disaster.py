@@ -10,7 +10,6 @@ from quorumlog.coordinators.transactions.state import ProducerIdAndEpoch
 from quorumlog.host.sleep import sleep
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata import brokers
-from quorumlog.metadata.levels import SUPPORTED
 from quorumlog.metadata.requests import UpdateLevel
 from quorumlog.node.config import load_config
 from quorumlog.node.coordination.transactions import TransactionCoordinator
@@ -19,6 +18,7 @@ from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.levels import SUPPORTED
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.node.cluster import CLIENT, Machine, cluster_of

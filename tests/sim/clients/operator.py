@@ -15,10 +15,10 @@ from quorumlog.metadata.configs.maintenance import (
     drained_nodes,
 )
 from quorumlog.metadata.image import CLUSTER_DEFAULT, Image
-from quorumlog.metadata.levels import FEATURE
 from quorumlog.metadata.requests import ConfigOperation
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
+from quorumlog.wire.levels import FEATURE
 from tests.sim.wire import SimWire
 
 from .admin import Admin

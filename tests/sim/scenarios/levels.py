@@ -3,7 +3,7 @@
 import random
 from dataclasses import replace
 
-from quorumlog.metadata.levels import SUPPORTED, Levels
+from quorumlog.wire.levels import SUPPORTED, Levels
 from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, NEW_VERSION_OF_ALL, Fault, Plan
 from tests.sim.run import draw_plan
 from tests.sim.world import SimulatedCluster

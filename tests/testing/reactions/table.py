@@ -6,7 +6,7 @@ from confluent_kafka import admin as rd
 from kafka import TopicPartition
 from kafka import admin as py
 
-from quorumlog.metadata.levels import FEATURE, SUPPORTED
+from quorumlog.wire.levels import FEATURE, SUPPORTED
 from tests.testing.reactions import calls
 from tests.testing.reactions.calls import GROUP, TOPIC, TRANSACTION, Call, admin, py_admin, tool
 

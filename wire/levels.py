@@ -4,7 +4,7 @@ A version of quorumlog runs at the level of the last release, and at the next on
 level, which all its nodes support, and which never falls. An operator raises it when every node runs the new version. Before
 that, new nodes write nothing that the last release cannot read, and each node can return to that release.
 
-Older metadata is still read (`old_levels.py`), and the controller's first decision raises it to the least supported level. So the
+Older metadata is still read (`metadata/old_levels.py`), and the controller raises it to the least supported level. So the
 code that runs has no branch on an older level. docs/development/releases.md says what needs a level, and how to add one.
 """
 
