@@ -102,7 +102,7 @@ def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
 
 
 def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
-    """Only its owner can read the profiles file, and `profile describe` and `profile list` hide the password."""
+    """The profiles file is readable only by its owner, and `profile describe` and `profile list` hide the password."""
     properties = tmp_path / "client.properties"
     properties.write_text(JAVA)
     assert run("profile", "alter", "a", "--file", properties).exit_code == 0

@@ -124,7 +124,7 @@ FIRST_DECISIONS = {
 @pytest.mark.parametrize("old_level", range(1, SUPPORTED.least))
 @pytest.mark.parametrize("decide", FIRST_DECISIONS.values(), ids=FIRST_DECISIONS)
 def test_the_first_decision_raises_an_old_level(controller_of: ControllerOf, old_level: int, decide) -> None:
-    """It rises only to the least supported level, so that the nodes can still return to the last release."""
+    """An old level rises only to the least supported one, so that the nodes can still return to the last release."""
     controller = controller_of(replace(image_of(), level=old_level), levels=NEW)
     assert decide(controller).records[0] == LevelRecord(TODAY)
     assert controller.tick(0.1).records == ()

@@ -80,7 +80,7 @@ def test_topics_records_offsets_rules_and_schemas_are_as_the_release_reported_th
 
 @since("0.1")
 def test_the_last_acknowledged_records_are_recovered(node: OpenedNode) -> None:
-    """From 0.4 on, the last batch is only in the journal."""
+    """A node recovers the last batch before its kill, which from 0.4 on is only in the journal."""
     write(node.cluster, "journaled", [(None, "new")])
     assert read_values(node.cluster, "journaled") == [*node.frozen.expected["journaled"], "new"]
 
