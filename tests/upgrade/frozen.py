@@ -87,9 +87,13 @@ class FrozenData:
 
     @contextmanager
     def restored(self, bucket: Path) -> Iterator[LocalCluster]:
-        """Run a new cluster that is restored from the bucket during the `with` block."""
+        """Run a new cluster that is restored from the bucket during the `with` block.
+
+        It does not compact. Otherwise it would repeat the compaction that the data has requested, at a time that no test knows.
+        """
+        settings: dict[str, object] = {"broker_settings": f"{ACCEPTS_PRESENT};log.cleaner.threads=0"}
         (self.directory / "restored/bucket").mkdir(parents=True)
-        with self._cluster("restored", None, {}, restore_from=str(bucket)) as cluster:
+        with self._cluster("restored", None, settings, restore_from=str(bucket)) as cluster:
             check_level(cluster)
             yield cluster
 
