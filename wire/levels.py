@@ -28,7 +28,7 @@ class Levels:
 
 
 FIRST = 1  # of metadata that has no record of its level yet
-SUPPORTED = Levels(6, 6)
+SUPPORTED = Levels(6, 7)
 LAST_RELEASE = "0.6"  # its newest level is `SUPPORTED.least`
 WAYS_TO_UPGRADE = (
     f"Either stop all nodes, and then start them with this version, or upgrade them one by one to version {LAST_RELEASE}, "

@@ -61,7 +61,10 @@ def test_first_broker_brings_the_cluster_wide_min_isr(controller_of: ControllerO
     """The first registration stores `min.insync.replicas`, so that nodes with different configs cannot disagree."""
     controller = controller_of(Image("test"), broker_defaults={"min.insync.replicas": "2"})
     decision = controller.decide(registration(1, 77), now=1.0)
-    assert decision.records[1:] == (ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"), registered(1, 77, epoch=1))
+    assert decision.records[-2:] == (
+        ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"),
+        registered(1, 77, epoch=1),
+    )
     assert decision.reply == RegisterBrokerReply(1)
     assert controller.decide(registration(2, 88), now=1.0).records == (registered(2, 88, epoch=2),)
 

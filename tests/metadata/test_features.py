@@ -16,8 +16,9 @@ from quorumlog.wire.levels import SUPPORTED, Levels
 from .conftest import ControllerOf
 from .given import image_of, uuid
 
-TODAY = SUPPORTED.most
+TODAY = SUPPORTED.least
 NEXT = TODAY + 1
+OLD = Levels(TODAY, TODAY)
 NEW = Levels(TODAY, NEXT)  # of a version that has the next level
 
 
@@ -38,7 +39,7 @@ def refusal(controller: Controller, level: int) -> str:
     return refused.value.message
 
 
-@pytest.mark.parametrize(("first", "level"), [(NEW, NEXT), (SUPPORTED, TODAY), (Levels(TODAY, 99), NEXT)])
+@pytest.mark.parametrize(("first", "level"), [(NEW, NEXT), (OLD, TODAY), (Levels(TODAY, 99), NEXT)])
 def test_a_new_cluster_has_the_newest_level(controller_of: ControllerOf, first: Levels, level: int) -> None:
     """A new cluster starts at the highest feature level that both its first node and the controller support."""
     controller = controller_of(Image(cluster_id="test"), levels=NEW)
@@ -50,7 +51,7 @@ def test_an_old_cluster_keeps_its_level_until_an_operator_raises_it(controller_o
     """A level upgrade is refused, with the node's id, while any node is too old or has not reported its levels."""
     controller = controller_of(image_of(), levels=NEW)
     beat(controller, 1, NEW)
-    beat(controller, 2, SUPPORTED)
+    beat(controller, 2, OLD)
     assert f"node 2 supports only {TODAY}, not {NEXT}" in refusal(controller, NEXT)
     beat(controller, 2, NEW)
     assert "node 3 is down" in refusal(controller, NEXT)
@@ -74,7 +75,7 @@ def test_an_upgrade_is_refused_while_a_node_is_down(controller_of: ControllerOf)
 def test_a_duplicate_registration_does_not_change_the_supported_levels(controller_of: ControllerOf) -> None:
     """A refused duplicate registration does not change the levels recorded for the existing node."""
     controller = controller_of(image_of(), levels=NEW)
-    for node_id, levels in ((1, NEW), (2, NEW), (3, SUPPORTED)):
+    for node_id, levels in ((1, NEW), (2, NEW), (3, OLD)):
         beat(controller, node_id, levels)
     kafka, peer = Endpoint("kafka3", 9092), Endpoint("peer3", 9192)
     with pytest.raises(ClusterError) as refused:
@@ -88,7 +89,7 @@ def test_an_old_node_cannot_join_a_newer_cluster(controller_of: ControllerOf) ->
     controller = controller_of(Image(cluster_id="test"), levels=NEW)
     register(controller, 1, NEW)
     with pytest.raises(ClusterError, match=rf"the cluster has level {NEXT} .* node 2 supports only {TODAY}") as refused:
-        register(controller, 2, SUPPORTED)
+        register(controller, 2, OLD)
     assert refused.value.code is ErrorCode.unsupported_version
     assert sorted(controller.image.brokers) == [1]
 

@@ -49,7 +49,8 @@ if TYPE_CHECKING:
 
 End = Callable[[], None]
 
-NEXT_VERSION = Levels(SUPPORTED.most, SUPPORTED.most + 1)
+LAST_VERSION = Levels(SUPPORTED.least, SUPPORTED.least)  # today's code, which then writes only the formats of the last release
+NEXT_VERSION = Levels(SUPPORTED.least, SUPPORTED.least + 1)
 SLOW_LINK_S = 0.3
 SLOW_SYNC_S = (0.05, 0.4)
 SICK_LINK_S, SICK_SYNC_S = 0.1, (0.2, 0.22)
@@ -286,8 +287,8 @@ def _new_version_of_all(world: SimulatedCluster, victim: Machine, other: Machine
 
 
 def _change_level(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
-    """Request the next format level, or in one of four cases a downgrade to today's."""
-    level, kind = (SUPPORTED.most, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (NEXT_VERSION.most, UPGRADE)
+    """Request the next format level, or in one of four cases a downgrade to that of the last release."""
+    level, kind = (SUPPORTED.least, SAFE_DOWNGRADE) if int(fault.chance * 1e5) % 4 == 0 else (NEXT_VERSION.most, UPGRADE)
     world.operate(lambda operator: operator.change_level(level, kind))
     return lambda: None
 

@@ -4,6 +4,7 @@ import random
 from dataclasses import replace
 
 from quorumlog.wire.levels import SUPPORTED, Levels
+from tests.sim.faults import LAST_VERSION
 from tests.sim.plan import CHANGE_LEVEL, FAULTS_BEGIN_S, NEW_VERSION, NEW_VERSION_OF_ALL, Fault, Plan
 from tests.sim.run import draw_plan
 from tests.sim.world import SimulatedCluster
@@ -29,8 +30,11 @@ def plan_of(seed: int) -> Plan:
 
 
 def world_of(seed: int) -> SimulatedCluster:
-    """Return a simulation of a rolling upgrade from today's version to one with the next level."""
-    return SimulatedCluster(plan_of(seed))
+    """Return a simulation of a rolling upgrade from the level of the last release to the next one."""
+    world = SimulatedCluster(plan_of(seed))
+    for machine in world.machines.values():
+        machine.levels = LAST_VERSION
+    return world
 
 
 def world_with_old_data(seed: int) -> SimulatedCluster:
