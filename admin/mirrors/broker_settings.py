@@ -3,6 +3,7 @@
 The caller passes what the table of Kafka's settings says about them (node/config/kafka/table.py).
 """
 
+import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -92,7 +93,7 @@ def _wanted_value(name: str, need: Need, values: Sequence[str]) -> str:
     for value in values:
         BROKER_SETTINGS[name].parse(value)
     if need is Need.AT_LEAST:
-        return max(values, key=int)
+        return max(values, key=_limit)
     if need is Need.AT_MOST:
         return min(values, key=int)
     return max(values, key=values.count)
@@ -101,12 +102,17 @@ def _wanted_value(name: str, need: Need, values: Sequence[str]) -> str:
 def _satisfies(name: str, need: Need, value: str, *, wanted: str) -> bool:
     setting = BROKER_SETTINGS[name]
     if need is Need.AT_LEAST:
-        return int(value) >= int(wanted)
+        return _limit(value) >= _limit(wanted)
     if need is Need.AT_MOST:
         return int(value) <= int(wanted)
     if setting.type is SettingType.LIST:
         return split_list(value) == split_list(wanted)
     return setting.value_of(value) == setting.value_of(wanted)
+
+
+def _limit(value: str) -> float:
+    """Return the value of a limit as a number. A negative value means that there is no limit."""
+    return math.inf if int(value) < 0 else int(value)
 
 
 def _broker_values(cluster: Admin, names: Collection[str]) -> dict[str, list[str]]:

@@ -369,7 +369,7 @@ class RetryWorker:
     def _refresh(self) -> None:
         """Once an hour, add all known offsets to the pending transaction, so that they do not expire.
 
-        A cluster expires old offsets of topics to which the group does not subscribe (KIP-211).
+        Kafka, and a cluster with `offsets.retention.minutes`, expire the offsets of topics to which the group does not subscribe.
         """
         now = self._cluster.now()
         if now < self._refreshed_at + REFRESH_S:

@@ -1,6 +1,6 @@
 """The state that all parts of a group shard share, and the interface that all types of groups implement."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 from uuid import UUID
@@ -30,6 +30,11 @@ class AnyGroup(Protocol):
     @property
     def state_name(self) -> str:
         """Kafka's name of the state, such as Empty, PreparingRebalance, Reconciling or Stable."""
+        ...
+
+    @property
+    def members(self) -> Collection[str]:
+        """The ids of the members."""
         ...
 
     @property

@@ -1,7 +1,7 @@
 """The committed offsets of groups: how far each group has read each partition.
 
-Offsets outlive the members of their group. They are removed on request, with their topic, or when they expire. An empty group is
-deleted when its last offset has expired (KIP-211).
+Offsets outlive the members of their group. They are removed on request, or with their topic. They expire only if
+`offsets.retention.minutes` is set (KIP-211). A group that has neither members nor offsets is deleted.
 """
 
 from collections import deque
@@ -31,8 +31,8 @@ PUT_OFF_S = 1.0
 BETWEEN_STEPS_S = 0.02
 COPIED = -2  # the stored leader epoch of an offset that a mirror has written; clients get -1
 GIVEN = -3  # the same for the offset 0 that the coordinator commits in a new partition; see children.py
-GIVEN_KEPT_MS = 3_600_000  # a GIVEN offset then expires if the group never commits; it would reread from 0 at each restart
-RENEWED_AFTER_MS = 3_600_000  # an unchanged copied offset is written again after this time, so that it does not expire
+GIVEN_KEPT_S = 3_600.0  # members that read a topic for this long without a commit lose its GIVEN offsets
+RENEWED_AFTER_MS = 3_600_000  # if offsets expire, an unchanged copied offset is written again after this time
 GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
 TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
 TXN_TOPIC_IDS_VERSION = 6  # the same for TxnOffsetCommit, which then also has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
@@ -79,6 +79,7 @@ class CommittedOffsets:
         self._transactional: set[str] = set()  # the groups in `_committed` that have committed in a transaction
         self._places: dict[bytes, Partitions] = {}  # while loading: entries of `_committed`, by record key without the partition
         self._unchecked: deque[str] = deque()  # groups that the current retention round has not checked yet
+        self._reading_since: dict[str, dict[str, float]] = {}  # by group and topic; see `_unused_starts`
 
     # --- records
 
@@ -169,9 +170,8 @@ class CommittedOffsets:
     # --- committing
 
     def commit(self, request: GroupRequest[requests.OffsetCommit], now: float, wall_ms: int) -> None:
-        message = request.message
-        expire_ms = wall_ms + message.retention_time_ms if message.retention_time_ms >= 0 else -1
-        self._commit(request, self._refusal(request, now), self._context.buffer.log, wall_ms=wall_ms, expire_ms=expire_ms)
+        """Handle OffsetCommit. The `retention_time_ms` of versions 2 to 4 is ignored: clients send their own defaults in it."""
+        self._commit(request, self._refusal(request, now), self._context.buffer.log, wall_ms)
 
     def commit_in_transaction(
         self, request: GroupRequest[requests.TxnOffsetCommit], writer: TransactionalWriter, wall_ms: int
@@ -179,7 +179,7 @@ class CommittedOffsets:
         def log(record: OffsetCommit) -> None:
             self._context.buffer.log_for(writer, record)
 
-        self._commit(request, self._transactional_refusal(request), log, wall_ms=wall_ms, expire_ms=-1)
+        self._commit(request, self._transactional_refusal(request), log, wall_ms)
 
     def copy(self, group_id: str, offsets: Collection[CopiedOffset], waiter: Waiter, wall_ms: int) -> None:
         """Store the offsets that a group has at the source of a mirror.
@@ -189,24 +189,17 @@ class CommittedOffsets:
         """
         group = self._context.groups.get(group_id)
         committed = self._committed.get(group_id, {})
+        expires = self._retention_ms() is not None
         for topic, partition, offset, metadata in () if isinstance(group, ShareGroup) else offsets:
             if group is None or group.is_empty or not _is_subscribed(group, topic):
                 stored = committed.get(topic, {}).get(partition)
-                copied = CommittedOffset(offset, COPIED, metadata, wall_ms, -1)
-                if stored is None or _replaces(copied, _committed(stored)):
+                copied = CommittedOffset(offset, COPIED, metadata, wall_ms)
+                if stored is None or _replaces(copied, _committed(stored), expires=expires):
                     self._context.buffer.log(OffsetCommit(group_id, topic, partition, copied))
         is_equal = all((self.position(group_id, copied.topic, copied.partition) or 0) == copied.offset for copied in offsets)
         self._context.buffer.reply(waiter, {"is_equal": is_equal})
 
-    def _commit(
-        self,
-        request: AnyCommit,
-        refused: ErrorCode,
-        log: Callable[[OffsetCommit], None],
-        *,
-        wall_ms: int,
-        expire_ms: int,
-    ) -> None:
+    def _commit(self, request: AnyCommit, refused: ErrorCode, log: Callable[[OffsetCommit], None], wall_ms: int) -> None:
         """Log each valid offset of a commit request, and reply. If `refused` is an error, the partitions get it instead."""
         message = request.message
         config = self._context.config_of(request.message.group_id)
@@ -218,7 +211,7 @@ class CommittedOffsets:
             if code is ErrorCode.none and _utf16_length(metadata) > config.offset_metadata_max_bytes:
                 code = ErrorCode.offset_metadata_too_large
             if code is ErrorCode.none:
-                committed = CommittedOffset(item.committed_offset, item.committed_leader_epoch, metadata, wall_ms, expire_ms)
+                committed = CommittedOffset(item.committed_offset, item.committed_leader_epoch, metadata, wall_ms)
                 log(OffsetCommit(message.group_id, topic, item.partition_index, committed))
             return {"partition_index": item.partition_index, "error_code": code}
 
@@ -436,6 +429,7 @@ class CommittedOffsets:
         return group
 
     def _delete_empty(self, group: AnyGroup) -> None:
+        self._reading_since.pop(group.group_id, None)
         for record in group.tombstones():
             self._context.buffer.log(record)
 
@@ -444,7 +438,7 @@ class CommittedOffsets:
     def init_offset(self, group_id: str, topic: str, partition: int) -> None:
         """Commit offset 0 for a group in a new partition, unless the group already has an offset there."""
         if not self._has_offset(GroupPartition(group_id, topic, partition)):
-            given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms, -1)
+            given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms)
             self._context.buffer.log(OffsetCommit(group_id, topic, partition, given))
 
     def drop_topics(self, topics: Collection[str]) -> None:
@@ -472,42 +466,72 @@ class CommittedOffsets:
             group = self._context.groups.get(self._unchecked.popleft())
             if group is not None and group.type_name != SHARE:  # a share group's positions never expire, as in Kafka
                 checked += 1 + sum(map(len, self._committed.get(group.group_id, {}).values()))
-                expired += self._expire(group, wall_ms)
+                expired += self._expire(group, now, wall_ms)
         self._context.timers.set(RETENTION, now + (BETWEEN_STEPS_S if self._unchecked else self._check_interval_s()))
 
     def put_off_retention(self, key: Key, now: float, wall_ms: int) -> None:
         """Set the timer of offset retention again instead of running it, because the node's clock is unconfirmed."""
         self._context.timers.set(key, now + PUT_OFF_S)
 
-    def _expire(self, group: AnyGroup, wall_ms: int) -> int:
+    def _expire(self, group: AnyGroup, now: float, wall_ms: int) -> int:
         """Delete a group's expired offsets, and the group itself if nothing is left of it. Return the number of offsets."""
-        committed = self._committed.get(group.group_id, {})
         if isinstance(group, StreamsGroup):
             for start in group.start_of_retention(wall_ms):
                 self._context.buffer.log(start)
-        retention_start = _retention_start(group)
-        retention_ms = self._context.config_of(group.group_id).offsets_retention_minutes * 60_000
         expired = [
-            (topic, partition)
-            for topic, partitions in committed.items()
-            if retention_start is not None and not _is_subscribed(group, topic)
-            for partition, offset in ((partition, _committed(stored)) for partition, stored in partitions.items())
-            if _is_expired(offset, retention_start(offset), retention_ms, wall_ms)
-            and GroupPartition(group.group_id, topic, partition) not in self._pending
+            group_partition
+            for group_partition in [*self._past_retention(group, wall_ms), *self._unused_starts(group, now)]
+            if group_partition not in self._pending
         ]
-        expired += [
-            (topic, partition)
-            for topic, partitions in committed.items()
-            if _is_subscribed(group, topic) and not _has_own_commit(partitions)
-            for partition, stored in partitions.items()
-            if wall_ms - _committed(stored).commit_timestamp_ms >= GIVEN_KEPT_MS
-            and GroupPartition(group.group_id, topic, partition) not in self._pending
-        ]
-        for topic, partition in expired:
-            self._context.buffer.log(OffsetCommit(group.group_id, topic, partition, None))
+        for group_partition in expired:
+            self._context.buffer.log(OffsetCommit(*group_partition, None))
         if group.is_empty and group.group_id not in self._committed and not self._pending.has_group(group.group_id):
             self._delete_empty(group)
         return len(expired)
+
+    def _past_retention(self, group: AnyGroup, wall_ms: int) -> list[GroupPartition]:
+        """Return the partitions in which a group's offsets are older than `offsets.retention.minutes`, if that is set."""
+        retention_ms = self._retention_ms()
+        retention_start = _retention_start(group)
+        if retention_ms is None or retention_start is None:
+            return []
+        return [
+            GroupPartition(group.group_id, topic, partition)
+            for topic, partitions in self._committed.get(group.group_id, {}).items()
+            if not _is_subscribed(group, topic)
+            for partition, stored in partitions.items()
+            if wall_ms - retention_start(_committed(stored)) >= retention_ms
+        ]
+
+    def _unused_starts(self, group: AnyGroup, now: float) -> list[GroupPartition]:
+        """Return the partitions with GIVEN offsets in the topics that members have read for GIVEN_KEPT_S without a commit.
+
+        Such a group keeps no place in the topic, and would read the new partitions from 0 at each start. The time counts only
+        while the group has members and no partition is withheld from it, so the members have got these offsets.
+        """
+        context = self._context
+        committed = self._committed.get(group.group_id, {})
+        before = self._reading_since.pop(group.group_id, {})
+        reading_since = {
+            topic: before.get(topic, now)
+            for topic, partitions in committed.items()
+            if _is_subscribed(group, topic)
+            and not _has_own_commit(partitions)
+            and not context.holds.withheld(context.image, group.group_id, group.members, topic, now)
+        }
+        if reading_since:
+            self._reading_since[group.group_id] = reading_since
+        return [
+            GroupPartition(group.group_id, topic, partition)
+            for topic, since in reading_since.items()
+            if now - since >= GIVEN_KEPT_S
+            for partition in committed[topic]
+        ]
+
+    def _retention_ms(self) -> int | None:
+        """Return the time after which offsets expire, or None if they never do."""
+        minutes = self._context.config_of("").offsets_retention_minutes
+        return None if minutes < 0 else minutes * 60_000
 
     def _check_interval_s(self) -> float:
         return self._context.config_of("").offsets_retention_check_interval_ms / 1000
@@ -551,11 +575,11 @@ def _has_own_commit(partitions: Partitions) -> bool:
     return any(_committed(stored).leader_epoch != GIVEN for stored in partitions.values())
 
 
-def _replaces(copied: CommittedOffset, stored: CommittedOffset) -> bool:
+def _replaces(copied: CommittedOffset, stored: CommittedOffset, *, expires: bool) -> bool:
     """Return whether an offset that a mirror has copied should overwrite the stored one."""
     if stored.leader_epoch != COPIED:  # a consumer has committed it here
         return copied.offset > stored.offset
-    is_old = copied.commit_timestamp_ms - stored.commit_timestamp_ms > RENEWED_AFTER_MS
+    is_old = expires and copied.commit_timestamp_ms - stored.commit_timestamp_ms > RENEWED_AFTER_MS
     return is_old or (copied.offset, copied.metadata) != (stored.offset, stored.metadata)
 
 
@@ -573,8 +597,8 @@ def _error_body(item: Any, code: ErrorCode) -> Body:
 
 
 def _stored(committed: CommittedOffset) -> Stored:
-    """Return the in-memory form of an offset: packed bytes, unless it has metadata or an expiry time."""
-    if committed.metadata or committed.expire_timestamp_ms >= 0:
+    """Return the in-memory form of an offset: packed bytes, unless it has metadata."""
+    if committed.metadata:
         return committed
     return STORED.pack(3, committed.offset, committed.leader_epoch, 0, committed.commit_timestamp_ms)
 
@@ -584,7 +608,7 @@ def _committed(stored: Stored) -> CommittedOffset:
     if isinstance(stored, CommittedOffset):
         return stored
     _, offset, leader_epoch, _, commit_timestamp_ms = STORED.unpack(stored)
-    return CommittedOffset(offset, leader_epoch, "", commit_timestamp_ms, -1)
+    return CommittedOffset(offset, leader_epoch, "", commit_timestamp_ms)
 
 
 def _group_partition(record: OffsetCommit) -> GroupPartition:
@@ -638,9 +662,3 @@ def _retention_start(group: AnyGroup) -> Callable[[CommittedOffset], int] | None
     if group.state_name == ClassicState.STABLE and group.subscribed_topics() is not None:
         return lambda offset: offset.commit_timestamp_ms
     return None
-
-
-def _is_expired(offset: CommittedOffset, since_ms: int, retention_ms: int, wall_ms: int) -> bool:
-    if offset.expire_timestamp_ms >= 0:  # an old client requested this time
-        return wall_ms >= offset.expire_timestamp_ms
-    return wall_ms - since_ms >= retention_ms

@@ -13,7 +13,7 @@ All numbers are big-endian. `text` is an int16 length and UTF-8, `bytes` an int3
                            | v4 tags
 
 Version 4 of both values has varints for lengths, and tags, which are skipped. Like Kafka, this module writes key type 1 and value
-version 3, which older brokers can read (KIP-915). An offset with its own expiry time needs version 1, which alone has that field.
+version 3, which older brokers can read (KIP-915). The expiry time in version 1 is ignored.
 """
 
 import struct
@@ -29,13 +29,12 @@ from quorumlog.wire.values import Value
 
 @dataclass(frozen=True, slots=True)
 class CommittedOffset:
-    """The offset that a group has committed for a partition, with its metadata and times."""
+    """The offset that a group has committed for a partition, with its metadata and the time of the commit."""
 
     offset: int
     leader_epoch: LeaderEpoch  # -1 if the consumer sent none
     metadata: str
     commit_timestamp_ms: int
-    expire_timestamp_ms: int  # -1: the coordinator's retention applies
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,9 +84,7 @@ VALUE_VERSION_MAX = 4
 FLEXIBLE_VERSION = 4
 
 TWO_INT16 = Struct(">hh")
-OFFSET_V0 = Struct(">hqh")  # version, offset, length of the metadata
-OFFSET_V3 = Struct(">hqih")  # the same, with the leader epoch
-TIMES_V1 = Struct(">qq")
+OFFSET_V3 = Struct(">hqih")  # version, offset, leader epoch, length of the metadata
 
 
 def encode_key(record: OffsetCommit | GroupMetadata) -> bytes:
@@ -121,9 +118,6 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> OffsetCommit | Gro
 
 def _encode_offset(committed: CommittedOffset) -> bytes:
     metadata = committed.metadata.encode()
-    if committed.expire_timestamp_ms >= 0:
-        times = TIMES_V1.pack(committed.commit_timestamp_ms, committed.expire_timestamp_ms)
-        return OFFSET_V0.pack(1, committed.offset, len(metadata)) + metadata + times
     head = OFFSET_V3.pack(3, committed.offset, committed.leader_epoch, len(metadata))
     return head + metadata + INT64.pack(committed.commit_timestamp_ms)
 
@@ -146,7 +140,7 @@ def _decode_offset(value: bytes) -> CommittedOffset:
         if length < 0 or end + INT64.size != len(value):
             raise CorruptRecord(f"an offset record has {len(value)} bytes, which does not match its {length} bytes of metadata")
         metadata = str(value[OFFSET_V3.size : end], "utf-8") if length else ""
-        return CommittedOffset(offset, leader_epoch, metadata, INT64.unpack_from(value, end)[0], -1)
+        return CommittedOffset(offset, leader_epoch, metadata, INT64.unpack_from(value, end)[0])
     return _decode_other_offset(value)
 
 
@@ -159,8 +153,9 @@ def _decode_other_offset(value: bytes) -> CommittedOffset:
         leader_epoch=cursor.int32("leader epoch") if version >= 3 else -1,
         metadata=cursor.required_text(flexible=flexible, name="metadata"),
         commit_timestamp_ms=cursor.int64("commit timestamp"),
-        expire_timestamp_ms=cursor.int64("expire timestamp") if version == 1 else -1,
     )
+    if version == 1:
+        cursor.int64("expire timestamp")
     return _finish(cursor, flexible, committed)
 
 

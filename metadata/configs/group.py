@@ -50,7 +50,7 @@ class GroupConfig:
     group_consumer_assignors: tuple[str, ...] = ("uniform", "range")
     group_consumer_migration_policy: str = "bidirectional"  # disabled, upgrade, downgrade, bidirectional
     offset_metadata_max_bytes: int = 4_096
-    offsets_retention_minutes: int = 10_080
+    offsets_retention_minutes: int = -1  # offsets never expire
     offsets_retention_check_interval_ms: int = 600_000
     offsets_commit_timeout_ms: int = 5_000
     group_share_max_size: int = 200
@@ -134,11 +134,20 @@ COORDINATOR_SETTINGS = broker_settings_table(
             least=10_000,
         ),
         int_setting("offset.metadata.max.bytes", 4_096, "Maximum length of the metadata of a committed offset."),
-        int_setting(
-            "offsets.retention.minutes", 10_080, "Time for which the offsets of a group without members are kept.", least=1
+        SettingDefinition(
+            "offsets.retention.minutes",
+            SettingType.INT,
+            "-1",
+            "Time for which a group keeps the offsets of a topic that none of its members reads. -1 keeps them without a limit.",
+            least=-1,
+            most=INT_MAX,
+            gaps=(0,),
         ),
         long_setting(
-            "offsets.retention.check.interval.ms", 600_000, "Interval between two searches for expired offsets.", least=1
+            "offsets.retention.check.interval.ms",
+            600_000,
+            "Interval between two searches for expired offsets, and for groups that have neither members nor offsets.",
+            least=1,
         ),
         int_setting("offsets.commit.timeout.ms", 5_000, "Maximum time that a commit of offsets waits for its replicas.", least=1),
         int_setting(

@@ -103,7 +103,7 @@ class GroupRecords:
                 case OffsetCommit(committed=CommittedOffset() as committed):
                     if (end := ends.get((record.topic, record.partition))) is None:
                         continue
-                    committed = replace(committed, commit_timestamp_ms=wall_ms, expire_timestamp_ms=-1)
+                    committed = replace(committed, commit_timestamp_ms=wall_ms)
                     if committed.offset > end:
                         committed = replace(committed, offset=end, leader_epoch=-1)
                         ahead.add(record.group_id)

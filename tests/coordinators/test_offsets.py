@@ -1,10 +1,12 @@
 """Tests of committing, fetching, deleting and expiring the offsets of consumer groups."""
 
+import struct
 from dataclasses import replace
 
 import pytest
 
-from quorumlog.coordinators.groups.records import CommittedOffset, GroupMetadata, OffsetCommit
+from quorumlog.coordinators.groups.offsets import CopiedOffset
+from quorumlog.coordinators.groups.records import CommittedOffset, GroupMetadata, OffsetCommit, encode_key
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.errors import ClusterError
@@ -13,6 +15,7 @@ from .consumer_stage import image_of, topic_id
 from .offsets_harness import WALL_MS, OffsetsHarness
 
 MINUTE_MS = 60_000
+DAY_S = 86_400
 
 
 # --- committing and fetching
@@ -26,8 +29,8 @@ def test_committed_offsets_are_fetched_before_and_after_a_reload() -> None:
     desk.reload()
     assert desk.fetch({"t": [0, 1, 2]}) == expected
     assert desk.log == [
-        OffsetCommit("g", "t", 0, CommittedOffset(5, 4, "note", WALL_MS, -1)),
-        OffsetCommit("g", "t", 2, CommittedOffset(7, 4, "", WALL_MS, -1)),
+        OffsetCommit("g", "t", 0, CommittedOffset(5, 4, "note", WALL_MS)),
+        OffsetCommit("g", "t", 2, CommittedOffset(7, 4, "", WALL_MS)),
     ]
 
 
@@ -162,6 +165,36 @@ def test_offsets_of_a_topic_that_was_deleted_while_nobody_coordinated_are_droppe
 # --- retention
 
 
+def test_by_default_no_offset_expires() -> None:
+    desk = OffsetsHarness(offsets_retention_check_interval_ms=DAY_S * 1000, group_max_session_timeout_ms=2**31 - 1)
+    desk.commit({"t": {0: 1}}, group="manual")
+    desk.commit({"t": {0: 2}, "u": {0: 3}})
+    desk.join("t", session_timeout_ms=20 * DAY_S * 1000)  # it does not subscribe to "u", and then it stops
+    for _ in range(2):
+        desk.pass_time(200 * DAY_S)
+        desk.reload()
+    assert desk.fetch(None, group="manual") == {("t", 0): (1, 4, "")}
+    assert desk.fetch(None) == {("t", 0): (2, 4, ""), ("u", 0): (3, 4, "")}
+
+
+def test_by_default_a_group_without_members_and_offsets_is_deleted() -> None:
+    desk = OffsetsHarness()
+    desk.join("t")
+    desk.commit({"u": {0: 1}}, group="of a deleted topic")
+    desk.show(image_of({"t": 3}), "u")
+    desk.pass_time(11 * 60)
+    assert desk.shard.groups() == []
+
+
+@pytest.mark.parametrize(("retention_minutes", "records"), [(-1, 1), (24 * 60, 2)])
+def test_a_copied_offset_is_written_again_only_if_it_would_expire(retention_minutes: int, records: int) -> None:
+    desk = OffsetsHarness(offsets_retention_minutes=retention_minutes)
+    for _ in range(2):
+        desk._take(desk.shard.copy_offsets("g", [CopiedOffset("t", 0, 5, "")], 1, desk.wall_ms))
+        desk.pass_time(2 * 3600)
+    assert len(desk.log) == records
+
+
 def test_offsets_without_members_expire_by_the_time_of_their_commit() -> None:
     desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     desk.commit({"t": {0: 1}})
@@ -193,12 +226,14 @@ def test_offsets_of_unsubscribed_topics_expire_in_an_active_group() -> None:
     assert desk.fetch(None) == {("t", 0): (1, 4, "")}
 
 
-def test_offset_commit_version_4_can_set_its_own_retention() -> None:
-    desk = OffsetsHarness(offsets_retention_minutes=60, offsets_retention_check_interval_ms=MINUTE_MS)
+@pytest.mark.parametrize("retention_minutes", [-1, 60])
+def test_the_retention_time_of_an_old_client_is_ignored(retention_minutes: int) -> None:
+    desk = OffsetsHarness(offsets_retention_minutes=retention_minutes, offsets_retention_check_interval_ms=MINUTE_MS)
     desk.commit({"t": {0: 1}}, version=4, retention_time_ms=2 * MINUTE_MS)
-    desk.commit({"t": {1: 1}}, version=4, retention_time_ms=-1)
-    desk.pass_time(3 * 60)
-    assert list(desk.fetch(None)) == [("t", 1)]
+    stored_with_expiry = struct.pack(">hqhqq", 1, 7, 0, WALL_MS, WALL_MS + 2 * MINUTE_MS)
+    desk.shard.replay(encode_key(OffsetCommit("g", "t", 1, None)), stored_with_expiry)
+    desk.pass_time(30 * 60)
+    assert desk.fetch(None) == {("t", 0): (1, -1, ""), ("t", 1): (7, -1, "")}
 
 
 def test_many_offsets_expire_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -232,15 +267,38 @@ def test_a_new_image_without_deleted_topics_leaves_offsets_unchanged() -> None:
     assert desk.log == []
 
 
+def grow(desk: OffsetsHarness, step: str) -> None:
+    """Show the shard an image in which the topic "t" has grown in order, and has 4 partitions."""
+    configs = PersistentMap({"t": PersistentMap({"quorumlog.growth": step})})
+    desk.show(replace(image_of({"t": 4}), topic_configs=configs, time_ms=desk.wall_ms))
+
+
+def stay(desk: OffsetsHarness, member: str, minutes: int) -> None:
+    """Let the time pass while a member renews its session, and commits no offset."""
+    for _ in range(minutes // 10):
+        desk.pass_time(10 * 60)
+        desk.commit({}, member_id=member, generation_id_or_member_epoch=desk.shard._context.groups["g"].generation)
+
+
 @pytest.mark.parametrize(("commits", "kept"), [(True, {("t", 0): 7, ("t", 3): 0}), (False, {})])
-def test_the_start_of_a_new_partition_expires_in_a_group_that_never_commits(commits, kept):
+def test_a_group_that_reads_a_new_partition_and_never_commits_loses_its_start(commits, kept):
     desk = OffsetsHarness()
     desk.commit({"t": {0: 7}} if commits else {})
     member = desk.join("t", session_timeout_ms=30 * MINUTE_MS)
-    configs = PersistentMap({"t": PersistentMap({"quorumlog.growth": "3>6"})})
-    desk.show(replace(image_of({"t": 4}), topic_configs=configs, time_ms=desk.wall_ms))
-    assert desk.fetch({"t": [3]})["t", 3][:2] == (0, -1)
-    for _ in range(3):
-        desk.pass_time(25 * 60)
-        desk.commit({}, member_id=member, generation_id_or_member_epoch=1)  # it renews the session
+    grow(desk, "3>6")
+    stay(desk, member, minutes=180)
+    assert desk.fetch({"t": [3]})["t", 3][:2] == (0, -1)  # the partition is withheld while the growth is open
+    grow(desk, "3>6:0,0,0")
+    desk.pass_time(40 * 60)  # the member misses the rebalance for the new partition
+    stay(desk, desk.join("t", session_timeout_ms=30 * MINUTE_MS), minutes=80)
     assert {place: one[0] for place, one in desk.fetch(None).items()} == kept
+
+
+def test_a_stopped_group_keeps_the_start_of_a_new_partition():
+    desk = OffsetsHarness()
+    desk.join("t")
+    grow(desk, "3>6")
+    grow(desk, "3>6:0,0,0")
+    desk.pass_time(30 * DAY_S)
+    stay(desk, desk.join("t", session_timeout_ms=30 * MINUTE_MS), minutes=50)
+    assert desk.fetch(None) == {("t", 3): (0, -1, "")}

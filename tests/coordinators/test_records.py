@@ -34,9 +34,7 @@ KAFKA_OFFSET = bytes.fromhex(
 TEXTS = st.text(max_size=20)
 INT32S = st.integers(-(2**31), 2**31 - 1)
 INT64S = st.integers(-(2**63), 2**63 - 1)
-COMMITS = st.builds(
-    OffsetCommit, TEXTS, TEXTS, INT32S, st.none() | st.builds(CommittedOffset, INT64S, INT32S, TEXTS, INT64S, st.just(-1))
-)
+COMMITS = st.builds(OffsetCommit, TEXTS, TEXTS, INT32S, st.none() | st.builds(CommittedOffset, INT64S, INT32S, TEXTS, INT64S))
 MEMBERS = st.builds(
     MemberMetadata,
     member_id=TEXTS,
@@ -98,35 +96,27 @@ def group_read(version: int) -> GroupState:
 
 def test_an_offset_is_written_as_kafka_writes_it() -> None:
     """An offset commit is encoded byte for byte in Kafka's format, with key type 1 and value version 3."""
-    record = encode_record(OffsetCommit("g1", "top", 7, CommittedOffset(9, 4, "note", STAMP, -1)))
+    record = encode_record(OffsetCommit("g1", "top", 7, CommittedOffset(9, 4, "note", STAMP)))
     assert record.key == OFFSET_KEY
     assert record.value == bytes.fromhex("0003 0000000000000009 00000004 0004 6e6f7465") + STAMP_BYTES
 
 
-def test_an_offset_with_an_expiry_time_is_written_as_version_1() -> None:
-    """An offset with its own expiry time is encoded as value version 1, the only version with that field."""
-    committed = CommittedOffset(9, -1, "", STAMP, STAMP + 1)
-    record = encode_record(OffsetCommit("g1", "top", 7, committed))
-    assert record.value == bytes.fromhex("0001 0000000000000009 0000") + STAMP_BYTES + struct.pack(">q", STAMP + 1)
-    assert decode_record(record.key, record.value) == OffsetCommit("g1", "top", 7, committed)
-
-
 @pytest.mark.parametrize(
-    ("value", "leader_epoch", "expires"),
+    ("value", "leader_epoch"),
     [
-        (bytes.fromhex("0000 0000000000000009 0001 78") + STAMP_BYTES, -1, -1),
-        (bytes.fromhex("0001 0000000000000009 0001 78") + STAMP_BYTES + STAMP_BYTES, -1, STAMP),
-        (bytes.fromhex("0002 0000000000000009 0001 78") + STAMP_BYTES, -1, -1),
-        (bytes.fromhex("0003 0000000000000009 00000002 0001 78") + STAMP_BYTES, 2, -1),
-        (bytes.fromhex("0004 0000000000000009 00000002 02 78") + STAMP_BYTES + b"\x00", 2, -1),
-        (bytes.fromhex("0004 0000000000000009 00000002 02 78") + STAMP_BYTES + b"\x01\x00\x10" + bytes(16), 2, -1),
+        (bytes.fromhex("0000 0000000000000009 0001 78") + STAMP_BYTES, -1),
+        (bytes.fromhex("0001 0000000000000009 0001 78") + STAMP_BYTES + STAMP_BYTES, -1),
+        (bytes.fromhex("0002 0000000000000009 0001 78") + STAMP_BYTES, -1),
+        (bytes.fromhex("0003 0000000000000009 00000002 0001 78") + STAMP_BYTES, 2),
+        (bytes.fromhex("0004 0000000000000009 00000002 02 78") + STAMP_BYTES + b"\x00", 2),
+        (bytes.fromhex("0004 0000000000000009 00000002 02 78") + STAMP_BYTES + b"\x01\x00\x10" + bytes(16), 2),
     ],
 )
 @pytest.mark.parametrize("key_type", [0, 1])
-def test_each_version_of_an_offset_is_read(key_type: int, value: bytes, leader_epoch: int, expires: int) -> None:
+def test_each_version_of_an_offset_is_read(key_type: int, value: bytes, leader_epoch: int) -> None:
     """Offset records of versions 0 to 4 are decoded, including the topic id tag that Kafka after 4.0 may write."""
     key = struct.pack(">h", key_type) + OFFSET_KEY[2:]
-    expected = CommittedOffset(9, leader_epoch, "x", STAMP, expires)
+    expected = CommittedOffset(9, leader_epoch, "x", STAMP)
     assert decode_record(key, value) == OffsetCommit("g1", "top", 7, expected)
 
 

@@ -55,6 +55,8 @@ def test_a_preview_says_if_it_may_not_read_the_settings(start, new):
         ("transaction.max.timeout.ms", ["1000", "3000"], ["4000", "2000"], ["3000"]),
         ("group.min.session.timeout.ms", ["9000"], ["6000"], []),
         ("group.min.session.timeout.ms", ["100", "9000"], ["6000"], ["100"]),
+        ("offsets.retention.minutes", ["10080"], ["-1"], []),
+        ("offsets.retention.minutes", ["10080", "-1"], ["43200"], ["-1"]),
         ("num.partitions", ["1", "6", "6"], ["1"], ["6"]),
         ("log.cleaner.min.cleanable.ratio", ["0.50"], ["0.5"], []),
         ("log.cleaner.delete.retention.ms", ["-1"], ["86400000"], [str(2**63 - 1)]),

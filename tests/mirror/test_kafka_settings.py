@@ -16,7 +16,6 @@ NINETY_DAYS = str(90 * 86_400_000)
 OF_CLIENTS = {
     "auto.create.topics.enable": "false",
     "num.partitions": "6",
-    "offsets.retention.minutes": "43200",
     "transaction.max.timeout.ms": "3600000",
 }
 OTHERS = {

@@ -61,7 +61,7 @@ def growth(fill: Callable[[GroupShard], None], count: int) -> int:
 
 def offsets_of(group: str, count: int) -> Iterable[LogRecord]:
     for partition in range(count):
-        yield encode_record(OffsetCommit(group, TOPIC, partition, CommittedOffset(10**9 + partition, 3, "", WALL_MS, -1)))
+        yield encode_record(OffsetCommit(group, TOPIC, partition, CommittedOffset(10**9 + partition, 3, "", WALL_MS)))
 
 
 def commit(shard: GroupShard, groups: int) -> None:

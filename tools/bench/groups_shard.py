@@ -42,7 +42,7 @@ COMMITTED_AT_ONCE = 500  # offsets of one OffsetCommit, and so of one batch
 
 def records_of(groups: int, offsets: int, rewrites: int) -> list[LogRecord]:
     return [
-        encode_record(OffsetCommit(f"consumer-group-{group}", TOPIC, index, CommittedOffset(index * 1000 + round_, 3, "", 0, -1)))
+        encode_record(OffsetCommit(f"consumer-group-{group}", TOPIC, index, CommittedOffset(index * 1000 + round_, 3, "", 0)))
         for round_ in range(1 + rewrites)
         for group in range(groups)
         for index in range(offsets)

@@ -1,6 +1,7 @@
 """Tests of how the members of a streams group join, hand over tasks, commit and leave."""
 
 import random
+from dataclasses import replace
 
 import pytest
 
@@ -215,6 +216,7 @@ def test_an_empty_group_changes_its_protocol_and_keeps_its_offsets():
 def test_a_group_expires_only_without_members_and_leaves_no_record():
     week_s = 7 * 86_400
     stage = StreamsGroupHarness(session_timeout_ms=2_000 * week_s)
+    stage.config = replace(stage.config, offsets_retention_minutes=week_s // 60)
     (a,) = settle(StreamThread(stage, "a"))
     stage.commit("a", a.epoch, 0, 7)
     stage.wait(week_s + 1)

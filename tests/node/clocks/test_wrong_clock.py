@@ -107,7 +107,7 @@ async def test_with_a_wrong_clock_compaction_continues_but_keeps_tombstones(clus
 @pytest.mark.parametrize("ahead_ms", [MONTH_MS, -MONTH_MS])
 def test_committed_offsets_outlive_a_wrong_clock_of_their_coordinator(ahead_ms):
     async def main():
-        async with cluster_of(3, offsets_retention_check_interval_ms="1000") as cluster:
+        async with cluster_of(3, offsets_retention_minutes="10080", offsets_retention_check_interval_ms="1000") as cluster:
             await cluster.create("t", [1])
             await cluster[1].ask_as(CLIENT, ApiKey.FIND_COORDINATOR, 3, {"key": "g"})
             await asyncio.sleep(2)

@@ -24,6 +24,7 @@ def draw_keyed_settings(rng: random.Random) -> dict[str, int]:
         "retention_check_interval_ms": 500,
         "offsets_topic_num_partitions": 1,
         "offsets_topic_replication_factor": 3,  # the default follows the number of voters
+        "offsets_retention_minutes": 7 * 24 * 60,
         "offsets_retention_check_interval_ms": 500,
         "transaction_state_log_num_partitions": 1,
         "transaction_state_log_replication_factor": 3,

@@ -106,7 +106,7 @@ def check(held: list[Any], logged: list[Any]) -> None:
 
 
 def commit(offset: int, metadata: str = "") -> OffsetCommit:
-    return OffsetCommit("g", "t", 0, CommittedOffset(offset, 0, metadata, 1, -1))
+    return OffsetCommit("g", "t", 0, CommittedOffset(offset, 0, metadata, 1))
 
 
 def classic(generation: int, instance_id: str | None = None) -> GroupMetadata:
