@@ -1,7 +1,8 @@
 """Decides which of several processes was the first to register a key, with the deduplication of a topic.
 
-The leader drops a record whose event id it knows, and responds with the offset of the original. The value of that record names
-the winner. The result is the same after any retry, so a lost response leaves no doubt.
+The key is a record's idempotency key, and the writer its value. The leader acknowledges the first writer's record, also if it is
+repeated, and refuses those of the others. A node of version 0.6 acknowledges all with the offset of the first record, whose value
+names the winner. The result is the same after any retry, so a lost response leaves no doubt.
 """
 
 import time
@@ -24,14 +25,13 @@ def is_first_writer(admin: Admin, topic: str, *, key: bytes, writer: bytes) -> b
     Raises AdminError. The call can then be repeated.
     """
     partition = TopicPartition(topic, 0)
-    headers = ((EVENT_ID.decode(), key), (EVENT_SCOPE.decode(), b""))  # with a scope, the contents are never compared
+    headers = ((EVENT_ID.decode(), key), (EVENT_SCOPE.decode(), b""))  # with a scope, another value is refused
     batch = build_batch([Record(timestamp=int(time.time() * 1000), value=writer, headers=headers)])
     leader = leader_of(admin.transport, partition)
-    offset = produce_batch(admin.transport, partition, batch, leader=leader)
     try:
-        original = record_at(admin, partition, offset)
+        original = record_at(admin, partition, produce_batch(admin.transport, partition, batch, leader=leader))
     except Refused as error:
-        if error.code is not ErrorCode.offset_out_of_range:
+        if error.code not in (ErrorCode.duplicate_resource, ErrorCode.offset_out_of_range):
             raise
-        return False  # retention has deleted the original, so it was old
+        return False  # another writer was first, or retention has deleted the original, which was therefore old
     return original is not None and original.value == writer

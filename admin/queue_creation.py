@@ -13,7 +13,7 @@ from quorumlog.metadata.configs.share import (
     ShareConfig,
 )
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
-from quorumlog.metadata.features.deduplication import BY_CONTENT, WINDOW
+from quorumlog.metadata.features.deduplication import WINDOW
 from quorumlog.metadata.features.delays import DELAY_ENABLE
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -132,7 +132,6 @@ class QueueCreation:
                 self._configure_group(of_group)  # before a new topic exists, so that no worker begins at its end
 
         self._complete_topic(of_jobs)
-        self._warn_of_deduplication()
         self._transport.persist(lambda: self._store_positions(name))
         if self._of_group and not (exists and has_topic):  # a worker may have created the queue meanwhile, with the defaults
             self._configs.alter(Resource.group(name), self._of_group)
@@ -173,7 +172,7 @@ class QueueCreation:
         """Check that an existing topic can become the queue's. It must not be configured or read for another purpose."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
-        needed = {key: value for key, value in wanted.items() if key not in (WINDOW.name, BY_CONTENT.name)}
+        needed = {key: value for key, value in wanted.items() if key != WINDOW.name}
         if _differing(values_of(settings), needed) and not self._has_other_readers():
             needed = {key: value for key, value in needed.items() if key in _stated(settings)}
         _check_same(resource, values_of(settings), needed)
@@ -190,8 +189,6 @@ class QueueCreation:
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
         missing = {key: value for key, value in wanted.items() if key not in _stated(settings)}
-        if WINDOW.name not in missing:  # the user has asked for deduplication by event id, or for none
-            missing.pop(BY_CONTENT.name, None)
         if not 0 <= int(values_of(settings)[RETENTION]) <= int(wanted[RETENTION]):
             missing.pop(RETENTION, None)
         is_ordered = "share.ordering" in self._of_group  # more partitions would move keys away from their waiting jobs
@@ -214,17 +211,6 @@ class QueueCreation:
         count = len(self._topics.describe(self._name).partitions)
         if self._partitions not in (None, count):
             log.warning("queue %r keeps its number of partitions: %d, not %d", self._name, count, self._partitions)
-
-    def _warn_of_deduplication(self) -> None:
-        """Log a warning if the queue drops different jobs, and its user may not have asked for that."""
-        resource = Resource.topic(self._name)
-        settings = self._configs.describe(resource)
-        if values_of(settings).get(WINDOW.name) == str(WINDOW_MS) and BY_CONTENT.name not in _stated(settings):
-            log.warning(
-                "queue %r drops a job whose event-id it knows, even with other content. To drop only retries, run `%s`",
-                self._name,
-                _command(resource, {BY_CONTENT.name: "true"}),
-            )
 
     def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:
         """Return the name for the queue's dead-letter topic.
@@ -325,9 +311,7 @@ class QueueCreation:
 def _deduplication(tenant: Tenant | None) -> Values:
     """Return the settings with which a new queue drops retries."""
     requested_ms = int(tenant.defaults.get(WINDOW.name, 0)) if tenant else 0
-    if requested_ms:
-        return {WINDOW.name: max(requested_ms, WINDOW_MS)}
-    return {WINDOW.name: WINDOW_MS, BY_CONTENT.name: True}
+    return {WINDOW.name: max(requested_ms, WINDOW_MS)}
 
 
 def _stated(settings: Settings) -> set[str]:

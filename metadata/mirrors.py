@@ -22,6 +22,7 @@ from .configs.mirror import (
     running_subscription_key,
     state_of,
 )
+from .configs.removed import REMOVED_SETTINGS
 from .configs.setting import SettingType, setting_named, split_list
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
@@ -105,6 +106,8 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
         draft.add(MirroredRecord(draft.image.topics[name].topic_id, new))
     unsettled = draft.image
     for entry in request.configs:
+        if entry.key in REMOVED_SETTINGS:  # a node of version 0.6 copies them
+            continue
         setting = setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC)
         value = None if entry.value is None else normalize_value(setting, entry.value)
         if value != _held(draft.image, name, entry.key):

@@ -11,6 +11,7 @@ from quorumlog.wire.lineage import Fork, forked
 
 from .configs.mirror import PAUSED, state_of
 from .configs.protection import check_unprotected
+from .configs.removed import REMOVED_SETTINGS
 from .configs.topic import effective_topic_config
 from .draft import Draft
 from .features import tiering
@@ -72,7 +73,7 @@ def replace_topic(draft: Draft, request: ReplaceTopic, new_uuid: Callable[[], UU
     It keeps at most the requested number of partitions. Raises ClusterError.
     """
     topic, _ = _awaited_topic(draft.image, request.topic_id)
-    of_source = {*FOLLOWED, *(setting.name for setting in tiering.SETTINGS)}
+    of_source = {*FOLLOWED, *REMOVED_SETTINGS, *(setting.name for setting in tiering.SETTINGS)}
     own_settings = {key: value for key, value in draft.image.topic_configs.get(topic.name, {}).items() if key not in of_source}
     configs = tuple(ConfigEntry(key, value) for key, value in sorted({**own_settings, **needed_settings(MIRRORS)}.items()))
     assignments = tuple(

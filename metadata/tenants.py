@@ -49,7 +49,6 @@ RETENTION = "retention.ms"
 PROLONGING = ("segment.ms", "message.timestamp.after.max.ms", DELAY_MAX)
 # With less, each batch could get a segment of its own on the shared nodes. The last two give segments of at least 1 MiB.
 FLOORS = {"segment.ms": 60_000, "max.compaction.lag.ms": 60_000, "segment.index.bytes": 8_192, "index.interval.bytes": 1_024}
-CEILINGS = {"quorumlog.dedup.ids.max": 1_000_000}  # the default: the ids use a share of memory that all tenants need
 STRATEGIES = ("confluent.key.subject.name.strategy", "confluent.value.subject.name.strategy")
 
 
@@ -304,9 +303,6 @@ def _problem(tenant: TenantConfig, values: Mapping[str, str], topic: str = "") -
         least = min(floor, most) if most is not None and key in PROLONGING else floor
         if int(values.get(key, least)) < least:
             return f"{key} is {values[key]}; the least for a tenant is {least}"
-    for key, ceiling in CEILINGS.items():
-        if int(values.get(key, ceiling)) > ceiling:
-            return f"{key} is {values[key]}; the most for a tenant is {ceiling}"
     if most is None:
         return None
     for key in _bounded_times(tenant, topic):

@@ -14,6 +14,7 @@ from .configs.alter import normalize_value
 from .configs.broker import broker_value
 from .configs.growth import check_count, check_growth
 from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
+from .configs.removed import is_always_so
 from .configs.setting import setting_named
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
@@ -241,6 +242,7 @@ def _checked_configs(entries: Iterable[ConfigEntry]) -> dict[str, str]:
     return {
         entry.key: normalize_value(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value)
         for entry in entries
+        if not is_always_so(entry.key, entry.value)
     }
 
 

@@ -1,9 +1,9 @@
 """The leader's path of a batch into the log: validate it, check its producer's sequence, assign its offsets, and write it.
 
 inspect   validate_batch -> inspect -> (delays: split) -> (dedup, or another compression: prepare_for_topic)
-append    ProducerStates.check -> (delays: _park) -> (dedup: drop_duplicates) -> Log.append
+append    ProducerStates.check -> (delays: _park) -> (dedup: find_originals, drop_duplicates) -> Log.append
 
-`inspect` may run in a worker thread. `append` decompresses nothing.
+`inspect` may run in a worker thread. `append` decompresses only the originals that `find_originals` must compare.
 """
 
 import sys
@@ -26,8 +26,9 @@ from quorumlog.wire.wording import counted
 from .checks.admission import APPEND_TIME, append_time_buffers, header_of, stored_buffers, validate_batch
 from .checks.inspection import DECOMPRESSED_AT_ONCE_MAX, InspectedBatch, inspect, prepare_for_topic
 from .checks.verification import VerificationGuard, Verifications
-from .dedup.dedup import events_of
+from .dedup.dedup import Dedup, Events, events_of
 from .dedup.filter import drop_duplicates, originals_of_repeat
+from .dedup.originals import StoredRecords, find_originals, refuse_reused_keys
 from .delays.headers import delivered_batch
 from .log.log import Log
 from .log.scan import LocatedBatch
@@ -148,6 +149,11 @@ class Appender:
             self.verifications.check(header.producer_id, header.producer_epoch, header.base_sequence, guard)
         if batch.refusal is not None:
             raise batch.refusal
+        events = batch.events
+        if events is not None and events.keyed and log.derived.dedup is not None:
+            originals = self._originals(events, log.derived.dedup, wall_ms)
+            high_watermark = self._replica.high_watermark
+            refuse_reused_keys(status.tp, events, log.derived.dedup, originals, high_watermark=high_watermark, wall_ms=wall_ms)
         return self._write(batch, now, wall_ms) if batch.split is None else self._park(batch, now, wall_ms)
 
     def _write(self, batch: InspectedBatch, now: float, wall_ms: int, *, is_paired: bool = False) -> AppendResult:
@@ -162,13 +168,12 @@ class Appender:
         header = batch.header
         event_ids = None
         original_offset = -1
-        if batch.events is not None and log.derived.dedup is not None:
-            sifted = drop_duplicates(
-                records, header, batch.events, log.derived.dedup, config, end_offset=log.end_offset, wall_ms=wall_ms
-            )
+        dedup = log.derived.dedup
+        if batch.events is not None and dedup is not None:
+            originals = self._originals(batch.events, dedup, wall_ms)
+            sifted = drop_duplicates(records, header, batch.events, originals, dedup, config, end_offset=log.end_offset)
             if sifted.originals is not None and not header.is_idempotent and not is_paired:
-                time_ms = wall_ms if batch.events.unscoped else -1  # by this time, a gateway recognizes a duplicate
-                return AppendResult(sifted.originals.first, sifted.originals.last, time_ms, log.start_offset, True, [], 0)
+                return AppendResult(sifted.originals.first, sifted.originals.last, -1, log.start_offset, True, [], 0)
             records = sifted.records
             header = sifted.header
             event_ids = sifted.new_event_ids
@@ -213,9 +218,7 @@ class Appender:
             batch = InspectedBatch(records, read_header(records), config)
             if self._log.derived.dedup is not None:
                 with suppress(BatchError):  # too many headers to search them for an event id
-                    batch.events = events_of(
-                        records, batch.header, self._settings.decompressed_bytes_max, by_content=config.quorumlog_dedup_by_content
-                    )
+                    batch.events = events_of(records, batch.header, self._settings.decompressed_bytes_max)
         is_large = sum(len(item.body) for item in entry.items) > config.max_message_bytes // 2
         return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
 
@@ -410,6 +413,9 @@ class Appender:
     def _is_in_transaction(self, header: BatchHeader) -> bool:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 
+    def _originals(self, events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
+        return find_originals(events, dedup, StoredRecords(self._log).at, wall_ms)
+
     def _duplicate_result(self, batch: InspectedBatch, original: ProducerBatch, wall_ms: int) -> AppendResult:
         """Return the result for a resent batch: the offsets at which its records were first stored.
 
@@ -420,6 +426,6 @@ class Appender:
         last = original.last_offset
         dedup = log.derived.dedup
         if dedup is not None and batch.events is not None and batch.split is None:
-            originals = originals_of_repeat(batch.events, dedup, original, wall_ms)
+            originals = originals_of_repeat(batch.events, self._originals(batch.events, dedup, wall_ms), original)
             first, last = originals.first, originals.last
         return AppendResult(first, last, original.log_append_time_ms, log.start_offset, True, [], 0)

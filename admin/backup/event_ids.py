@@ -1,38 +1,52 @@
 """Finds the record from which a restore can turn deduplication on, so that the topic learns its event ids.
 
-A partition learns ids only while deduplication is on, and then it also drops a record whose id it knows. The origin may have an
-id twice: beyond the window, or in transactions. Therefore deduplication is turned on for the longest suffix of each partition
-in which no id is repeated.
+A partition learns ids only while deduplication is on, and then it also drops or refuses records. The origin may have a record
+twice: beyond the window, or in transactions. Therefore deduplication is turned on for the longest suffix of each partition in
+which no record is repeated.
 """
 
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from hashlib import blake2b
 
-from quorumlog.admin.records.block import Block
+from quorumlog.admin.records.block import Block, Headers
 
-WINDOW, IDS_MAX = "quorumlog.dedup.window.ms", "quorumlog.dedup.ids.max"
+WINDOW = "quorumlog.dedup.window.ms"
 EVENT_ID, EVENT_SCOPE = "event-id", "quorumlog-event-scope"
+EXPIRED_IDS_MAX = 1_000_000  # beyond this number, the suffix does not reach back further than the window
 
 
-def unique_end(blocks: Iterable[Block], *, ids_max: int, since_ms: int) -> tuple[int, int]:
-    """Find the longest suffix of a partition's records in which no event id is repeated.
+def unique_end(blocks: Iterable[Block], *, since_ms: int) -> tuple[int, int]:
+    """Find the longest suffix of a partition's records in which none can be a duplicate of another, or reuse its idempotency key.
 
-    Returns the index of its first record, and the number of ids that deduplication will not know: those that occur only before
-    the suffix, at or after `since_ms`. For the ids a, b, a, c with recent times the result is (1, 0). For b, a, a, c it is (2,
-    1), because b is lost. The suffix has at most `ids_max` ids.
+    Returns the index of its first record, and the number of events that deduplication will not know: those that occur only
+    before the suffix, at or after `since_ms`. For the events a, b, a, c with recent times the result is (1, 0). For b, a, a, c it
+    is (2, 1), because b is lost.
     """
     start = 0
-    last_seen = OrderedDict[
-        tuple[bytes, bytes], tuple[int, int]
-    ]()  # the newest scopes and ids: index and time of their last record
-    rows = (row for block in blocks for row in zip(block.headers, block.times_ms, strict=True))
-    for index, (headers, time_ms) in enumerate(rows):
-        scope = dict(headers or ()).get(EVENT_SCOPE) or b""
-        for event_id in {value for name, value in headers or () if name == EVENT_ID and value}:
-            for original in ((scope, event_id), (b"", event_id)):
-                if original in last_seen:
-                    start = max(start, last_seen.pop(original)[0] + 1)
-            last_seen[scope, event_id] = index, time_ms
-            if len(last_seen) > ids_max:  # the origin had no room for it either
-                start = max(start, last_seen.popitem(last=False)[1][0] + 1)
-    return start, sum(index < start and time_ms >= since_ms for index, time_ms in last_seen.values())
+    last_seen = OrderedDict[bytes, tuple[int, int]]()  # by the hash of an event: the index and the time of its last record
+    rows = (row for block in blocks for row in zip(block.keys, block.values, block.headers, block.times_ms, strict=True))
+    for index, (key, value, headers, time_ms) in enumerate(rows):
+        for own, rival in _hashes(key, value, headers or ()):
+            for event in (own, rival):
+                if event in last_seen:
+                    start = max(start, last_seen.pop(event)[0] + 1)
+            last_seen[own] = index, time_ms
+        if len(last_seen) > EXPIRED_IDS_MAX and next(iter(last_seen.values()))[1] < since_ms:
+            start = max(start, last_seen.popitem(last=False)[1][0] + 1)
+    return start, len({index for index, time_ms in last_seen.values() if index < start and time_ms >= since_ms})
+
+
+def _hashes(key: bytes | None, value: bytes | None, headers: Headers) -> Iterator[tuple[bytes, bytes]]:
+    """Yield each hash under which a record is noted, with a further one whose record it can repeat."""
+    last_values = dict(headers)
+    if event_id := last_values.get(EVENT_ID):
+        content = _hash(event_id, key, value)
+        if EVENT_SCOPE in last_values:
+            yield _hash(event_id, last_values[EVENT_SCOPE] or b""), content
+        if not last_values.get(EVENT_SCOPE):
+            yield content, content
+
+
+def _hash(*parts: bytes | None) -> bytes:
+    return blake2b(b"".join(b"-" if part is None else b"%d:%s" % (len(part), part) for part in parts), digest_size=16).digest()

@@ -27,7 +27,7 @@ from . import files, generations, retention
 from .blocks import DamagedFile
 from .catalogue import CLUSTER, NO_SETTINGS, Catalogue, Settings, TopicCopy
 from .create import INTERNAL, TORN
-from .event_ids import IDS_MAX, WINDOW, unique_end
+from .event_ids import WINDOW, unique_end
 from .history import Generation, History
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
@@ -458,7 +458,6 @@ class Restoration:
     def _plan_event_ids(self, target: Target) -> None:
         """Find in each partition the record from which deduplication can be turned on without dropping restored records."""
         source = target.source
-        values = {**target.topic.effective, **target.topic.settings}
         window_ms = int(target.topic.settings.get(WINDOW, 0))
         if not window_ms:
             return
@@ -466,13 +465,11 @@ class Restoration:
         forgotten = 0
         for number, count in target.counts.items():
             blocks = files.records(self._catalogue.folder(source.name), number, source.partitions[number], 0, count)
-            target.heads[number], forgotten_in_partition = unique_end(
-                blocks, ids_max=int(values[IDS_MAX]), since_ms=source.read_ms - window_ms
-            )
+            target.heads[number], forgotten_in_partition = unique_end(blocks, since_ms=source.read_ms - window_ms)
             forgotten += forgotten_in_partition
         if forgotten:
             target.topic.notes.append(
-                f"deduplication will not know {forgotten} event ids of its window: they precede an id that the topic has twice"
+                f"deduplication will not know {forgotten} event ids of its window: they precede an event that the topic has twice"
             )
 
     def _check_existing_topics(self, names: Mapping[str, str]) -> None:

@@ -86,8 +86,7 @@ def _settings_steps(name: str, declared: DeclaredTopic, current: TopicState) -> 
     ]
     differences += [Difference(key, value_text(key, current.own[key]), None) for key in removed]
     if differences:
-        # The request has the unchanged settings too, because a new window of deduplication alone would reset another one.
-        request = AlterSettings({**declared.settings, **dict.fromkeys(removed)})
+        request = AlterSettings({**changed, **dict.fromkeys(removed)})
         yield Step(CHANGE, TOPIC, name, declared.line, request, differences)
 
 

@@ -18,7 +18,7 @@ from quorumlog.admin.errors import AdminError, Refused, Unavailable, error_in, i
 from quorumlog.admin.topics import LATEST, TIMEOUT_MS
 from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
-from quorumlog.metadata.features.deduplication import BY_CONTENT, DEDUPLICATION
+from quorumlog.metadata.features.deduplication import DEDUPLICATION
 from quorumlog.metadata.features.delays import DELAYS
 from quorumlog.metadata.features.schemas import VALIDATION
 from quorumlog.metadata.growth import GROWTH
@@ -46,7 +46,7 @@ WHILE_COPYING = {
         for key, value in feature.switch.off.items()
     },
 }
-AFTERWARDS = (*WHILE_COPYING, BY_CONTENT.name, "message.timestamp.difference.max.ms")
+AFTERWARDS = (*WHILE_COPYING, "message.timestamp.difference.max.ms")
 RECORD_OVERHEAD = 4096  # of a batch with one record: its header, and that of the record
 ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 MIN_IN_SYNC = "min.insync.replicas"

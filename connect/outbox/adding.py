@@ -38,7 +38,7 @@ def add(
     target      a SQLAlchemy session or connection, or a DB-API connection (psycopg, sqlite3, PyMySQL, Django's `connection`)
     key         becomes text. The events of one key are published in order.
     event       bytes and text are published as they are, None as a tombstone, everything else as JSON, which has no NaN
-    event_id    a new UUID by default. The cluster drops an event whose id it knows; a queue also compares the content.
+    event_id    a new UUID by default. The cluster drops an event that repeats the id and the content of another.
 
     Raises ValueError and TypeError for values that cannot be stored, and the errors of the database.
     """

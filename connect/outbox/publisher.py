@@ -37,7 +37,7 @@ GAPLESS: Mapping[str, Any] = {"enable.idempotence": True, "enable.gapless.guaran
 # Sending again is useless until somebody changes the record or the topic.
 RECORD_REFUSALS = {
     *(KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_MSG_SIZE, KafkaError.INVALID_MSG, KafkaError.INVALID_RECORD),
-    *(KafkaError.INVALID_TIMESTAMP, KafkaError.RECORD_LIST_TOO_LARGE, KafkaError.POLICY_VIOLATION),
+    *(KafkaError.INVALID_TIMESTAMP, KafkaError.RECORD_LIST_TOO_LARGE, KafkaError.POLICY_VIOLATION, KafkaError.DUPLICATE_RESOURCE),
 }
 TOPIC_REFUSALS = {
     *(KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.TOPIC_EXCEPTION, KafkaError._UNKNOWN_TOPIC),

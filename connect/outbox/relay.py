@@ -7,7 +7,7 @@ The relay gets the result of each step and returns the next step. `running.py` p
 Why every committed row is published once and in order, whatever crashes:
 
 - A row is removed only after its acknowledgment. If a relay ends before it removes a row, the next relay publishes the row again,
-  and the cluster drops it by its event id.
+  and the cluster drops it by its event id and content.
 - Each read begins with the first row that exists or can still appear (`floor.py`). Numbers are given to rows before their
   transactions commit, so a row can appear behind rows that were read earlier. A relay that continues after the last row that it
   read would lose such a row.

@@ -15,8 +15,6 @@ from quorumlog.wire.pairs import FENCE
 from ..draft import Draft
 from ..elections import change_between, elect_missing_leaders
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
-from ..features.declaration import TopicView
-from ..features.deduplication import BY_CONTENT, WINDOW
 from ..features.delays import CANCEL_BY_KEY
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
@@ -47,10 +45,11 @@ from .mirror import (
     topics_of,
 )
 from .protection import check_settings_are_safe
+from .removed import REMOVED_SETTINGS, is_always_so
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
 from .share import DEAD_LETTER_OWNER
 from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
-from .tenant import tenant_settings
+from .tenant import TOPIC_DEFAULT, tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
 
@@ -97,6 +96,11 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
     for change in changes:
         if change.operation is ConfigOperation.DELETE and change.key not in current_values:
             continue  # as Kafka does, whatever the name
+        if change.operation is ConfigOperation.DELETE and change.key.removeprefix(TOPIC_DEFAULT) in REMOVED_SETTINGS:
+            draft.add(ConfigRecord(resource.kind, resource.name, change.key, None))
+            continue
+        if resource.kind is ResourceKind.TOPIC and is_always_so(change.key, change.value):
+            continue
         if change.value is None and change.operation is not ConfigOperation.DELETE:
             raise ClusterError(
                 ErrorCode.invalid_request,
@@ -111,9 +115,6 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         if value != current_values.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     if resource.kind is ResourceKind.TOPIC:
-        if WINDOW.name in keys and BY_CONTENT.name not in keys and TopicView(before, resource.name, {}).value(BY_CONTENT):
-            # A window alone asks for deduplication by event id, also on a queue.
-            draft.add(ConfigRecord(resource.kind, resource.name, BY_CONTENT.name, "false"))
         enforce_tenant_policy(draft, before, resource.name)
     draft.check_features(before, _topics_concerned(draft.image, resource, keys))
     _on_changed(draft, before, resource)

@@ -62,8 +62,6 @@ class TopicConfig:
     errors_deadletterqueue_group_enable: bool = False
     quorumlog_allow_unsafe_changes: bool = False
     quorumlog_compaction_request: int = 0
-    quorumlog_dedup_by_content: bool = False
-    quorumlog_dedup_ids_max: int = 1_000_000
     quorumlog_dedup_window_ms: int = 0
     quorumlog_delay_enable: bool = False
     quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000

@@ -4,7 +4,7 @@ Change here: add a declaration to the list.
 """
 
 from .compaction import COMPACTION
-from .deduplication import CONTENT_COMPARISON, DEDUPLICATION
+from .deduplication import DEDUPLICATION
 from .delays import CANCELLATIONS_BY_KEY, DELAYS
 from .growth import ORDERED_GROWTH
 from .internal import INTERNAL
@@ -29,7 +29,6 @@ FEATURES = (
     ORDERED_GROWTH,
     SUBSCRIPTIONS,
     SHARE_GROUPS,
-    CONTENT_COMPARISON,
     STREAMS_GROUPS,
     TENANTS,
     TIERS,

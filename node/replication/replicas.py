@@ -511,7 +511,6 @@ class Replicas:
                 continue
             partition.roll_if_old(wall_ms)
             removed_count = partition.apply_retention(wall_ms, may_expire=may_expire)
-            self._report_forgotten(partition)
             self.effects.perform(partition)
             if removed_count:
                 log_name = "local log" if partition.config.remote_storage_enable else "log"
@@ -522,15 +521,6 @@ class Replicas:
                     log_name,
                     partition.log.start_offset,
                 )
-
-    def _report_forgotten(self, partition: Partition) -> None:
-        """Warn that duplicates of the forgotten events will not be recognised."""
-        if partition.dedup is not None and (forgotten := partition.dedup.forgotten_since_report()):
-            logger.warning(
-                "%s: forgot %d event ids within their window, for want of room: see quorumlog.dedup.ids.max",
-                partition.tp,
-                forgotten,
-            )
 
     async def close(self) -> None:
         """Sync and checkpoint all partitions, so that the next start scans nothing."""

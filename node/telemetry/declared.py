@@ -153,7 +153,6 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         counter("compaction.kept", "Bytes that compactions kept", BYTES),
         counter("dedup.dropped", "Duplicates that this node has dropped as leader", labels=PARTITION),
         gauge("dedup.ids", "Event ids that are remembered for deduplication", labels=PARTITION),
-        counter("dedup.forgotten", "Event ids that were forgotten within their window, for lack of room", labels=PARTITION),
     ),
     "Schema registry": (
         counter(

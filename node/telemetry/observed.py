@@ -294,5 +294,4 @@ def _of_dedup(services: Services) -> dict[str, Observe]:
     return {
         "dedup.dropped": of_each(lambda dedup: dedup.dropped),
         "dedup.ids": of_each(lambda dedup: len(dedup.ids)),
-        "dedup.forgotten": of_each(lambda dedup: dedup.ids.forgotten_early),
     }

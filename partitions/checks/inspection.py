@@ -158,7 +158,7 @@ def prepare_for_topic(
 
 def _events(tp: TopicPartition, batch: InspectedBatch, bytes_max: int) -> Events:
     try:
-        return events_of(batch.records, batch.header, bytes_max, by_content=batch.config.quorumlog_dedup_by_content)
+        return events_of(batch.records, batch.header, bytes_max)
     except BatchError as error:
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: {error}") from error
 

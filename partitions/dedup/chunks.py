@@ -64,9 +64,18 @@ class Chunk(Value, frozen=True):
         """Return the part with the offsets from `start` to below `end`."""
         return self._part(bisect_left(self.offsets, start), bisect_left(self.offsets, end))
 
-    def pieces(self) -> list[Chunk]:
-        """Divide the chunk into those that are stored."""
-        return [self._part(first, first + CHUNK_IDS_MAX) for first in range(0, len(self.offsets), CHUNK_IDS_MAX)]
+    def pieces(self, count_max: int = CHUNK_IDS_MAX) -> list[Chunk]:
+        """Divide the chunk into smaller ones. The two hashes of a record with a scope stay together."""
+        offsets = self.offsets
+        pieces = []
+        first = 0
+        while first < len(offsets):
+            end = first + count_max
+            if end < len(offsets) and offsets[end] == offsets[end - 1]:
+                end -= 1
+            pieces.append(self._part(first, end))
+            first = end
+        return pieces
 
     def _part(self, first: int, end: int) -> Chunk:
         offsets = self.offsets[first:end]

@@ -15,6 +15,7 @@ Records of transactions are not remembered, because an aborted record must not p
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
+from typing import NamedTuple
 
 from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
@@ -22,7 +23,7 @@ from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.wire.batches import CONTROL, HEADER_SIZE, TRANSACTIONAL, BatchError, BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
-from quorumlog.wire.records.walks import EVENT_ID, EVENT_SCOPE, RECORDS_MAX, Marked, records_with_event_ids
+from quorumlog.wire.records.walks import EVENT_ID, RECORDS_MAX, Marked, records_with_event_ids
 from quorumlog.wire.values import Value
 
 from ..budgets import MemoryShare
@@ -32,7 +33,7 @@ from ..log.part import DiscardPoint, DropPoint, StoredBatch
 from ..pausable import Pausable
 from ..results import EarlierEventIds
 from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
-from .content import hash_content
+from .content import hash_content, hash_key_and_value
 from .event_ids import EventIds, Pair, hashed, scoped
 from .index import IdIndex, delete_index
 
@@ -42,14 +43,33 @@ OFFSET_MAX = 1 << 62
 _KIND = b"d"
 
 
+class IdempotencyKey(NamedTuple):
+    """The event id of a record with a scope. No record with another key or value may have it."""
+
+    event_id: bytes
+    id_hash: bytes  # of the event id with the scope
+    content_hash: bytes  # the hash that the record would have without a scope
+
+
 class Events(Value, frozen=True):
-    """The decompressed records of a batch, with the hashes of their event ids."""
+    """The decompressed records of a batch, with the hashes that identify those with an event id (`originals.py`)."""
 
     data: bytes
     # For each record: offset delta, event id, start and end in `data`. Empty if no record can have an event id.
     marked: list[Marked]
-    ids: list[bytes | None]  # the hash of each one's event id, with its scope or its content
-    unscoped: dict[bytes, bytes]  # for those of `ids` that have a scope: the hash without it
+    ids: list[bytes | None]  # for each one, the hash that it shares only with its retries
+    keyed: dict[bytes, IdempotencyKey]  # for those of `ids` whose record has a scope
+
+    def with_keys(self, pairs: list[Pair]) -> list[Pair]:
+        """Return hashes of `ids` with their offsets, and after each one that of its record's idempotency key, if it has one."""
+        if not self.keyed:
+            return pairs
+        all_pairs = []
+        for identity, offset in pairs:
+            all_pairs.append((identity, offset))
+            if identity in self.keyed:
+                all_pairs.append((self.keyed[identity].id_hash, offset))
+        return all_pairs
 
 
 class Dedup:
@@ -58,15 +78,12 @@ class Dedup:
     It is a part of the log's derived data. Recovery calls `load`.
     """
 
-    def __init__(
-        self, store: KVStore, keys: Keys, share: MemoryShare, *, window_ms: int, ids_max: int, decompressed_bytes_max: int
-    ) -> None:
+    def __init__(self, store: KVStore, keys: Keys, share: MemoryShare, *, window_ms: int, decompressed_bytes_max: int) -> None:
         self._store = store
         self._keys = keys
         self._share: MemoryShare | None = share  # None after `close`
-        self.ids = EventIds(window_ms=window_ms, ids_max=ids_max)
+        self.ids = EventIds(window_ms=window_ms)
         self.decompressed_bytes_max = decompressed_bytes_max
-        self.by_content = False  # the topic's `quorumlog.dedup.by.content`
         self.dropped = 0  # duplicates that this leader has dropped
         self._index = IdIndex(store, keys)
         if (summary := self._index.load()) is not None:
@@ -74,7 +91,6 @@ class Dedup:
         self._saved_to = self._index.end  # the ids of the records below this offset are in the chunks
         self._unsaved_count = 0
         self._deleted_to = 0  # the chunks with keys up to this offset are deleted
-        self._forgotten_reported = 0
 
     def load(self, offset: Offset, wall_ms: int) -> Pausable[None]:
         """Load the stored event ids of the records below `offset`, which is the offset of a snapshot of the producers.
@@ -92,7 +108,8 @@ class Dedup:
                 self._saved_to = piece.end_offset
                 self._keep_within_share()
                 yield
-        self.expire(wall_ms)
+        self.ids.expire(wall_ms)
+        self._report_size()
 
     def lookup(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
         """Return the offset of each of these hashed ids that was seen within the window, from memory or from the store."""
@@ -110,8 +127,16 @@ class Dedup:
             self._remember(pairs, stored.wall_ms)
 
     def expire(self, wall_ms: int) -> None:
-        """Forget the ids that are older than the window."""
+        """Forget the ids that are older than the window, and delete them from the store."""
         self.ids.expire(wall_ms)
+        self._report_size()
+        batch = WriteBatch()
+        self._delete_expired(batch)
+        if batch:
+            self._store.write(batch)
+
+    def set_window(self, window_ms: int) -> None:
+        self.ids.set_window(window_ms)
         self._report_size()
 
     def _ids_in(self, stored: StoredBatch) -> list[Pair]:
@@ -122,19 +147,14 @@ class Dedup:
         if not may_have_ids(stored.header):
             return []
         try:
-            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max, by_content=self.by_content)
+            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max)
         except BatchError:
             return []
 
     def put(self, batch: WriteBatch) -> None:
         """Save the ids that are only in memory, before the caller writes a snapshot in `batch`, and add expired chunks to it."""
         self._save()
-        floor = self.ids.floor
-        if floor <= self._deleted_to:
-            return
-        self._index.drop_expired(floor)
-        batch.delete_range(self._keys.event_ids(self._deleted_to + 1), self._keys.event_ids(floor + 1))
-        self._deleted_to = floor
+        self._delete_expired(batch)
 
     def remembered(self, start: Offset = 0, end: Offset = OFFSET_MAX) -> Iterator[Pair]:
         """Yield the remembered ids of the records from `start` to below `end`, with their offsets, in order."""
@@ -162,18 +182,13 @@ class Dedup:
 
     def earlier_ids(self, start: Offset, end: Offset) -> EarlierEventIds | None:
         """Return the next event ids from `start` on, for a follower whose log begins at `end`. Return None if there are none."""
-        pairs = list(islice(self.remembered(start, end), SENT_IDS_MAX + 1))
-        return EarlierEventIds(Chunk.of((), pairs[:SENT_IDS_MAX]).encode(), is_last=len(pairs) <= SENT_IDS_MAX) if pairs else None
+        pieces = Chunk.of((), list(islice(self.remembered(start, end), SENT_IDS_MAX + 1))).pieces(SENT_IDS_MAX)
+        return EarlierEventIds(pieces[0].encode(), is_last=len(pieces) == 1) if pieces else None
 
     def adopt(self, earlier: EarlierEventIds, wall_ms: int) -> None:
         """Remember the leader's event ids of records before this empty log. Raises struct.error if they are malformed."""
         if pairs := Chunk.decode(earlier.encoded).between(self.ids.end_offset, OFFSET_MAX).pairs():
             self._remember(pairs, wall_ms)
-
-    def forgotten_since_report(self) -> int:
-        """Return how many ids were evicted before the end of their window since the last call."""
-        reported, self._forgotten_reported = self._forgotten_reported, self.ids.forgotten_early
-        return self._forgotten_reported - reported
 
     def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
         """Forget the event ids from `cut.replayed_from` on, in memory and in the store.
@@ -253,6 +268,13 @@ class Dedup:
             self._saved_to = pieces[-1].end_offset
         self._unsaved_count = 0
 
+    def _delete_expired(self, batch: WriteBatch) -> None:
+        floor = self.ids.floor
+        if floor > self._deleted_to:
+            self._index.drop_expired(floor)
+            batch.delete_range(self._keys.event_ids(self._deleted_to + 1), self._keys.event_ids(floor + 1))
+            self._deleted_to = floor
+
     def _write_chunks(self, chunks: Sequence[Chunk], batch: WriteBatch) -> None:
         for chunk in chunks:
             batch.put(self._keys.event_ids(chunk.end_offset), chunk.encode())
@@ -280,24 +302,21 @@ class Dedup:
 def reconfigure_dedup(
     current: Dedup | None, location: Location, share: MemoryShare, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
-    """Return the deduplication state for new topic settings: `current` with new limits, a new one, or None.
+    """Return the deduplication state for new topic settings: `current` with a new window, a new one, or None.
 
     It is None for an internal topic, or if deduplication is off; the ids that `current` has stored are then deleted. After it is
     switched on, only later records are remembered.
     """
     store, keys = location.store, location.keys
     window_ms = config.quorumlog_dedup_window_ms
-    ids_max = config.quorumlog_dedup_ids_max
     if window_ms <= 0 or is_internal(location.tp.topic):
         if current is not None:
             current.close()
             forget_saved(store, keys)
         return None
     if current is None:
-        current = Dedup(store, keys, share, window_ms=window_ms, ids_max=ids_max, decompressed_bytes_max=decompressed_bytes_max)
-    current.ids.resize(window_ms=window_ms, ids_max=ids_max)
-    current.expire(current.ids.now_ms)
-    current.by_content = config.quorumlog_dedup_by_content
+        return Dedup(store, keys, share, window_ms=window_ms, decompressed_bytes_max=decompressed_bytes_max)
+    current.set_window(window_ms)
     return current
 
 
@@ -313,36 +332,34 @@ def may_have_ids(header: BatchHeader) -> bool:
     return not header.attributes & (TRANSACTIONAL | CONTROL) and header.record_count > 0
 
 
-def events_of(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content: bool = False) -> Events:
-    """Decompress a batch, and hash the event id of each record. Safe to call from any thread. Raises BatchError.
+def payload_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> bytes:
+    """Return the decompressed records of a batch. Raises BatchError."""
+    return bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
 
-    With `by_content`, the hash covers the whole record, unless it has the header of a scope: its sender has asked for an
-    idempotency key.
-    """
+
+def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
+    """Decompress a batch, and hash each record that has an event id. Safe to call from any thread. Raises BatchError."""
     if header.record_count > RECORDS_MAX:
         raise BatchError(f"the batch has {header.record_count} records; at most {RECORDS_MAX} can be checked for duplicates")
-    data = bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
+    data = payload_of(batch, header, bytes_max)
     marked = records_with_event_ids(data, header) if EVENT_ID in data else []
-    ids = [hashed(event_id) if event_id else None for _, event_id, _, _ in marked]
-    unscoped = {}
-    if marked and EVENT_SCOPE in data:
-        for index, (_, scope, _, _) in enumerate(records_with_event_ids(data, header, EVENT_SCOPE)):
-            if scope and (plain_id := ids[index]):
-                ids[index] = scoped_id = scoped(plain_id, scope)
-                unscoped[scoped_id] = plain_id
-    for index, (_, _, start, _) in enumerate(marked if by_content else ()):
-        if event_hash := ids[index]:
-            content_hash, has_scope = hash_content(data, start)
-            if has_scope:
-                unscoped[event_hash] = content_hash
-            else:
-                ids[index] = content_hash
-    return Events(data, marked, ids, unscoped)
+    ids: list[bytes | None] = []
+    keyed = {}
+    for _, event_id, start, _ in marked:
+        if not event_id:
+            ids.append(None)
+            continue
+        identity, scope = hash_content(data, start)
+        if scope is not None:
+            key = IdempotencyKey(event_id, scoped(hashed(event_id), scope) if scope else hashed(event_id), identity)
+            identity = hash_key_and_value(data, start, key.id_hash)
+            keyed[identity] = key
+        ids.append(identity)
+    return Events(data, marked, ids, keyed)
 
 
-def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int, *, by_content: bool = False) -> list[Pair]:
-    """Return the hashed event ids of a stored batch, with their offsets. Raises BatchError."""
-    events = events_of(batch, header, bytes_max, by_content=by_content)
-    return [
-        (event_id, header.base_offset + record[0]) for record, event_id in zip(events.marked, events.ids, strict=True) if event_id
-    ]
+def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
+    """Return the hashes that a log remembers of a stored batch, with their offsets. Raises BatchError."""
+    events = events_of(batch, header, bytes_max)
+    identified = zip(events.marked, events.ids, strict=True)
+    return events.with_keys([(identity, header.base_offset + record[0]) for record, identity in identified if identity])

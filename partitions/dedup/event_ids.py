@@ -1,16 +1,14 @@
-"""The event ids that a partition has seen within its window: the hash of each id, with the offset of its record.
+"""The event ids that a partition has seen within its window: their hashes (`originals.py`), with the offsets of their records.
 
     oldest [ generation | generation | ... | generation ] newest        each id is in the newest that learned it
            ^ floor: the ids of lower offsets have left the window
 
-Ids are kept in generations, each for an eighth of the window or of the capacity. A generation is dropped as a whole, so expiry
-needs no work for each id. Within generations, each `LearnedPeriod` says when a range of offsets was learned, to a 64th of the
-window.
+Ids are kept in generations, each for at most an eighth of the window. A generation is dropped as a whole, so expiry needs no work
+for each id. Within generations, each `LearnedPeriod` says when a range of offsets was learned, to a 64th of the window.
 
 The oldest ids may be only in the store (`index.py`). Their generations and periods stay here, so they expire like the others.
 
-Time never goes backward here, whatever the clock does. So an id stays for at least the window, and at most a 64th longer. It is
-forgotten early only if the capacity is exceeded, and that is counted.
+Time never goes backward here, whatever the clock does. So an id stays for at least the window, and at most a 64th longer.
 """
 
 from bisect import bisect_left
@@ -26,6 +24,7 @@ from quorumlog.wire.ids import Offset
 
 ID_BYTES = 16  # of the hash. A collision would drop a record as a duplicate, so it must not happen
 GENERATIONS = 8
+GENERATION_IDS_MAX = 125_000  # in memory: the growth or the copy of a larger dictionary would hold up the node
 MARKS = 64
 
 Pair = tuple[bytes, int]
@@ -81,20 +80,18 @@ class StoredSummary(NamedTuple):
 
 
 class EventIds:
-    """The in-memory map from the hashes of recent event ids to their offsets, limited by a time window and a capacity.
+    """The in-memory map from the hashes of recent event ids to their offsets, for a window of time.
 
     `Dedup` owns and saves it. Ids must be learned in the order of their offsets.
     """
 
-    def __init__(self, *, window_ms: int, ids_max: int) -> None:
+    def __init__(self, *, window_ms: int) -> None:
         self._window_ms = window_ms
-        self._ids_max = ids_max
         self._generations: deque[_Generation] = deque()  # oldest first, none of them empty
         self._marks: deque[LearnedPeriod] = deque()
         self.now_ms = 0  # the latest time that it was given; it never falls
         self._end = 0  # the offset after the last record that was learned
         self.floor = 0  # the ids of lower offsets count as forgotten, even if a generation still has them
-        self.forgotten_early = 0  # ids that were evicted within their window, for lack of capacity
 
     def __len__(self) -> int:
         return sum([generation.count for generation in self._generations])
@@ -108,12 +105,10 @@ class EventIds:
         """The offset after the last record whose id was learned."""
         return self._end
 
-    def resize(self, *, window_ms: int, ids_max: int) -> None:
-        """Change the window and the capacity, and forget the ids that exceed them."""
+    def set_window(self, window_ms: int) -> None:
+        """Change the window, and forget the ids that are older."""
         self._window_ms = window_ms
-        self._ids_max = ids_max
         self.expire(self.now_ms)
-        self._make_room()
 
     def lookup(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
         """Return the offset of each of these hashed ids that is in memory and within the window. Expired ids are forgotten."""
@@ -221,7 +216,8 @@ class EventIds:
                 generation.ids = dict(ids.items())
                 generation.deleted_count = 0
             if ids:
-                return
+                break
+        self._join_stored()
 
     def forget_stored(self, end: Offset, count: int) -> None:
         """Forget the `count` ids in the store from the offset `end` on, after `forget_from` has removed all those in memory."""
@@ -256,34 +252,33 @@ class EventIds:
     def _add(self, pairs: Sequence[Pair], now_ms: int) -> None:
         """Insert ids into the newest generation, a group of ids that are forgotten together.
 
-        A new generation begins whenever that one is full or too old. The oldest ones are dropped if the capacity is exceeded.
+        A new generation begins if that one is full or too old.
         """
-        generation_ids_max = max(1, self._ids_max // GENERATIONS)
-        generation_ms = self._window_ms // GENERATIONS
-        for start in range(0, len(pairs), generation_ids_max):
-            piece = pairs[start : start + generation_ids_max]
-            newest = self._generations[-1] if self._generations else None
-            if newest is None or now_ms - newest.begun_ms > generation_ms or newest.count + len(piece) > generation_ids_max:
-                newest = _Generation(now_ms, piece[-1][1], {})
-                self._generations.append(newest)
-            for event_id, _ in piece:  # otherwise it would keep its old position in the dictionary's order
-                newest.ids.pop(event_id, None)
-            newest.ids.update(piece)
-            newest.last_offset = piece[-1][1]
-        self._end = pairs[-1][1] + 1
-        self._make_room()
+        newest = self._generations[-1] if self._generations else None
+        if newest is None or not self._is_recent(newest, now_ms) or len(newest.ids) >= GENERATION_IDS_MAX:
+            newest = _Generation(now_ms, pairs[-1][1], {})
+            self._generations.append(newest)
+        ids = newest.ids
+        for event_id, offset in pairs:
+            if event_id in ids:  # it would keep its old position in the dictionary's order
+                del ids[event_id]
+            ids[event_id] = offset
+        newest.last_offset = pairs[-1][1]
+        self._end = newest.last_offset + 1
 
-    def _make_room(self) -> None:
-        """Forget the oldest ids, a whole generation at a time, until the rest fit the capacity.
+    def _is_recent(self, generation: _Generation, now_ms: int) -> bool:
+        return now_ms - generation.begun_ms <= self._window_ms // GENERATIONS
 
-        They are counted in `forgotten_early`.
-        """
-        while len(self) > self._ids_max:
-            oldest = self._generations[0]
-            self.forgotten_early += oldest.count
-            self._raise_floor(oldest.last_offset + 1)
-            while len(self._marks) > 1 and self._marks[1].first_offset <= self.floor:
-                self._marks.popleft()
+    def _join_stored(self) -> None:
+        """Join the generations that have left the memory and are of the same age, so that their number has a bound."""
+        joined: deque[_Generation] = deque()
+        for generation in self._generations:
+            if joined and not joined[-1].ids and not generation.ids and self._is_recent(joined[-1], generation.begun_ms):
+                joined[-1].stored_count += generation.stored_count
+                joined[-1].last_offset = generation.last_offset
+            else:
+                joined.append(generation)
+        self._generations = joined
 
     def _raise_floor(self, offset: Offset) -> None:
         """Forget the ids below `offset`, and drop the generations that have no others."""

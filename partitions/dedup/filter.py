@@ -36,17 +36,24 @@ class DeduplicatedBatch(Value, frozen=True):
 
 
 def drop_duplicates(
-    batch: Buffer, header: BatchHeader, events: Events, dedup: Dedup, config: TopicConfig, *, end_offset: Offset, wall_ms: int
+    batch: Buffer,
+    header: BatchHeader,
+    events: Events,
+    known: dict[bytes, Offset],
+    dedup: Dedup,
+    config: TopicConfig,
+    *,
+    end_offset: Offset,
 ) -> DeduplicatedBatch:
     """Return a batch that will be appended at `end_offset` without its duplicate records, and count these in `dedup.dropped`.
 
-    A record is a duplicate if its event id was seen within the window, or earlier in the same batch. The new ids are returned,
-    and not yet remembered.
+    A record is a duplicate if `find_originals` has put it into `known`, or if it repeats an earlier one of the same batch. The
+    new ids are returned, and not yet remembered.
     """
     marked, ids = events.marked, events.ids
     if not any(ids):
         return DeduplicatedBatch(batch, header, [])
-    offsets_by_id = _find_originals(events, dedup, wall_ms)
+    offsets_by_id = dict(known)
     kept: list[Marked] = []
     learned: list[Pair] = []
     originals: list[int] = []
@@ -59,6 +66,7 @@ def drop_duplicates(
             offsets_by_id[event_id] = end_offset + record[0]
             learned.append((event_id, offsets_by_id[event_id]))
             kept.append(record)
+    learned = events.with_keys(learned)
     if not originals:
         return DeduplicatedBatch(batch, header, learned)
     dedup.dropped += len(originals)
@@ -69,7 +77,7 @@ def drop_duplicates(
     return DeduplicatedBatch(remaining, read_header(remaining), learned)
 
 
-def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall_ms: int) -> OriginalOffsets:
+def originals_of_repeat(events: Events, originals: dict[bytes, Offset], known: ProducerBatch) -> OriginalOffsets:
     """Return the offsets with which to acknowledge a batch that an idempotent producer has resent.
 
     They are those of `known`, its first copy. If all its records were dropped as duplicates, the first offset is instead that of
@@ -77,27 +85,10 @@ def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall
     """
     first_copy = OriginalOffsets(known.first_offset, known.last_offset)
     ids = [event_id for event_id in events.ids if event_id is not None]
-    originals = _find_originals(events, dedup, wall_ms)
     is_known = 0 < len(events.ids) == len(ids) and all(event_id in originals for event_id in ids)
     if not is_known or any(first_copy.first <= offset <= first_copy.last for offset in originals.values()):
         return first_copy
     return OriginalOffsets(originals[ids[0]], max(first_copy.last, *originals.values()))
-
-
-def _find_originals(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
-    """Return, for each event id of the batch that was seen within the window, the offset of the earlier record with that id.
-
-    An earlier id without a scope matches that id in every scope, because an older gateway may have sent it.
-    """
-    originals = dedup.lookup([event_id for event_id in events.ids if event_id is not None], wall_ms)
-    if not events.unscoped:
-        return originals
-    unscoped_originals = dedup.lookup([*events.unscoped.values()], wall_ms)
-    return {
-        scoped_id: unscoped_originals[plain_id]
-        for scoped_id, plain_id in events.unscoped.items()
-        if plain_id in unscoped_originals
-    } | originals
 
 
 def _with_only(header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:

@@ -1,16 +1,17 @@
-"""Tests that a queue drops retries of a job, but drops a different job with the same event id only if configured to."""
+"""Tests that a queue drops retries of a job, and never a different job with the same event id."""
 
 import httpx2
 import pytest
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, InvalidInput
 from quorumlog.admin.configs import Resource
+from quorumlog.metadata.configs.removed import BY_CONTENT
 from quorumlog.testing import Cluster
 from tests.cli.queueing import send
 from tests.cli.share_group import run
 
 pytestmark = pytest.mark.slow
-WINDOW, BY_CONTENT = "quorumlog.dedup.window.ms", "quorumlog.dedup.by.content"
+WINDOW = "quorumlog.dedup.window.ms"
 
 
 def stored_jobs(cluster, queue):
@@ -26,35 +27,29 @@ def test_a_queue_and_its_restored_backup_drop_only_retries(tmp_path):
         run(origin, "backup", "create", str(tmp_path / "backup"))
         run(restored, "backup", "restore", str(tmp_path / "backup"))
         assert [job.value for job in restored.records("jobs")] == [b"mail", b"invoice"]
+        assert stored_jobs(restored, "jobs") == ["mail", "invoice"]
         assert stored_jobs(restored, "empty") == ["mail", "invoice"]
 
 
-@pytest.mark.extended
-def test_a_window_that_the_user_sets_compares_only_event_ids():
+def test_a_window_compares_the_content_whoever_has_set_it():
     settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
     with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        admin.topics.create("before", configs={WINDOW: 60_000})
+        for name in ("before", "topic"):
+            admin.topics.create(name, partitions=1, configs={WINDOW: 60_000})
         admin.tenants.create("shop", defaults={WINDOW: "60000"})
-        for name in ("before", "after", "both", "shop.jobs"):
-            admin.queues.create(name)
-        admin.configs.alter(Resource.topic("after"), {WINDOW: 86_400_000})
-        admin.configs.alter(Resource.topic("both"), {WINDOW: 60_000, BY_CONTENT: True})
         for name in ("before", "after", "shop.jobs"):
-            assert stored_jobs(cluster, name) == ["mail"], name
-        assert stored_jobs(cluster, "both") == ["mail", "invoice"]
-
-
-def test_the_queues_of_versions_0_4_and_0_5_keep_their_behaviour(caplog):
-    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        for name in ("of-4", "of-5"):
             admin.queues.create(name)
-        admin.configs.alter(Resource.topic("of-4"), {WINDOW: None, BY_CONTENT: None})
-        admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: None})
-        assert stored_jobs(cluster, cluster.create_queue("of-4")) == ["mail", "invoice", "mail"]
-        assert stored_jobs(cluster, cluster.create_queue("of-5")) == ["mail"]
-        admin.configs.alter(Resource.topic("of-5"), {BY_CONTENT: True})
-        assert "invoice" in stored_jobs(cluster, cluster.create_queue("of-5"))
-        assert caplog.text.count(f"--set {BY_CONTENT}=true") == 1
+        admin.configs.alter(Resource.topic("after"), {WINDOW: 2 * 86_400_000})
+        for name in ("before", "after", "shop.jobs", "topic"):
+            assert stored_jobs(cluster, name) == ["mail", "invoice"], name
+
+
+def test_a_program_of_the_last_release_can_ask_for_the_comparison_but_not_switch_it_off(quorumlog):
+    with Admin(quorumlog.bootstrap_servers) as admin:
+        admin.topics.create("old-jobs", partitions=1, configs={WINDOW: 60_000, BY_CONTENT: True})
+        admin.configs.alter(Resource.topic("old-jobs"), {BY_CONTENT: True})
+        with pytest.raises(InvalidInput, match="topics have no setting"):
+            admin.configs.alter(Resource.topic("old-jobs"), {BY_CONTENT: False})
 
 
 @pytest.mark.extended

@@ -13,7 +13,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from quorumlog.admin import Admin
-from quorumlog.admin.backup.event_ids import unique_end
+from quorumlog.admin.backup.event_ids import EVENT_ID, EVENT_SCOPE, unique_end
 from quorumlog.admin.backup.restore import Restoration
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.block import Block
@@ -152,14 +152,31 @@ def test_only_the_owner_can_read_a_backup(made: Path, target: Cluster) -> None:
 
 @pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
-    ("ids", "ids_max", "expected"),
-    [("abc", 9, (0, 0)), ("abac", 9, (1, 0)), ("xaba", 9, (2, 1)), ("abcd", 2, (2, 0)), ("abca", 2, (2, 0)), ("a--", 9, (0, 0))],
+    ("events", "expected"),
+    [
+        ("a b c", (0, 0)),
+        ("a b a c", (1, 0)),
+        ("x a b a", (2, 1)),
+        ("a - -", (0, 0)),
+        ("a#1 a#2 a#3", (0, 0)),
+        ("a@ann#1 a@bob#1 a@ann#2", (1, 0)),
+        ("a@#1 a#1", (1, 1)),
+        ("a#1 a@ann#1", (1, 0)),
+    ],
 )
-def test_deduplication_begins_where_no_id_is_repeated(ids: str, ids_max: int, expected: tuple[int, int]) -> None:
-    headers = [None if one == "-" else [("event-id", one.encode())] for one in ids]
-    block = Block(0, range(len(ids)), [5] * len(ids), [None] * len(ids), [None] * len(ids), headers)
-    assert unique_end([block], ids_max=ids_max, since_ms=5) == expected
-    assert unique_end([block], ids_max=ids_max, since_ms=6) == (expected[0], 0)
+def test_deduplication_begins_where_no_event_is_repeated(events: str, expected: tuple[int, int]) -> None:
+    """An event is written as ID@SCOPE#VALUE, of which the scope and the value are optional."""
+    names, _, values = zip(*(event.encode().partition(b"#") for event in events.split()), strict=True)
+    headers = [None if name == b"-" else list(zip((EVENT_ID, EVENT_SCOPE), name.split(b"@"), strict=False)) for name in names]
+    block = Block(0, range(len(names)), [5] * len(names), [None] * len(names), values, headers)
+    assert unique_end([block], since_ms=5) == expected
+    assert unique_end([block], since_ms=6) == (expected[0], 0)
+
+
+def test_a_restore_limits_only_the_ids_that_are_older_than_the_window(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorumlog.admin.backup.event_ids.EXPIRED_IDS_MAX", 2)
+    block = Block(0, range(9), range(9), [None] * 9, [None] * 9, [[(EVENT_ID, b"%d" % number)] for number in range(9)])
+    assert unique_end([block], since_ms=3) == (3, 0)
 
 
 @pytest.mark.extended

@@ -51,7 +51,6 @@ def test_nodes_export_exactly_the_declared_metrics(cluster: LocalCluster, topic:
     unused = {
         "dedup.dropped",
         "dedup.ids",
-        "dedup.forgotten",
         "topic.refused",
         "throttled",
         "authentications",

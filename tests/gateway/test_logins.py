@@ -4,16 +4,13 @@ import json
 import time
 import uuid
 from types import SimpleNamespace
-from unittest.mock import Mock, patch
 
 import pytest
 from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet
 
-from quorumlog.admin import Admin, Security, Servers, TopicPartition, Unavailable
+from quorumlog.admin import Admin, Security, Servers, TopicPartition
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
-from quorumlog.admin.backup.event_ids import unique_end
-from quorumlog.admin.features import Features
 from quorumlog.admin.fetching import record_at
 from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.web.gateway import callers, idempotency, slots
@@ -146,29 +143,15 @@ def post_keyed(rest, user, topic, body, **options):
 
 
 def test_an_idempotency_key_belongs_to_its_caller_also_without_read(rest, node, topic, monkeypatch):
-    monkeypatch.setattr(idempotency, "record_at", read := Mock(wraps=record_at))
+    monkeypatch.setattr(idempotency, "REMEMBERED_MAX", 0)  # as if each request came to another gateway
     for operation in ("WRITE", "DESCRIBE_CONFIGS"):
         allow(node, operation, topic)
     for offset, user in [*enumerate(("eve", "ann"))] * 2:
         assert post_keyed(rest, user, topic, user)["offset"] == offset
         post_keyed(rest, user, topic, "other", fails=42210)
-    read.assert_not_called()
     headers = [record_at(node.admin, TopicPartition(topic, 0), offset).headers for offset in (0, 1)]
     assert [dict(one)["event-id"] for one in headers] == [b"17", b"17"]
     assert event_id_of(headers[0]) != event_id_of(headers[1])
-    block = SimpleNamespace(headers=[*headers, headers[0]], times_ms=[0, 0, 0])
-    assert unique_end([block], ids_max=10, since_ms=0) == (1, 0)
-
-
-def test_a_retry_finds_an_original_that_was_stored_without_a_scope(rest, node, topic, monkeypatch):
-    monkeypatch.setattr(idempotency, "REMEMBERED_MAX", 0)  # as if each request came to another gateway
-    with patch.object(Features, "is_quorumlog", return_value=False):  # as with version 0.3
-        first = post_keyed(rest, "ann", topic, "1")
-    assert idempotency.EVENT_SCOPE not in dict(record_at(node.admin, TopicPartition(topic, 0), 0).headers)
-    assert post_keyed(rest, "ann", topic, "1") == first
-    post_keyed(rest, "ann", topic, "2", fails=42210)
-    monkeypatch.setattr(idempotency, "record_at", Mock(side_effect=Unavailable("no leader")))
-    post_keyed(rest, "ann", topic, "2", fails=50003)  # it is known to be dropped
 
 
 @pytest.mark.extended

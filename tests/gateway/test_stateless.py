@@ -2,7 +2,6 @@
 
 import base64
 import json
-import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import Mock
@@ -13,7 +12,6 @@ from cloudevents.core.v1.event import CloudEvent
 from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, Servers, TopicPartition, Unavailable
-from quorumlog.web.gateway import idempotency
 from quorumlog.web.gateway.callers import Caller
 from tests.gateway.client import events, serving
 
@@ -93,20 +91,12 @@ def test_another_gateway_refuses_an_idempotency_key_with_another_record(rest, cl
         assert other.post(path, "1", key="a", headers=key) == first
 
 
-def test_a_stored_record_is_acknowledged_although_it_cannot_be_read(rest, cluster, monkeypatch):
-    monkeypatch.setattr(idempotency, "record_at", Mock(side_effect=Unavailable("no leader")))
+def test_a_key_is_independent_of_a_kafka_producers_event_id(rest, cluster):
     topic = cluster.create_topic(partitions=1, configs={"quorumlog.dedup.window.ms": "600000"})
-    assert rest.post(f"/topics/{topic}/records", "1", headers={"Idempotency-Key": "17"})["offset"] == 0
-
-
-def test_a_key_is_remembered_from_the_time_of_its_original(rest, cluster):
-    topic = cluster.create_topic(partitions=2, configs={"quorumlog.dedup.window.ms": "600000"})
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
-    producer.produce(topic, b"1", partition=0, timestamp=int(1000 * time.time()) - 700_000, headers={"event-id": "17"})
+    producer.produce(topic, b"1", headers={"event-id": "17"})
     assert producer.flush(30) == 0
-    path, key = f"/topics/{topic}/records", {"Idempotency-Key": "17"}
-    rest.post(path, "2", partition=0, headers=key, fails=42210)
-    assert rest.post(path, "2", partition=1, headers=key)["offset"] == 0  # only the gateway's memory could refuse it
+    assert rest.post(f"/topics/{topic}/records", "2", headers={"Idempotency-Key": "17"})["offset"] == 1
 
 
 def test_a_delayed_record_can_have_an_idempotency_key(rest, cluster):

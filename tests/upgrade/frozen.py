@@ -34,6 +34,7 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.admin.mirrors.status import resource_of
 from quorumlog.local.layout import ReservedPorts, read_layout
+from quorumlog.metadata.configs.removed import REMOVED_SETTINGS
 from quorumlog.testing import LocalCluster
 from quorumlog.wire.levels import SUPPORTED
 
@@ -123,12 +124,20 @@ def unpacked(release: Release, directory: Path) -> Iterator[FrozenData]:
 def differences(expected: dict[str, dict | list], found: dict[str, dict | list]) -> dict[str, tuple]:
     """Return the expected and the found value of each item that differs. Further items in `found` are accepted."""
     pairs = {}
-    for part, items in expected.items():
+    for part, items in _without_removed_settings(expected).items():
         if isinstance(items, dict):
             pairs |= {f"{part}: {name}": (value, found[part].get(name)) for name, value in items.items()}
         else:
             pairs[part] = (items, found[part])
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+
+
+def _without_removed_settings(expected: dict[str, dict | list]) -> dict[str, dict | list]:
+    shown = {
+        topic: {name: value for name, value in settings.items() if name not in REMOVED_SETTINGS}
+        for topic, settings in expected.get("topic settings", {}).items()
+    }
+    return expected | {"topic settings": shown}
 
 
 def set_source(admin: Admin, mirror: str, source: LocalCluster) -> None:

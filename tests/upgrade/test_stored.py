@@ -107,10 +107,10 @@ def test_a_group_commits_and_a_topic_is_compacted(node: OpenedNode) -> None:
 
 
 @since("0.1")
-def test_event_ids_are_remembered(node: OpenedNode) -> None:
-    for event_id in ("second", "third"):
-        write(node.cluster, "events", [(None, event_id)], headers={"event-id": event_id})
-    assert read_values(node.cluster, "events") == ["first", "second", "third"]
+def test_event_ids_are_remembered_and_drop_only_retries(node: OpenedNode) -> None:
+    for event_id, value in (("second", "second"), ("third", "third"), ("first", "other"), ("first", "other")):
+        write(node.cluster, "events", [(None, value)], headers={"event-id": event_id})
+    assert read_values(node.cluster, "events") == ["first", "second", "third", "other"]
 
 
 @since("0.2")
@@ -164,7 +164,16 @@ def test_a_queue_runs_only_its_unfinished_job_and_a_new_one(node: OpenedNode) ->
     drops_retries = "quorumlog.dedup.window.ms" in node.frozen.expected["main"]["topic settings"]["images"]
     for job in ("accepted", "new") if drops_retries else ("new",):
         write(node.cluster, "images", [(None, job)], headers={"event-id": job})
-    assert finish_jobs(node.cluster, node.admin, "images", "images") == ["new", "waiting"]
+    write(node.cluster, "images", [(None, "other")], headers={"event-id": "accepted"})
+    assert finish_jobs(node.cluster, node.admin, "images", "images") == ["new", "other", "waiting"]
+
+
+@since("0.6")
+def test_a_setting_that_no_longer_exists_does_not_prevent_the_replacement_of_all_settings(node: OpenedNode) -> None:
+    settings = node.contents["topic settings"]["images"]
+    configs = [{"name": name, "value": value} for name, value in settings.items()]
+    request = {"resources": [{"resource_type": 2, "resource_name": "images", "configs": configs}]}
+    assert node.admin.transport.request(ApiKey.ALTER_CONFIGS, request).responses[0].error_code == 0
 
 
 @since("0.5")

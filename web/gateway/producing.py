@@ -25,7 +25,6 @@ from .failures import GatewayError
 
 EVENT_ID = "event-id"
 WINDOW = "quorumlog.dedup.window.ms"
-BY_CONTENT = "quorumlog.dedup.by.content"
 TOPIC_AGE_S = 2.0
 TOPICS_MAX = 1_000
 DELIVERY_S = 30.0  # longer than a failover
@@ -45,7 +44,7 @@ SETTINGS = {
 OF_ANOTHER_RECORD = "_INVALID_DIFFERENT_RECORD"  # older versions of librdkafka lack this error
 OF_WHOLE_BATCH = {  # refusals that one record causes for all records of its batch
     *(ErrorCode.invalid_record, ErrorCode.invalid_timestamp, ErrorCode.corrupt_message, ErrorCode.policy_violation),
-    *(ErrorCode.message_too_large, ErrorCode.record_list_too_large),
+    *(ErrorCode.message_too_large, ErrorCode.record_list_too_large, ErrorCode.duplicate_resource),
 }
 Headers = list[tuple[str, Any]]
 Outgoing = tuple[bytes | None, bytes | None, int | None, Headers | None]  # key, value, partition, headers
@@ -62,11 +61,6 @@ class ProduceTarget:
     @property
     def deduplicates(self) -> bool:
         return self.window_s > 0
-
-    @property
-    def compares_content(self) -> bool:
-        """Whether the topic drops a record without a scope only if its content is repeated, too."""
-        return (self.settings or {}).get(BY_CONTENT, "").lower() == "true"
 
     @property
     def window_s(self) -> float:

@@ -110,7 +110,7 @@ def duplicates(servers: str, stack: ExitStack) -> Steps:
     writer = Writer(servers, "duplicates", DEDUP, stack)
     yield writer.keep(b"first", SAME_EVENT, copies=3)
     for number in range(RESPONSES):
-        writer.write(b"duplicate", SAME_EVENT, copies=1 + number % 3)
+        writer.write(b"first", SAME_EVENT, key=b"kept", copies=1 + number % 3)
         yield writer.log
     yield writer.keep(b"last", ("event-id", b"another"), copies=3)
 
@@ -256,7 +256,7 @@ def tiered(servers: str, stack: ExitStack) -> Steps:
     writer = Writer(servers, "tiered", TIERED | DEDUP, stack)
     writer.keep(b"first", SAME_EVENT)
     for _ in range(RESPONSES):
-        writer.write(b"duplicate", SAME_EVENT)
+        writer.write(b"first", SAME_EVENT, key=b"kept")
     writer.admin.configs.alter(Resource.topic("tiered"), dict.fromkeys(DEDUP, "1"))
     wait_uploaded(writer.admin, "tiered", is_deleted_locally=True)
     yield writer.log

@@ -432,12 +432,9 @@ def test_dead_letters_outlive_their_tenant():
 def test_settings_that_would_exhaust_the_nodes_are_refused():
     async def scenario(stage):
         await create(stage, "acme.t")
-        for key, value in (
-            *((key, "4") for key in ("segment.ms", "max.compaction.lag.ms", "segment.index.bytes", "index.interval.bytes")),
-            ("quorumlog.dedup.ids.max", "1000001"),
-        ):
-            assert "for a tenant is" in await create(stage, "acme.u", 1, {key: value}, "ann")
-            assert "for a tenant is" in await alter(stage, TOPIC, "acme.t", {key: value}, "ann")
+        for key in ("segment.ms", "max.compaction.lag.ms", "segment.index.bytes", "index.interval.bytes"):
+            assert "for a tenant is" in await create(stage, "acme.u", 1, {key: "4"}, "ann")
+            assert "for a tenant is" in await alter(stage, TOPIC, "acme.t", {key: "4"}, "ann")
         assert await create(stage, "acme.u", 1, {"segment.ms": "60000"}, "ann") is None
         assert await create(stage, "other", 1, {"segment.ms": "4"}) is None
 

@@ -19,7 +19,6 @@ from quorumlog.node.replication.live import outgoing_rounds
 from quorumlog.node.replication.live.outgoing_rounds import LINGER_BYTES
 from quorumlog.node.replication.messages import SERVICE, decode_leader_message, encode_leader_message
 from quorumlog.node.replication.sender import AWAITED_WATERMARKS_S, QUIET_WATERMARKS_S
-from quorumlog.partitions.dedup.event_ids import hashed
 from quorumlog.partitions.results import Damage
 from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage, Section
 from quorumlog.wire.errors import ErrorCode
@@ -503,7 +502,8 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
                 stage.append_batch(event(name, batch_size))
                 await asyncio.sleep(0.02 if name == b"c" else 0)
             await stage.until(lambda: stage.leader.partition.high_watermark == 4)
-        follower, ids = stage.follower.partition, [hashed(name) for name in (b"a", b"b", b"c", b"d")]
+        follower = stage.follower.partition
+        ids = [event_id for event_id, _ in stage.leader.partition.dedup.remembered()]
         assert follower.dedup.ids.lookup(ids, follower.log.wall_ms) == dict(zip(ids, range(4), strict=True))
         assert (content(follower), stage.follower.in_thread) == (content(stage.leader.partition), in_thread)
 

@@ -60,8 +60,7 @@ def test_counters_do_not_fall_when_a_partition_moves_away() -> None:
     """
 
     def partition(index: int, dropped: int) -> Any:
-        ids = SimpleNamespace(forgotten_early=0)
-        return SimpleNamespace(tp=TopicPartition("orders", index), dedup=SimpleNamespace(dropped=dropped, ids=ids))
+        return SimpleNamespace(tp=TopicPartition("orders", index), dedup=SimpleNamespace(dropped=dropped))
 
     by_id = {0: partition(0, 1000), 1: partition(1, 7)}
     services: Any = SimpleNamespace(replicas=SimpleNamespace(by_id=by_id))

@@ -13,8 +13,8 @@ from hypothesis import example, given, settings
 
 from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.dedup.chunks import CHUNK_IDS_MAX, Chunk
-from quorumlog.partitions.dedup.dedup import ID_MEMORY_BYTES, ids_in
-from quorumlog.partitions.dedup.event_ids import hashed
+from quorumlog.partitions.dedup.content import hash_content
+from quorumlog.partitions.dedup.dedup import ID_MEMORY_BYTES
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition, ReplicaRole
@@ -46,6 +46,11 @@ def events(ids: Sequence[str | None], *, compression: Compression = Compression.
         for n, event_id in enumerate(ids)
     ]
     return build_batch(records, compression=compression, **producer)
+
+
+def identity(event_id: bytes) -> bytes:
+    """Return the hash by which a log remembers the record that `events` builds for an event id."""
+    return hash_content(events([event_id.decode()]), HEADER_SIZE)[0]
 
 
 def idempotent(ids: Sequence[str | None], sequence: int, *, producer_id: int = 7) -> bytes:
@@ -262,20 +267,15 @@ def test_deduplication_can_be_switched_while_the_log_is_open() -> None:
 
 
 @pytest.mark.parametrize("room", ROOMS)
-def test_remembered_ids_are_bounded_and_evictions_are_counted(room: int) -> None:
-    host = host_with_room(room, quorumlog_dedup_ids_max=16)
+def test_expired_ids_leave_the_store_of_an_idle_partition(room: int) -> None:
+    host = host_with_room(room)
     partition = host.leader()
-    for number in range(100):
-        put(partition, events([f"e{number}"]))
-    assert partition.dedup is not None
-    assert len(partition.dedup.ids) <= 16
-    assert partition.dedup.ids.forgotten_early >= 84
-    assert partition.dedup.forgotten_since_report() >= 84
-    assert partition.dedup.forgotten_since_report() == 0
-    assert put(partition, events(["e99"])).duplicate
-    assert not put(partition, events(["e0"])).duplicate
-    partition.log.roll(1000)
-    assert len(chunks(host)) <= 16, "chunks that hold nothing any more go"
+    fill(partition, 0, 2 * CHUNK_IDS_MAX)
+    partition.apply_retention(1000 + HOUR_MS)
+    assert chunks(host)
+    partition.apply_retention(1001 + HOUR_MS)
+    assert [count_of_kind(host, kind) for kind in (b"d", b"h")] == [0, 0]
+    assert not put(partition, events(["e5"]), wall_ms=1001 + HOUR_MS).duplicate
 
 
 # --- restarts
@@ -321,19 +321,19 @@ def test_truncation_forgets_exactly_the_ids_of_removed_records() -> None:
                 host.flush(partition, sync_store=seed % 2 == 0)
         partition.log.roll(1000)
         partition.log.truncate(14)
-        assert remembered(partition) == {hashed(b"e%d" % n): n for n in range(14)}
+        assert remembered(partition) == {identity(b"e%d" % n): n for n in range(14)}
         host.crash(power=True)
         again = host.leader(leader_epoch=2)
         assert again.log_end_offset == 14
-        assert remembered(again) == {hashed(b"e%d" % n): n for n in range(14)}
+        assert remembered(again) == {identity(b"e%d" % n): n for n in range(14)}
         assert not put(again, events(["e20"])).duplicate
         again.close()
         last = host.leader(leader_epoch=3)
-        expected = {hashed(b"e%d" % n): n for n in range(14)} | {hashed(b"e20"): 14}
+        expected = {identity(b"e%d" % n): n for n in range(14)} | {identity(b"e20"): 14}
         assert remembered(last) == expected
         put(last, events([f"f{number}" for number in range(20)]))  # as far as the log had gone
         last.close()
-        expected |= {hashed(b"f%d" % number): 15 + number for number in range(20)}
+        expected |= {identity(b"f%d" % number): 15 + number for number in range(20)}
         assert remembered(host.leader(leader_epoch=4)) == expected
 
 
@@ -364,7 +364,7 @@ def test_a_crash_before_any_step_leaves_the_ids_of_the_log_and_no_others(power: 
         host.crash(power=power)
         again = host.leader(leader_epoch=3)
         assert again.damage is None
-        assert remembered(again) == {hashed(str(one).encode()): offset for offset, one in in_log(again)}, step
+        assert remembered(again) == {identity(str(one).encode()): offset for offset, one in in_log(again)}, step
         step += 1
     assert step > 25
 
@@ -416,7 +416,7 @@ def test_ids_beyond_the_share_are_found_and_a_start_does_not_read_them() -> None
     assert len(partition.dedup.ids) == 2000
     fill(partition, 0, 2000)
     assert (partition.dedup.dropped, partition.log_end_offset) == (2000, 2000)
-    assert Chunk.decode(partition.dedup.exported(5, 1995)).pairs() == [(hashed(b"e%d" % n), n) for n in range(5, 1995)]
+    assert Chunk.decode(partition.dedup.exported(5, 1995)).pairs() == [(identity(b"e%d" % n), n) for n in range(5, 1995)]
 
 
 def test_the_index_has_at_most_two_windows_of_ids_and_expires_with_them() -> None:
@@ -447,7 +447,7 @@ def test_the_large_chunk_of_an_older_version_is_divided_and_replaces_an_index_th
     fill(partition, 0, 1200)
     put(partition, events([None]))
     partition.close()
-    pairs = [(hashed(b"other%d" % number), number) for number in range(1200)]
+    pairs = [(identity(b"other%d" % number), number) for number in range(1200)]
     batch = WriteBatch()
     batch.delete_range(*KEYS.of_kind(b"d"))
     head = struct.pack(">BIIqqqqqq", 1, 2, 1200, 0, 1000, 1000, 600, 500_000, 500_000)
@@ -465,7 +465,7 @@ def test_a_follower_gets_earlier_ids_that_are_only_in_the_leaders_index() -> Non
     leader, follower = host_with_room(0).leader(), host_with_room(0).open()
     fill(leader, 0, 100)
     follower.dedup.adopt(leader.dedup.earlier_ids(0, 90), 1000)
-    assert remembered(follower) == {hashed(b"e%d" % number): number for number in range(90)}
+    assert remembered(follower) == {identity(b"e%d" % number): number for number in range(90)}
 
 
 # --- everything at once
@@ -554,7 +554,7 @@ class DedupModel:
     def check(self) -> None:
         held = remembered(self.partition, superseded=self.superseded)
         assert max(held.values(), default=-1) < self.partition.log_end_offset, "an id without its record"
-        ids_in_log = {hashed(str(event_id).encode()): offset for offset, event_id in self.known}
+        ids_in_log = {identity(str(event_id).encode()): offset for offset, event_id in self.known}
         assert held.items() <= ids_in_log.items()
 
 
@@ -624,7 +624,7 @@ class DedupTrio(Trio):
                     # A replica that began anew never saw what was deleted before: of that an event may come again.
                     self.acknowledged[event] = appended.answered_offset
         held = remembered(partition)
-        there = {hashed(str(one).encode()): offset for offset, one in in_log(partition)}
+        there = {identity(str(one).encode()): offset for offset, one in in_log(partition)}
         assert {one: offset for one, offset in held.items() if offset >= partition.log_start_offset} == {
             one: offset for one, offset in there.items() if offset >= partition.log_start_offset
         }
@@ -646,36 +646,3 @@ def test_replicas_agree_on_which_events_were_seen(seed: int) -> None:
     """Each replica's event ids match its log despite crashes, elections, truncations and stale leaders."""
     trio = run(seed, steps=200, kind=DedupTrio, min_insync_replicas=1 + seed % 2)
     assert isinstance(trio, DedupTrio)
-
-
-def test_scopes_keep_equal_ids_apart_also_after_they_were_read_again() -> None:
-    def send(partition: Partition, event_id: bytes, scope: bytes | None) -> tuple[int, bool]:
-        record = Record(0, 1000, b"k", b"v", (("event-id", event_id), ("quorumlog-event-scope", scope)))
-        appended = put(partition, build_batch([record]))
-        return appended.base_offset, appended.log_append_time_ms >= 0
-
-    partition = Host(config=DEDUP).leader()
-    assert [send(partition, b"1", scope) for scope in (b"ann", b"bob", b"ann")] == [(0, False), (1, False), (0, True)]
-    assert [send(partition, b"2", scope) for scope in (None, b"ann", None)] == [(2, False), (2, True), (2, False)]
-    batches = zip(stored(partition), headers(partition), strict=True)
-    assert dict(pair for (_, _, data), header in batches for pair in ids_in(data, header, 1 << 20)) == remembered(partition)
-
-
-def test_a_topic_that_compares_contents_drops_only_retries() -> None:
-    partition = Host(config=replace(DEDUP, quorumlog_dedup_by_content=True)).leader()
-    job = Record(0, 1000, b"k", b"v", (("event-id", b"1"), ("task", b"mail")))
-    retries = [
-        replace(job, timestamp=2000),
-        replace(job, headers=job.headers[::-1]),
-        *(
-            replace(job, headers=(*job.headers, (name, b"7")))
-            for name in ("traceparent", "delayed-until", "quorumlog-event-scope")
-        ),
-    ]
-    others = [
-        *(replace(job, key=key, value=value) for key, value in ((b"kv", b""), (b"kv", None), (None, b"v"), (b"k", b"w" * 200))),
-        replace(job, headers=(("event-id", b"1"), ("task", b"invoice"))),
-        replace(job, headers=(("event-id", b"2"), ("task", b"mail"))),
-    ]
-    assert {put(partition, build_batch([record])).base_offset for record in (job, *retries)} == {0}
-    assert [put(partition, build_batch([record])).base_offset for record in others * 2] == [1, 2, 3, 4, 5, 6] * 2

@@ -3,8 +3,10 @@
 from dataclasses import dataclass, field, replace
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import example, given, settings
 
+from quorumlog.partitions.dedup import event_ids
 from quorumlog.partitions.dedup.event_ids import MARKS, EventIds, LearnedPeriod, Pair, hashed
 from tests.sorting import examples
 
@@ -17,7 +19,7 @@ def test_an_id_is_known_for_the_window_and_no_longer() -> None:
 
     An id may expire up to 1/64 of the window late, but never early.
     """
-    ids = EventIds(window_ms=HOUR_MS, ids_max=100)
+    ids = EventIds(window_ms=HOUR_MS)
     ids.remember([(POOL[0], 10), (POOL[1], 11)], 1000)
     assert ids.lookup(POOL[:3], 1000 + HOUR_MS) == {POOL[0]: 10, POOL[1]: 11}
     assert ids.lookup(POOL[:3], 1001 + HOUR_MS) == {}
@@ -28,7 +30,7 @@ def test_an_id_is_known_for_the_window_and_no_longer() -> None:
 
 def test_a_clock_that_goes_back_makes_ids_live_longer() -> None:
     """If the wall clock goes back, event ids do not age until the clock has caught up."""
-    ids = EventIds(window_ms=1000, ids_max=100)
+    ids = EventIds(window_ms=1000)
     ids.remember([(POOL[0], 0)], 50_000)
     ids.remember([(POOL[1], 1)], 10_000)
     assert ids.lookup(POOL[:2], 11_500) == {POOL[0]: 0, POOL[1]: 1}
@@ -36,38 +38,26 @@ def test_a_clock_that_goes_back_makes_ids_live_longer() -> None:
     assert ids.lookup(POOL[:2], 51_100) == {}
 
 
-def test_the_oldest_ids_are_evicted_and_counted_at_the_limit() -> None:
-    """At `ids_max`, the oldest eighth of the ids is evicted and counted, and the newest seven eighths remain."""
-    ids = EventIds(window_ms=HOUR_MS, ids_max=80)
-    every = [hashed(b"n%d" % number) for number in range(1000)]
-    for offset, one in enumerate(every):
-        ids.remember([(one, offset)], 1000)
-        assert len(ids) <= 80
-        newest = every[max(0, offset - 69) : offset + 1]
-        assert len(ids.lookup(newest, 1000)) == len(newest)
-    assert ids.forgotten_early == 1000 - len(ids)
-    assert ids.lookup(every, 1000) == {one: offset for offset, one in enumerate(every) if offset >= ids.floor}
+def test_the_generations_that_have_left_the_memory_are_joined(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Neither the memory nor the work of a lookup grows with the number of ids in the store."""
+    monkeypatch.setattr(event_ids, "GENERATION_IDS_MAX", 10)
+    ids = EventIds(window_ms=HOUR_MS)
+    for offset in range(3600):
+        ids.remember([(hashed(b"n%d" % offset), offset)], 1000 * offset)
+        ids.leave_to_store(offset - 30)
+    assert (len(ids), ids.in_memory_count, ids.floor) == (3600, 31, 0)
+    assert len(ids.summary(3600).generations) <= event_ids.GENERATIONS + 1
 
 
-def test_one_batch_may_have_more_ids_than_there_is_room() -> None:
-    ids = EventIds(window_ms=HOUR_MS, ids_max=20)
-    every = [(hashed(b"n%d" % number), number) for number in range(500)]
-    ids.remember(every, 1000)
-    assert 14 <= len(ids) <= 20
-    assert ids.lookup([one for one, _ in every[-14:]], 1000) == dict(every[-14:])
-
-
-def test_a_lower_limit_and_a_shorter_window_apply_at_once() -> None:
-    """A shorter window or a lower limit evicts ids at once, and a longer window applies to the remaining ids."""
-    ids = EventIds(window_ms=1000, ids_max=100)
+def test_a_shorter_window_applies_at_once() -> None:
+    """A shorter window evicts ids at once, and a longer window applies to the remaining ids."""
+    ids = EventIds(window_ms=1000)
     for offset, one in enumerate(POOL):
         ids.remember([(one, offset)], 100 * offset)
-    ids.resize(window_ms=500, ids_max=100)
+    ids.set_window(500)
     assert ids.lookup(POOL, 1100) == {one: offset for offset, one in enumerate(POOL) if offset >= 6}
-    ids.resize(window_ms=5000, ids_max=100)
+    ids.set_window(5000)
     assert ids.lookup(POOL, 5500) == {one: offset for offset, one in enumerate(POOL) if offset >= 6}
-    ids.resize(window_ms=5000, ids_max=2)
-    assert len(ids) <= 2
 
 
 @dataclass
@@ -121,7 +111,7 @@ class EventIdsModel:
 
     def reopen(self) -> None:
         """Simulate a restart: restore the saved ids, and learn the unsaved ids again at the current time."""
-        self.ids = EventIds(window_ms=self.window_ms, ids_max=1000)
+        self.ids = EventIds(window_ms=self.window_ms)
         for _, marks, pairs in self.chunks:
             self.ids.restore([replace(mark) for mark in marks], pairs)
         self.now_ms = max([self.wall_ms, *(marks[-1].last_ms for _, marks, _ in self.chunks)])
@@ -157,7 +147,7 @@ STEPS = st.lists(
 @example([("learn", [0]), ("tick", 10), ("learn", [0]), ("reopen", None), ("cut", 1)], 5)
 def test_event_ids_match_the_model_after_random_steps(steps: list[tuple[str, object]], window_ms: int) -> None:
     """`EventIds` holds the ids within its window after random truncations, clock steps and restarts."""
-    twin = EventIdsModel(window_ms, EventIds(window_ms=window_ms, ids_max=1000))
+    twin = EventIdsModel(window_ms, EventIds(window_ms=window_ms))
     for action, detail in steps:
         getattr(twin, action)(*([] if detail is None else [detail]))
         twin.check()

@@ -41,7 +41,7 @@ def with_scopes(plan: WorkloadPlan) -> WorkloadPlan:
 
 
 def with_contents(plan: WorkloadPlan) -> WorkloadPlan:
-    """Return the plan with deduplication by content, where three events share an id but differ in value.
+    """Return the plan with three events sharing an id but differing in value.
 
     Such an event is written ID#CONTENT. The change uses no randomness.
     """
@@ -50,9 +50,7 @@ def with_contents(plan: WorkloadPlan) -> WorkloadPlan:
         shared, content = divmod(int(event.removeprefix("e")), 3)
         return f"c{shared}#{content}"
 
-    topics = tuple(replace(topic, configs={**topic.configs, "quorumlog.dedup.by.content": "true"}) for topic in plan.topics)
-    ops = tuple(replace(op, value=" ".join(map(renamed, op.value.split())), payload_bytes=0) for op in plan.ops)
-    return replace(plan, topics=topics, ops=ops)
+    return replace(plan, ops=tuple(replace(op, value=" ".join(map(renamed, op.value.split()))) for op in plan.ops))
 
 
 def _draw_topic(rng: random.Random, name: str, nodes: int) -> TopicPlan:
@@ -71,7 +69,6 @@ def _draw_send(rng: random.Random, topics: tuple[TopicPlan, ...], pool: int, las
         "send",
         topic.name,
         rng.randrange(topic.partitions),
-        payload_bytes=rng.choice((0, 20, 100)),
         value=" ".join(f"e{number}" for number in numbers),
         is_event=True,
     )

@@ -241,12 +241,11 @@ class Producer:
         timestamp = WALL_START_MS + int(batch.invoked * 1000)
         if batch.keys:
             records = [_keyed(index, timestamp, value, batch) for index, value in enumerate(batch.values)]
+        elif batch.are_events:
+            records = [_event(index, timestamp, value) for index, value in enumerate(batch.values)]
         else:
             key = b"k" * batch.payload_bytes if batch.payload_bytes else None
-            records = [
-                Record(index, timestamp, key, value.encode(), _event_headers(value) if batch.are_events else ())
-                for index, value in enumerate(batch.values)
-            ]
+            records = [Record(index, timestamp, key, value.encode()) for index, value in enumerate(batch.values)]
         if batch.sequence is None:
             return _maybe_without_max_timestamp(build_batch(records, compression=self._compression), batch)
         assert self._producer_id is not None
@@ -405,9 +404,11 @@ class Producer:
         self._serve_all()
 
 
-def _event_headers(event: str) -> tuple[tuple[str, bytes], ...]:
-    """Return the headers of an event, which is written as ID, ID@SCOPE or ID#CONTENT."""
-    return tuple(zip(("event-id", "quorumlog-event-scope"), event.partition("#")[0].encode().split(b"@"), strict=False))
+def _event(index: int, timestamp: int, event: str) -> Record:
+    """Build the record of an event, which is written as ID, ID@SCOPE or ID#CONTENT. All its producers send the same key."""
+    event_id = event.partition("#")[0].encode()
+    headers = tuple(zip(("event-id", "quorumlog-event-scope"), event_id.split(b"@"), strict=False))
+    return Record(index, timestamp, (None, b"k" * 20, b"k" * 100)[crc32(event_id) % 3], event.encode(), headers)
 
 
 def _keyed(index: int, timestamp: int, value: str, batch: Batch) -> Record:

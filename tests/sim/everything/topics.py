@@ -50,12 +50,7 @@ class Topic:
     @property
     def settings(self) -> dict[str, str]:
         policy = "compact" + ",delete" * self.has(RETENTION) if self.has(COMPACTION) else "delete"
-        settings = {"cleanup.policy": policy} | {
-            key: value for feature in self.features for key, value in SETTINGS[feature].items()
-        }
-        if self.number == 1 and self.has(DEDUPLICATION):
-            settings["quorumlog.dedup.by.content"] = "true"
-        return settings
+        return {"cleanup.policy": policy} | {key: value for feature in self.features for key, value in SETTINGS[feature].items()}
 
 
 def draw_topics(rng: random.Random) -> tuple[Topic, ...]:

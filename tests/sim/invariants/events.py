@@ -1,6 +1,6 @@
 """The invariant of topics that deduplicate events."""
 
-from quorumlog.partitions.dedup.content import hash_content
+from quorumlog.partitions.dedup.content import hash_content, hash_key_and_value
 from quorumlog.partitions.dedup.event_ids import hashed, scoped
 from quorumlog.wire.batches import HEADER_SIZE
 from quorumlog.wire.records.record import Record, build_batch
@@ -59,13 +59,13 @@ class EventsOnce(Invariant):
             return
         start = copy.stand.log_start
         in_index = dict(dedup.remembered(start))
-        by_content = copy.partition.config.quorumlog_dedup_by_content
         in_log = {
-            (_content_hash(record) if by_content and b"@" not in event else _hash_of(event)): record.offset
+            event_hash: record.offset
             for number, header in enumerate(copy.headers)
             if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
             if (event := event_of(record)) and record.offset >= start
+            for event_hash in _hashes_of(record, event)
         }
         if in_index != in_log:
             offsets = sorted({offset for _, offset in in_index.items() ^ in_log.items()})
@@ -79,10 +79,10 @@ class EventsOnce(Invariant):
         return next((name for name, ids in self._model.ids_of_topic.items() if topic_id in ids), str(topic_id))
 
 
-def _content_hash(record: Record) -> bytes:
-    return hash_content(build_batch([record]), HEADER_SIZE)[0]
-
-
-def _hash_of(event: bytes) -> bytes:
+def _hashes_of(record: Record, event: bytes) -> tuple[bytes, ...]:
+    batch = build_batch([record])
     event_id, _, scope = event.partition(b"@")
-    return scoped(hashed(event_id), scope) if scope else hashed(event_id)
+    if not scope:
+        return (hash_content(batch, HEADER_SIZE)[0],)
+    id_hash = scoped(hashed(event_id), scope)
+    return id_hash, hash_key_and_value(batch, HEADER_SIZE, id_hash)

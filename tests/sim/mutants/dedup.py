@@ -81,7 +81,7 @@ DEDUP: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="compares-no-values",
-        breaks="On a topic that compares contents, events with the same id and different values are both stored.",
+        breaks="Events with the same id and different values are both stored.",
         needs="Two such events in one partition.",
         edits=(edit("quorumlog.partitions.dedup.content:hash_content", ("data[key_at:headers_at]", "bytes()")),),
         seeds=10,

@@ -7,11 +7,11 @@ from urllib.parse import parse_qsl
 import msgspec
 from fastapi import APIRouter, Header, Query, Request, Response
 
-from quorumlog.admin import AdminError
+from quorumlog.admin import AdminError, ErrorCode
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import GatewayError, GatewayErrorCode
-from quorumlog.web.gateway.idempotency import KeyedRecord, digest_of
+from quorumlog.web.gateway.idempotency import REUSED, KeyedRecord, digest_of
 from quorumlog.web.gateway.producing import EVENT_ID, WINDOW, ProduceTarget
 
 from .common import JSON, caller_of, media_type_of, openapi_arguments, respond, run_in_thread_if_large, target_of
@@ -59,17 +59,17 @@ async def produce_body(
     target = await target_of(caller, topic, () if partition is None else [partition])
     if idempotency_key is not None:
         keyed = KeyedRecord(_checked_key(idempotency_key, target), await caller.originals.scope(), digest_of(record_key, value))
-        headers += keyed.headers_for(target)
+        headers += keyed.headers
         caller.originals.check_remembered(target, keyed)
         if partition is None:  # each partition has its own event ids
             partition = MURMUR2.partition(keyed.event_id if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
     (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
-        raise outcome
+        raise GatewayError(GatewayErrorCode.KEY_REUSED, REUSED) if outcome.code is ErrorCode.duplicate_resource else outcome
     stored = Stored(topic, outcome.partition() or 0, outcome.offset())
     if idempotency_key is not None:
-        await caller.originals.check_stored(target, keyed, outcome)
+        caller.originals.remember(target, keyed)
     return respond(request, stored, JSON)
 
 
