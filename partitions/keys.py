@@ -17,8 +17,8 @@ again shares no key with the old one. One `delete_range` of a partition's prefix
     e     leader epoch uint32  EPOCH: first offset of the epoch                    until retention or truncation
     p     offset int64         producers as they were before `offset` (see         the newest few, and one per segment
                                states.py)
-    b     producer id int64    a producer that does not fit the memory (see        until its next batch, or until the
-                               idle.py)                                            log is opened again
+    b     producer id int64    version 0.6: a copy of a producer of the snapshot   until the log is opened again
+    z     see stored.py        the producers that do not fit the memory            until they expire, or truncation
     k     -                    COMPACTION: version, whether batches may be         from the first compaction on, here or
                                missing between others, end of the clean part,      at a leader that was copied
                                when the last pass ended (ms), the last request
@@ -112,8 +112,9 @@ class Keys:
     def producers(self, offset: Offset) -> bytes:
         return self.prefix + b"p" + _OFFSET.pack(offset)
 
-    def idle_producer(self, producer_id: int) -> bytes:
-        return self.prefix + b"b" + _OFFSET.pack(producer_id)
+    def stored_producers(self) -> bytes:
+        """Return the beginning of the keys of the producers that do not fit the memory."""
+        return self.prefix + b"z"
 
     def aborted(self, marker_offset: int) -> bytes:
         return self.prefix + b"a" + _OFFSET.pack(marker_offset)

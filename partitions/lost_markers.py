@@ -256,10 +256,10 @@ class LostMarkers:
 
 def _open_in(snapshot: ProducerSnapshot) -> dict[int, _Transaction]:
     """Return the transactions that are open in a snapshot, by producer id."""
-    producers = ProducerStates(expiration_ms=1 << 62, producers_max=1 << 62)
+    producers = ProducerStates(expiration_ms=1 << 62)
     producers.restore(snapshot.encoded)
     return {
         producer_id: _Transaction(producer_id, state.epoch, first_offset, open_at=snapshot.offset - 1)
-        for producer_id, state in producers.known()
+        for producer_id, state in producers.in_memory.items()
         if (first_offset := producers.transactions.first_offset(producer_id)) is not None
     }

@@ -290,7 +290,7 @@ class Partition:
         return self.mirror is None and self.fence is None
 
     def known_producers(self) -> list[tuple[int, ProducerState]]:
-        """Return the id and state of each producer that has written here and has not expired, sorted by id."""
+        """Return the id and state of the producers that have written here, sorted by id: at most about 10,000 recent ones."""
         return self.log.producers.known()
 
     @property

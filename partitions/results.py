@@ -155,12 +155,13 @@ class OutOfRange(Value, frozen=True):
 
 
 class EarlierProducers(Value, frozen=True):
-    """The leader's snapshot of the producers whose records precede a follower's empty log.
+    """A snapshot of some of the producers whose records precede a follower's empty log.
 
     The follower needs it to recognize a retry of such records.
     """
 
     snapshot: bytes
+    next_id: int | None = None  # the leader has further producers up to this id
 
 
 class EarlierEventIds(Value, frozen=True):
@@ -195,12 +196,13 @@ class FollowerPosition(Value, frozen=True):
     flushed_offset: Offset
     last_epoch: LeaderEpoch  # of its last record, -1 without any
     log_start_offset: Offset = 0  # the start of its log, as its disk has it
-    lacks_producers: bool = False  # records were deleted before its empty log, and it knows no producer
+    lacks_producers: bool = False  # records were deleted before its empty log, and it may not know their producers
     last_committed: CommittedRecord | None = None  # the last record of its log that it knows to be committed
     epoch_starts: tuple[tuple[LeaderEpoch, Offset], ...] = ()  # after its restart: its newest epochs, with their first offsets
     uncompared_epoch: LeaderEpoch = 0  # `Log.uncompared_epoch`
     copy_of: CopySource | None = None  # set if the whole log was copied after a `Purged`
     event_ids_end: Offset | None = None  # of an empty log with deduplication: it knows no event id from there on
+    producers_up_to: int | None = None  # with `lacks_producers`: it has got those with higher ids; None from version 0.6
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch | None:
         """Return the leader epoch that the follower's log has at `offset`, or None if `epoch_starts` does not say."""

@@ -11,7 +11,6 @@ class PartitionSettings:
     isr_proposal_timeout_s: float = 5.0  # after this long without a response, another ISR may be proposed
     checkpoint_interval_bytes: int = 16 << 20  # the derived data is saved after this many appended bytes
     producer_id_expiration_s: float = 86_400.0
-    producers_max: int = 10_000  # per partition; the least recently active one is forgotten first
     fsync: bool = True  # False: acknowledge what the operating system has, as Kafka does by default
     caches_followers: bool = False  # True: synced records of followers stay in the page cache
     has_object_store: bool = False

@@ -27,7 +27,7 @@ class FollowerMessage(_message.Message):
     def __init__(self, begins: _Optional[_Iterable[_Union[Begin, _Mapping]]] = ..., acknowledgments: _Optional[_Iterable[_Union[Acknowledgment, _Mapping]]] = ..., ends: _Optional[_Iterable[int]] = ..., pauses: _Optional[_Iterable[int]] = ..., resumes: _Optional[_Iterable[int]] = ..., piece_bytes: _Optional[int] = ..., accepts_rounds: _Optional[bool] = ..., synced_round: _Optional[int] = ...) -> None: ...
 
 class Begin(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "fetch_offset", "flushed_offset", "last_epoch", "broker_epoch", "log_start_offset", "lacks_producers", "high_watermark", "committed_epoch", "epoch_starts", "uncompared_epoch", "copy_of", "event_ids_end")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "fetch_offset", "flushed_offset", "last_epoch", "broker_epoch", "log_start_offset", "lacks_producers", "high_watermark", "committed_epoch", "epoch_starts", "uncompared_epoch", "copy_of", "event_ids_end", "producers_up_to")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +44,7 @@ class Begin(_message.Message):
     UNCOMPARED_EPOCH_FIELD_NUMBER: _ClassVar[int]
     COPY_OF_FIELD_NUMBER: _ClassVar[int]
     EVENT_IDS_END_FIELD_NUMBER: _ClassVar[int]
+    PRODUCERS_UP_TO_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -60,7 +61,8 @@ class Begin(_message.Message):
     uncompared_epoch: int
     copy_of: CopySource
     event_ids_end: int
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., flushed_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., lacks_producers: _Optional[bool] = ..., high_watermark: _Optional[int] = ..., committed_epoch: _Optional[int] = ..., epoch_starts: _Optional[_Iterable[_Union[EpochStart, _Mapping]]] = ..., uncompared_epoch: _Optional[int] = ..., copy_of: _Optional[_Union[CopySource, _Mapping]] = ..., event_ids_end: _Optional[int] = ...) -> None: ...
+    producers_up_to: int
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., flushed_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., lacks_producers: _Optional[bool] = ..., high_watermark: _Optional[int] = ..., committed_epoch: _Optional[int] = ..., epoch_starts: _Optional[_Iterable[_Union[EpochStart, _Mapping]]] = ..., uncompared_epoch: _Optional[int] = ..., copy_of: _Optional[_Union[CopySource, _Mapping]] = ..., event_ids_end: _Optional[int] = ..., producers_up_to: _Optional[int] = ...) -> None: ...
 
 class EventIds(_message.Message):
     __slots__ = ("encoded", "is_last")
@@ -123,7 +125,7 @@ class LeaderMessage(_message.Message):
     def __init__(self, sections: _Optional[_Iterable[_Union[Section, _Mapping]]] = ..., round: _Optional[int] = ..., handles: _Optional[_Iterable[int]] = ..., sizes: _Optional[_Iterable[int]] = ..., committed_handles: _Optional[_Iterable[int]] = ..., high_watermarks: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Section(_message.Message):
-    __slots__ = ("handle", "leader_epoch", "high_watermark", "log_start_offset", "size", "diverging", "reset_offset", "error_code", "producers", "uncompared_epoch", "purged", "event_ids")
+    __slots__ = ("handle", "leader_epoch", "high_watermark", "log_start_offset", "size", "diverging", "reset_offset", "error_code", "producers", "uncompared_epoch", "purged", "event_ids", "next_producer_id")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +138,7 @@ class Section(_message.Message):
     UNCOMPARED_EPOCH_FIELD_NUMBER: _ClassVar[int]
     PURGED_FIELD_NUMBER: _ClassVar[int]
     EVENT_IDS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
     handle: int
     leader_epoch: int
     high_watermark: int
@@ -148,7 +151,8 @@ class Section(_message.Message):
     uncompared_epoch: int
     purged: Purged
     event_ids: EventIds
-    def __init__(self, handle: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., size: _Optional[int] = ..., diverging: _Optional[_Union[Divergence, _Mapping]] = ..., reset_offset: _Optional[int] = ..., error_code: _Optional[int] = ..., producers: _Optional[bytes] = ..., uncompared_epoch: _Optional[int] = ..., purged: _Optional[_Union[Purged, _Mapping]] = ..., event_ids: _Optional[_Union[EventIds, _Mapping]] = ...) -> None: ...
+    next_producer_id: int
+    def __init__(self, handle: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., size: _Optional[int] = ..., diverging: _Optional[_Union[Divergence, _Mapping]] = ..., reset_offset: _Optional[int] = ..., error_code: _Optional[int] = ..., producers: _Optional[bytes] = ..., uncompared_epoch: _Optional[int] = ..., purged: _Optional[_Union[Purged, _Mapping]] = ..., event_ids: _Optional[_Union[EventIds, _Mapping]] = ..., next_producer_id: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
     __slots__ = ("topic_id", "partition", "start_offset", "end_offset", "only_checks", "from_bucket", "high_watermark", "committed_epoch")

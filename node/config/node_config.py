@@ -320,7 +320,9 @@ class NodeConfig(StreamsSettings):
         "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 2 << 30, minimum=0
     )
     producer_bytes_total_max: int = setting(
-        "Memory for the sequence numbers of the idempotent producers of all partitions.", 128 << 20, minimum=0
+        "Memory for the idempotent producers of all partitions. The other ones are looked up on disk.",
+        128 << 20,
+        minimum=0,
     )
     segment_files_open_max: int = setting(
         "Maximum number of segment files that stay open. Others are opened when they are needed.", 100_000, minimum=8

@@ -153,6 +153,7 @@ def position_in(begin: Begin) -> FollowerPosition:
         begin.uncompared_epoch,
         CopySource(begin.copy_of.leader_epoch, begin.copy_of.purge_count) if begin.HasField("copy_of") else None,
         begin.event_ids_end if begin.HasField("event_ids_end") else None,
+        begin.producers_up_to if begin.HasField("producers_up_to") else None,
     )
 
 
@@ -164,8 +165,10 @@ def refusal_section(begin: Begin, refusal: Refusal) -> Section:
             section.diverging.CopyFrom(Divergence(epoch=epoch, end_offset=end_offset, confirmed_epoch=confirmed_epoch))
         case OutOfRange(log_start_offset=log_start_offset):
             section.reset_offset = log_start_offset
-        case EarlierProducers(snapshot=snapshot):
+        case EarlierProducers(snapshot=snapshot, next_id=next_id):
             section.producers = snapshot
+            if next_id is not None:
+                section.next_producer_id = next_id
         case EarlierEventIds(encoded=encoded, is_last=is_last):
             section.event_ids.encoded = encoded
             section.event_ids.is_last = is_last

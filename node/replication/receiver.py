@@ -330,6 +330,7 @@ class ReplicaReceiver:
             uncompared_epoch=position.uncompared_epoch,
             copy_of=None if position.copy_of is None else position.copy_of._asdict(),
             event_ids_end=position.event_ids_end,
+            producers_up_to=position.producers_up_to,
         )
 
     # --- messages of the leader
@@ -525,7 +526,8 @@ class ReplicaReceiver:
                 self._replicas.effects.perform(partition)
                 self._begin(partition)
             case "producers":
-                partition.follower.on_earlier_producers(section.leader_epoch, EarlierProducers(section.producers))
+                next_id = section.next_producer_id if section.HasField("next_producer_id") else None
+                partition.follower.on_earlier_producers(section.leader_epoch, EarlierProducers(section.producers, next_id))
                 self._begin(partition)
             case "event_ids":
                 earlier = EarlierEventIds(section.event_ids.encoded, section.event_ids.is_last)

@@ -139,6 +139,7 @@ class ReplicaCompaction:
             map_load=map_load,
             epoch_starts=tuple(log.epochs.starts),
             producers=tuple(_last_batches(log)),
+            other_producers_from=log.producers.stored_from,
             aborted=tuple(log.aborted.between(log.start_offset, limit)),
             may_expire=may_expire,
             purge_delay_ms=CATCH_UP_MS if self._replica.is_fetched_below(limit) else 0,
@@ -260,10 +261,10 @@ class ReplicaCompaction:
 
 
 def _last_batches(log: Log) -> list[ProducerEnd]:
-    """Return the epoch and the last offset of each producer that the log knows."""
+    """Return the epoch and the last offset of each producer that the log has in memory."""
     return [
         ProducerEnd(producer_id, state.epoch, state.batches[-1].last_offset if state.batches else -1)
-        for producer_id, state in log.producers.known()
+        for producer_id, state in log.producers.in_memory.items()
     ]
 
 

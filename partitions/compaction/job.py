@@ -49,7 +49,8 @@ class CleaningJob:
     map_bytes: int  # the size limit of the `OffsetMap`
     map_load: float  # the greatest share of its slots that may be used
     epoch_starts: tuple[int, ...] = ()  # the first offset of each leader epoch
-    producers: tuple[ProducerEnd, ...] = ()
+    producers: tuple[ProducerEnd, ...] = ()  # those in memory
+    other_producers_from: Offset | None = None  # from here on, any batch of another producer can be its last one
     aborted: tuple[AbortedTransaction, ...] = ()
     may_expire: bool = True  # False while `now_ms` is unconfirmed: tombstones and markers stay, and get no delete horizon
     purge_delay_ms: int = 0  # tombstones and markers stay for this long after their delete horizon

@@ -121,12 +121,13 @@ class RecordFilter:
         return kept, False
 
     def _is_needed(self, header: BatchHeader) -> bool:
-        """Return whether a batch must stay even without records: it begins a leader epoch, or is a known producer's last one."""
+        """Return whether a batch must stay even without records: it begins a leader epoch, or may be a producer's last one."""
         if header.base_offset in self._epoch_starts:
             return True
         producer = self._producers.get(header.producer_id)
         if producer is None:
-            return False
+            stored_from = self._job.other_producers_from
+            return stored_from is not None and header.producer_id >= 0 and header.base_offset >= stored_from
         if producer.last_offset >= 0:
             return header.last_offset == producer.last_offset
         return header.is_control and header.producer_epoch == producer.epoch

@@ -17,11 +17,12 @@ from quorumlog.wire.ids import Offset
 from ..budgets import StorageBudgets
 from ..dedup.dedup import Dedup, forget_saved, reconfigure_dedup
 from ..delays.index import EntryIndex
+from ..keys import delete_kind
 from ..pausable import Pausable
 from ..producers.aborted import AbortedIndex
 from ..producers.history import ProducerHistory
-from ..producers.idle import IdleProducers
 from ..producers.states import Overflow, ProducerStates
+from ..producers.stored import StoredProducers
 from ..settings import PartitionSettings
 from .directory import Location
 from .epochs import LeaderEpochs
@@ -50,13 +51,11 @@ class Derived:
         self.epochs = LeaderEpochs(keys) if is_blank else LeaderEpochs.load(store, keys)
         self._index = OffsetIndex(store, keys)
         self.aborted = AbortedIndex(store, keys, is_blank=is_blank)
-        idle_producers = IdleProducers(store, keys)
         if not is_blank:
-            idle_producers.clear()
+            delete_kind(store, keys, b"b")  # version 0.6 has left these copies of producers
         self._producers = ProducerStates(
             expiration_ms=int(settings.producer_id_expiration_s * 1000),
-            producers_max=settings.producers_max,
-            overflow=Overflow(budgets.producers, idle_producers),
+            overflow=Overflow(budgets.producers, StoredProducers(store, keys, is_blank=is_blank)),
         )
         self._history = ProducerHistory(store, keys, self._producers, self.aborted, is_blank=is_blank)
         self.entries = EntryIndex(store, keys, is_blank=is_blank)  # the offsets of the entries of delayed records
@@ -239,7 +238,7 @@ class Derived:
         Recovery reads from an index entry in any case, so one index interval is not counted.
         """
         self.catch_up()
-        return self._bytes_since_snapshot > self._index.interval_bytes + len(self._producers) * SNAPSHOT_WORTH_BYTES
+        return self._bytes_since_snapshot > self._index.interval_bytes + len(self._producers.in_memory) * SNAPSHOT_WORTH_BYTES
 
     def on_synced(self, synced_offset: Offset, high_watermark: Offset) -> None:
         """Write the full blocks of index entries below `synced_offset` to the store, and forget the committed transactions."""
@@ -249,6 +248,7 @@ class Derived:
             self._location.store.write(batch)
         if self._producers.transactions.decided:
             self.producers.transactions.forget_below(high_watermark)
+        self._history.on_committed(high_watermark)
 
     def put_all(self, synced_offset: Offset, end_offset: Offset, segments: Sequence[Segment], batch: WriteBatch) -> None:
         """Add the synced index entries and a snapshot to `batch`, so that the next start need not read the end of the log."""

@@ -11,7 +11,6 @@ The segment files and the node's RocksDB store can fail separately, so changes h
   - A new log start offset is durable in the store before the files below it are deleted (`obsolete.py`).
 """
 
-import struct
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -390,18 +389,6 @@ class Log:
         put_uncompared_epoch(batch, self.keys, leader_epoch)
         self.store.write(batch)
         return True
-
-    def adopt_producers(self, snapshot: bytes) -> None:
-        """Load a snapshot of the producers whose records precede this empty log, and save it durably.
-
-        Raises struct.error if the snapshot is malformed.
-        """
-        try:
-            self.producers.restore(snapshot)
-        except struct.error:
-            self.producers.clear()
-            raise
-        self.save_adopted()
 
     def save_adopted(self) -> None:
         """Durably save the producers and event ids that this empty log has got from its leader."""

@@ -265,6 +265,7 @@ class _Recovery:
         if self.checkpoint is None:
             self.compaction = CompactionRecord()
         self.has_files = self.checkpoint is not None and bool(start or self.recovery_point or self.derived.has_data_from(0))
+        self.derived.producers.clear()  # those in the store, because no snapshot is restored
         if self.has_files:
             yield from self._load_earlier_event_ids()
             location.disk.make_directory(location.directory, durable=False)
@@ -294,6 +295,7 @@ class _Recovery:
         self.is_new = self.promised_end < 0  # the process that made it may have died before its first flush
         first_base = self.segments[0].base_offset
         if first_base > self.start_offset:
+            self.derived.producers.clear()
             yield from self._load_earlier_event_ids()
             self._on_gap_at_start()
             return

@@ -4,6 +4,7 @@ The producers are saved in snapshots. To restore them, the newest snapshot is lo
 """
 
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -38,6 +39,7 @@ class ProducerHistory:
         self._states = states
         self._aborted = aborted
         self._newest: list[Offset] | None = [] if is_blank else None  # see `_newest_offsets`
+        self._moves_at: deque[tuple[Offset, int]] = deque()  # the last snapshots' offsets, and their `next_move` unless 0
 
     def apply_batch(self, stored: StoredBatch, batch: WriteBatch) -> None:
         """Update the producers and aborted transactions with the next batch of the log."""
@@ -78,10 +80,17 @@ class ProducerHistory:
         """
         offsets = sorted({*self._newest_offsets(), offset})
         batch.put(self._keys.producers(offset), self._states.encode())
+        if self._states.next_move:
+            self._moves_at.append((offset, self._states.next_move))
         self._newest = offsets[-SNAPSHOTS_KEPT:]
         for old_offset in offsets[:-SNAPSHOTS_KEPT]:
             if not _is_base(old_offset, segments):
                 batch.delete(self._keys.producers(old_offset))
+
+    def on_committed(self, high_watermark: Offset) -> None:
+        """Stop keeping the means to undo the moves of producers that precede an old and committed snapshot."""
+        while len(self._moves_at) > SNAPSHOTS_KEPT and self._moves_at[0][0] <= high_watermark:
+            self._states.keep_moves_below(self._moves_at.popleft()[1])
 
     def on_merged(self, former_bases: Sequence[Offset], batch: WriteBatch) -> None:
         """Delete the old snapshots at offsets where no segment begins any more, because compaction has merged segments."""
@@ -111,9 +120,10 @@ class ProducerHistory:
 
     def restore(self, offset: Offset, *, first_base: Offset) -> Offset:
         """Load the newest snapshot at or before `offset`, and return the offset from which batches must be replayed."""
-        self._states.clear()
+        self._moves_at.clear()
         snapshot = self.newest_snapshot(offset, first_base=first_base)
         if snapshot is None:
+            self._states.clear()
             return first_base  # batches below the log start count, too
         self._states.restore(snapshot.encoded)
         return snapshot.offset

@@ -14,10 +14,10 @@ one (KIP-98; epochs: KIP-360, KIP-890). Example, with the batches of one produce
 A producer may have five requests in flight (`max.in.flight.requests.per.connection`), so its last five batches are remembered.
 Leaders and followers derive this state from batch headers and transaction markers alone, so it survives a failover.
 
-If the node's share of memory is full, the least recently seen producers move to the store (`idle.py`). They are not forgotten, so
-no result depends on the share.
+If a log has many producers, or the node's share of memory is full, the least recently seen ones move to the store (`stored.py`).
+They are remembered there until they expire, however many there are.
 
-The format of a snapshot:
+The format of a snapshot, which has the producers in memory:
 
     version uint8, whether producers were forgotten uint8, producer count uint32
     for each producer, the least recently seen first:
@@ -25,16 +25,21 @@ The format of a snapshot:
         first offset of its open transaction int64 (-1: none)
         for each batch, the oldest first:
             first sequence int32, last sequence int32, first offset int64, timestamp int64 (ms; -1 if the producer set the time)
+    only in version 4, which is written if the store has producers:
+        -1 int64, the number of the next move to the store int64
     for each ended transaction whose marker was not committed yet:
         marker offset int64, first offset int64
 
-Version 2 has neither coordinator epochs nor transactions. A leader also sends snapshots to followers, which may be older nodes.
+Version 2 has neither coordinator epochs nor transactions. A node of release 0.6 reads version 4, and takes the number for a
+transaction that has ended long ago. A leader also sends snapshots to followers, which may be such nodes.
 """
 
+import heapq
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from itertools import islice, starmap, takewhile
+from itertools import islice, starmap
+from operator import itemgetter
 from typing import NamedTuple
 
 from msgspec.structs import astuple
@@ -48,21 +53,27 @@ from quorumlog.wire.values import Value
 
 from ..budgets import MemoryShare
 from .aborted import AbortedTransaction
-from .idle import IDLE_PRODUCER_BYTES, IdleProducer, IdleProducers
 from .open_transactions import DecidedTransaction, OpenTransactions
+from .stored import PRODUCER_ID_MAX, MovedProducer, StoredProducers
 
 BATCHES_REMEMBERED = 5
 SENT_BACK_MAX = 1_000
 NO_EPOCH = -1
 PRODUCER_BYTES = 1_000  # of memory, with five batches
+IN_MEMORY_MAX = 10_000  # producers of one log; this limits the time for a snapshot
 MOVED_AT_ONCE_MAX = 64  # producers, to the store
+EXPIRED_AT_ONCE_MAX = 4_096  # producers in the store; each move deletes further ones
+LISTED_MAX = 10_000  # producers in one response, or in one message to a follower
+OFFSET_MAX = 1 << 62
+_ID_OF = itemgetter(0)
 _VERSION = 3
+_VERSION_WITH_MOVES = 4
 _HEAD = struct.Struct(">BBI")
 _PRODUCER_V2 = struct.Struct(">qhqB")
 _PRODUCER = struct.Struct(">qhqBiq")
 _BATCH = struct.Struct(">iiqq")
 _DECIDED = struct.Struct(">qq")
-_LAST_TIMESTAMP = struct.Struct(">?q")  # follows an idle producer in the store: whether it is known, and its value
+_LAST_TIMESTAMP = struct.Struct(">?q")  # follows a producer in the store: whether it is known, and its value
 _NO_LAST_TIMESTAMP = _LAST_TIMESTAMP.pack(False, 0)
 
 
@@ -106,7 +117,17 @@ class Overflow(NamedTuple):
     """The node's share of memory for producers, and the place for those of one log that do not fit it."""
 
     share: MemoryShare
-    idle: IdleProducers
+    stored: StoredProducers
+
+
+class _Snapshot(NamedTuple):
+    """The decoded content of a snapshot."""
+
+    has_forgotten: bool
+    producers: dict[int, ProducerState]
+    transaction_starts: dict[int, Offset]
+    decided: list[DecidedTransaction]
+    next_move: int  # 0 if the store had no producers
 
 
 class ProducerStates:
@@ -116,27 +137,41 @@ class ProducerStates:
     batch.
     """
 
-    def __init__(self, *, expiration_ms: int, producers_max: int, overflow: Overflow | None = None) -> None:
+    def __init__(self, *, expiration_ms: int, overflow: Overflow | None = None) -> None:
         """Begin without producers. Without `overflow`, all stay in memory."""
         self._expiration_ms = expiration_ms
-        self._producers_max = producers_max
         self._producers: dict[int, ProducerState] = {}  # those in memory, least recently seen first
         self._share = None if overflow is None else overflow.share
-        # Seen before all those in memory that have no open transaction. None of them has one.
-        self._idle = None if overflow is None else overflow.idle
-        self._has_forgotten = False  # a producer was expired or evicted, so an unknown producer may have written here before
+        self._stored = None if overflow is None else overflow.stored  # none of them has an open transaction
+        self._expired_before_ms = 0  # the last call of `expire` has given up the producers that were seen earlier
+        self._has_forgotten = False  # a producer has expired, so an unknown producer may have written here before
         self._sent_back: dict[int, _SentBack] = {}  # by producer id; see `_send_back_once`
         self.transactions = OpenTransactions()
 
-    def __len__(self) -> int:
-        return len(self._producers) + len(self._idle or ())
+    def __bool__(self) -> bool:
+        return bool(self._producers) or self.stored_from is not None
+
+    @property
+    def in_memory(self) -> Mapping[int, ProducerState]:
+        """The most recently seen producers, and all with an open transaction, by id."""
+        return self._producers
+
+    @property
+    def stored_from(self) -> Offset | None:
+        """The offset of the oldest last batch of a producer in the store, or None if it has no producers."""
+        oldest = None if self._stored is None else self._stored.oldest
+        return None if oldest is None else oldest.lowest_offset
 
     def known(self) -> list[tuple[int, ProducerState]]:
-        """Return all remembered producers as (producer id, state), sorted by id."""
-        return sorted(self._all(), key=lambda item: item[0])
+        """Return the id and state of the producers, sorted by id.
+
+        Of those in the store, it has the ones with the highest ids, up to `LISTED_MAX` in all.
+        """
+        stored = (item for item in self._stored_up_to(PRODUCER_ID_MAX) if item[0] not in self._producers)
+        return sorted([*self._producers.items(), *islice(stored, max(0, LISTED_MAX - len(self._producers)))], key=_ID_OF)
 
     def get(self, producer_id: int) -> ProducerState | None:
-        return self._producers.get(producer_id) or self._read_idle(producer_id)
+        return self._producers.get(producer_id) or self._read_stored(producer_id)
 
     # --- before an append
 
@@ -174,7 +209,7 @@ class ProducerStates:
         refused, so one that may skip sequences is first refused with that error, too.
         """
         producer_id = header.producer_id
-        state = self._producers.get(producer_id) or self._read_idle(producer_id)
+        state = self._producers.get(producer_id) or self._read_stored(producer_id)
         if state is None or self._is_expired(producer_id, state, wall_ms):
             if checks_sequence and is_pipelined:
                 raise _previous_is_missing(header)
@@ -281,13 +316,11 @@ class ProducerStates:
 
     def expire(self, wall_ms: int) -> None:
         """Forget the producers that have been idle for longer than the expiration time, and have no open transaction."""
-        if self._idle:
-            oldest_ms = wall_ms - self._expiration_ms
-            if count := sum(1 for _ in takewhile(lambda seen_ms: seen_ms < oldest_ms, self._idle.last_seen_ms)):
-                self._idle.remove_oldest(count)
-                self._has_forgotten = True
+        self._expired_before_ms = wall_ms - self._expiration_ms
+        if self._stored is not None:
+            self._has_forgotten |= self._stored.expire(self._expired_before_ms, EXPIRED_AT_ONCE_MAX)
         expired = []
-        for producer_id, state in () if self._idle else self._producers.items():
+        for producer_id, state in self._producers.items():
             if self._is_expired(producer_id, state, wall_ms):
                 expired.append(producer_id)
             elif producer_id not in self.transactions:
@@ -300,18 +333,19 @@ class ProducerStates:
     @property
     def next_expiry_ms(self) -> float:
         """The earliest wall time at which a producer can expire."""
-        if self._idle:
-            return self._idle.last_seen_ms[0] + self._expiration_ms
         idle = (state for producer_id, state in self._producers.items() if producer_id not in self.transactions)
-        return next((state.last_seen_ms + self._expiration_ms for state in idle), NEVER)
+        seen_ms = next((state.last_seen_ms for state in idle), NEVER)
+        if self._stored is not None and self._stored.oldest is not None:
+            seen_ms = min(seen_ms, self._stored.oldest.last_seen_ms)
+        return seen_ms + self._expiration_ms
 
     def forget_idle(self) -> None:
         """Forget all producers that have no transaction open."""
         self._producers = {
             producer_id: state for producer_id, state in self._producers.items() if producer_id in self.transactions
         }
-        if self._idle:
-            self._idle.clear()
+        if self._stored is not None:
+            self._stored.clear()
         self._report_size()
 
     def clear(self) -> None:
@@ -319,22 +353,22 @@ class ProducerStates:
         self._sent_back.clear()
         self.transactions.clear()
         self._has_forgotten = False
-        if self._idle:
-            self._idle.clear()
+        if self._stored is not None:
+            self._stored.clear()
         self._report_size()
 
     # --- the node's share of memory
 
     def shrink(self) -> bool:
         """Move some of the least recently seen producers to the store. Return False if all have open transactions."""
-        assert self._idle is not None
+        assert self._stored is not None
         movable = (item for item in self._producers.items() if item[0] not in self.transactions)
-        moved = [
-            IdleProducer(producer_id, state.last_seen_ms, _encoded(producer_id, state, -1) + _encoded_last_timestamp(state))
-            for producer_id, state in islice(movable, min(MOVED_AT_ONCE_MAX, 1 + len(self._producers) // 8))
-        ]
+        moved = list(starmap(_moved, islice(movable, min(MOVED_AT_ONCE_MAX, 1 + len(self._producers) // 8))))
         if moved:
-            self._idle.extend(moved)
+            self._stored.add(moved)
+            # `expire` alone would not keep pace. Its time is confirmed, and that of the producers is recent.
+            seen_before_ms = min(self._expired_before_ms, moved[-1].last_seen_ms - self._expiration_ms)
+            self._has_forgotten |= self._stored.expire(seen_before_ms, 2 * len(moved))
         for producer in moved:
             del self._producers[producer.producer_id]
         if len(self._producers) <= MOVED_AT_ONCE_MAX:
@@ -350,61 +384,68 @@ class ProducerStates:
 
     # --- snapshots
 
-    def before(self, offset: Offset) -> ProducerStates:
-        """Return a copy with only the remembered batches below `offset` and their producers, and without transactions."""
-        earlier = ProducerStates(expiration_ms=self._expiration_ms, producers_max=self._producers_max)
-        for producer_id, state in self._all():
+    def before(self, offset: Offset, highest_id: int = PRODUCER_ID_MAX) -> tuple[ProducerStates, int | None]:
+        """Return a copy of the next producers from `highest_id` downward, with only their remembered batches below `offset`.
+
+        The copy has no transactions. Also return the id at which the next call continues, or None after the last producer.
+        """
+        in_memory = sorted((item for item in self._producers.items() if item[0] <= highest_id), key=_ID_OF, reverse=True)
+        stored = (item for item in self._stored_up_to(highest_id) if item[0] not in self._producers)
+        page = list(islice(heapq.merge(in_memory, stored, key=_ID_OF, reverse=True), LISTED_MAX + 1))
+        next_id = page.pop()[0] if len(page) > LISTED_MAX else None
+        earlier = ProducerStates(expiration_ms=self._expiration_ms)
+        for producer_id, state in sorted(page, key=lambda item: (item[1].last_seen_ms, item[0])):
             if batches := [batch for batch in state.batches if batch.last_offset < offset]:
                 earlier._producers[producer_id] = ProducerState(state.epoch, state.last_seen_ms, batches)
-        return earlier
+        return earlier, next_id
+
+    def adopt(self, snapshot: bytes) -> None:
+        """Add those producers of a leader's `before` that are unknown here. Raises struct.error if the snapshot is malformed."""
+        for producer_id, state in _decoded(snapshot).producers.items():
+            if self.get(producer_id) is None:
+                self._producers[producer_id] = state
+        self._make_room()
 
     def encode(self) -> bytes:
-        """Serialize all producers and their transactions as a snapshot."""
-        producers = [encoded[: -_LAST_TIMESTAMP.size] for _, encoded in self._idle.all()] if self._idle else []
+        """Serialize the producers in memory and their transactions as a snapshot."""
         first_offsets = self.transactions.first_offsets
-        producers += [
+        next_move = self.next_move
+        parts = [_HEAD.pack(_VERSION_WITH_MOVES if next_move else _VERSION, self._has_forgotten, len(self._producers))]
+        parts += [
             _encoded(producer_id, state, first_offsets.get(producer_id, -1)) for producer_id, state in self._producers.items()
         ]
-        parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(producers)), *producers]
+        if next_move:
+            parts.append(_DECIDED.pack(-1, next_move))
         parts.extend(_DECIDED.pack(*transaction) for transaction in self.transactions.decided)
         return b"".join(parts)
 
     def restore(self, snapshot: bytes) -> None:
-        """Replace all state with that of an encoded snapshot. Raises struct.error if it is malformed."""
-        self.clear()
-        version, has_forgotten, count = _HEAD.unpack_from(snapshot)
-        self._has_forgotten = bool(has_forgotten)
-        layout = _PRODUCER if version >= _VERSION else _PRODUCER_V2
-        position = _HEAD.size
-        transaction_starts = {}
-        # The first ones go to the store without being decoded, if they do not fit the share.
-        excess_count = count - self._share.available // PRODUCER_BYTES if self._share is not None and layout is _PRODUCER else 0
-        idle: list[IdleProducer] = []
-        for _ in range(count):
-            producer_id, epoch, last_seen_ms, batch_count, *rest = layout.unpack_from(snapshot, position)
-            coordinator_epoch, first_offset = rest or (NO_EPOCH, -1)
-            end = position + layout.size + batch_count * _BATCH.size
-            if len(idle) < excess_count and first_offset < 0 and end <= len(snapshot):
-                idle.append(IdleProducer(producer_id, last_seen_ms, snapshot[position:end] + _NO_LAST_TIMESTAMP))
-            else:
-                batches = _decoded_batches(snapshot[position + layout.size : end])
-                self._producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
-            if first_offset >= 0:
-                transaction_starts[producer_id] = first_offset
-            position = end
-        self.transactions.restore(
-            transaction_starts, [DecidedTransaction._make(fields) for fields in _DECIDED.iter_unpack(snapshot[position:])]
-        )
-        if idle and self._idle is not None:
-            self._idle.extend(idle)
-        self._keep_within_share()
+        """Return to the state of a snapshot, in memory and in the store. Raises struct.error if it is malformed."""
+        decoded = _decoded(snapshot)
+        self._has_forgotten = decoded.has_forgotten
+        self._producers = decoded.producers
+        self._sent_back.clear()
+        self.transactions.restore(decoded.transaction_starts, decoded.decided)
+        if self._stored is not None:
+            self._stored.undo_from(decoded.next_move)
+        self._make_room()
+
+    @property
+    def next_move(self) -> int:
+        """The number of the next move of producers to the store, or 0 if the store has none."""
+        return 0 if self._stored is None or self._stored.oldest is None else self._stored.next_move
+
+    def keep_moves_below(self, number: int) -> None:
+        """Free what the store needs only to restore a snapshot whose `next_move` is below this number."""
+        if self._stored is not None:
+            self._stored.keep_moves_below(number)
 
     # --- inside
 
     def _touch(self, header: BatchHeader, wall_ms: int) -> ProducerState:
         """Mark the batch's producer as the most recently seen, and return its state. A new epoch gets a state without batches."""
         producer_id = header.producer_id
-        state = self._producers.pop(producer_id, None) or self._take_idle(producer_id)
+        state = self._producers.pop(producer_id, None) or self._returning(producer_id, wall_ms)
         if state is None or state.epoch != header.producer_epoch:
             coordinator_epoch = NO_EPOCH if state is None else state.coordinator_epoch
             state = ProducerState(header.producer_epoch, wall_ms, coordinator_epoch=coordinator_epoch)
@@ -413,32 +454,27 @@ class ProducerStates:
         self._producers[producer_id] = state
         return state
 
-    def _all(self) -> Iterator[tuple[int, ProducerState]]:
-        """Yield the id and state of each producer, in the store or in memory."""
-        for producer_id, encoded in self._idle.all() if self._idle else ():
-            yield producer_id, _decoded_idle(encoded)
-        yield from self._producers.items()
+    def _stored_up_to(self, highest_id: int) -> Iterator[tuple[int, ProducerState]]:
+        """Yield the id and state of the producers in the store, from `highest_id` downward."""
+        for producer_id, encoded in () if self._stored is None else self._stored.descending(highest_id):
+            yield producer_id, _decoded_moved(encoded)
 
-    def _read_idle(self, producer_id: int) -> ProducerState | None:
-        encoded = self._idle.get(producer_id) if self._idle else None
-        return None if encoded is None else _decoded_idle(encoded)
+    def _read_stored(self, producer_id: int) -> ProducerState | None:
+        encoded = None if self._stored is None else self._stored.get(producer_id)
+        return None if encoded is None else _decoded_moved(encoded)
 
-    def _take_idle(self, producer_id: int) -> ProducerState | None:
-        """Remove a producer from the store, and return its state; None if it is not there."""
-        state = self._read_idle(producer_id)
-        if state is not None and self._idle is not None and self._share is not None:
-            self._idle.remove(producer_id)
+    def _returning(self, producer_id: int, wall_ms: int) -> ProducerState | None:
+        """Return the state with which a producer in the store continues; None if it is not there, or has expired."""
+        state = self._read_stored(producer_id)
+        if state is None or self._is_expired(producer_id, state, wall_ms):
+            return None
+        if self._share is not None and len(self._producers) < IN_MEMORY_MAX - MOVED_AT_ONCE_MAX:  # a larger share would help
             self._share.note_misses(1)
         return state
 
     def _report_size(self) -> None:
         if self._share is not None:
-            self._share.report(self, len(self._producers) * PRODUCER_BYTES + len(self._idle or ()) * IDLE_PRODUCER_BYTES)
-
-    def _keep_within_share(self) -> None:
-        self._report_size()
-        if self._share is not None:
-            self._share.make_room(self)
+            self._share.report(self, len(self._producers) * PRODUCER_BYTES)
 
     def _check_same_transaction(self, header: BatchHeader, repeated: ProducerBatch) -> None:
         """Raise OUT_OF_ORDER_SEQUENCE_NUMBER if a transactional batch repeats the sequence of a batch of an ended transaction.
@@ -478,19 +514,12 @@ class ProducerStates:
         )
 
     def _make_room(self) -> None:
-        """Forget the least recently seen producer if the log has too many, and keep the node's share of memory.
-
-        A producer with an open transaction is never forgotten, because its marker needs the transaction's first offset.
-        """
-        if len(self) > self._producers_max and self._idle:
-            self._idle.remove_oldest(1)
-            self._has_forgotten = True
-        elif len(self) > self._producers_max:
-            evicted = next((producer_id for producer_id in self._producers if producer_id not in self.transactions), None)
-            if evicted is not None:
-                del self._producers[evicted]
-                self._has_forgotten = True
-        self._keep_within_share()
+        """Move the least recently seen producers to the store, if the log has too many or the node's share is full."""
+        if self._share is not None:
+            while len(self._producers) > IN_MEMORY_MAX and self.shrink():
+                pass
+            self._report_size()
+            self._share.make_room(self)
 
     def _is_expired(self, producer_id: int, state: ProducerState, wall_ms: int) -> bool:
         return wall_ms - state.last_seen_ms > self._expiration_ms and producer_id not in self.transactions
@@ -502,15 +531,41 @@ def _encoded(producer_id: int, state: ProducerState, first_offset: Offset) -> by
     return b"".join([head, *starmap(_BATCH.pack, map(astuple, state.batches))])
 
 
-def _encoded_last_timestamp(state: ProducerState) -> bytes:
-    return _NO_LAST_TIMESTAMP if state.last_timestamp is None else _LAST_TIMESTAMP.pack(True, state.last_timestamp)
+def _decoded(snapshot: bytes) -> _Snapshot:
+    """Parse a snapshot. Raises struct.error if it is malformed."""
+    version, has_forgotten, count = _HEAD.unpack_from(snapshot)
+    layout = _PRODUCER if version >= _VERSION else _PRODUCER_V2
+    position = _HEAD.size
+    producers = {}
+    transaction_starts = {}
+    for _ in range(count):
+        producer_id, epoch, last_seen_ms, batch_count, *rest = layout.unpack_from(snapshot, position)
+        coordinator_epoch, first_offset = rest or (NO_EPOCH, -1)
+        batches_at = position + layout.size
+        position = batches_at + batch_count * _BATCH.size
+        batches = _decoded_batches(snapshot[batches_at:position])
+        producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
+        if first_offset >= 0:
+            transaction_starts[producer_id] = first_offset
+    next_move = 0
+    if version >= _VERSION_WITH_MOVES:
+        _, next_move = _DECIDED.unpack_from(snapshot, position)
+        position += _DECIDED.size
+    decided = [DecidedTransaction._make(fields) for fields in _DECIDED.iter_unpack(snapshot[position:])]
+    return _Snapshot(bool(has_forgotten), producers, transaction_starts, decided, next_move)
+
+
+def _moved(producer_id: int, state: ProducerState) -> MovedProducer:
+    last_timestamp = _NO_LAST_TIMESTAMP if state.last_timestamp is None else _LAST_TIMESTAMP.pack(True, state.last_timestamp)
+    last_batch_offset = state.batches[-1].first_offset if state.batches else OFFSET_MAX
+    return MovedProducer(producer_id, state.last_seen_ms, last_batch_offset, _encoded(producer_id, state, -1) + last_timestamp)
 
 
 def _decoded_batches(encoded: bytes) -> list[ProducerBatch]:
     return list(starmap(ProducerBatch, _BATCH.iter_unpack(encoded)))
 
 
-def _decoded_idle(encoded: bytes) -> ProducerState:
+def _decoded_moved(encoded: bytes) -> ProducerState:
     _, epoch, last_seen_ms, _, coordinator_epoch, _ = _PRODUCER.unpack_from(encoded)
     has_timestamp, timestamp = _LAST_TIMESTAMP.unpack(encoded[-_LAST_TIMESTAMP.size :])
     batches = _decoded_batches(encoded[_PRODUCER.size : -_LAST_TIMESTAMP.size])

@@ -16,6 +16,7 @@ from ..health import DamageKind, Event, Health
 from ..keys import is_inferred_start, put_log_start
 from ..log.log import SMALL_BYTES_MAX, Log
 from ..log.scan import DamagedBatch
+from ..producers.stored import PRODUCER_ID_MAX
 from ..results import (
     FOLLOWER,
     CommittedRecord,
@@ -58,6 +59,8 @@ class Follower:
         self._replica = replica
         self.is_start_confirmed = log.start_offset == 0  # otherwise `confirm_start` must precede the first `apply`
         self._lost_end: tuple[Offset, int] | None = None  # the end offset and truncation count after invalid bytes were removed
+        # The log's truncation count when it last got producers from a leader, and `EarlierProducers.next_id`.
+        self._got_producers: tuple[int, int | None] | None = None
 
     @property
     def has_lost_end(self) -> bool:
@@ -74,18 +77,20 @@ class Follower:
         damage = self._status.damage
         is_whole = damage is None or damage.kind is DamageKind.OUTDATED or damage.offset >= log.end_offset
         end_offset = log.end_offset if damage is None or is_whole else damage.offset
+        producers_up_to = self._lacked_producers_up_to()
         return FollowerPosition(
             replica.leader_epoch,
             end_offset,
             replica.flushed_offset,
             log.epochs.latest if is_whole else log.epochs.epoch_at(end_offset - 1),
             log.durable.start_offset,
-            self._lacks_producers(),
+            producers_up_to is not None,
             self._last_committed(),
             () if replica.is_log_confirmed else log.epochs.newest_starts(REPORTED_EPOCHS_MAX),
             log.uncompared_epoch,
             log.compaction.copy_of,
             self._event_ids_end(),
+            producers_up_to,
         )
 
     def apply(
@@ -227,19 +232,22 @@ class Follower:
         self._replica.on_reset(offset)
 
     def on_earlier_producers(self, leader_epoch: LeaderEpoch, earlier: EarlierProducers) -> None:
-        """Durably store the leader's snapshot of the producers whose records precede this empty log. Raises ClusterError.
+        """Remember producers whose records precede this empty log, and store all with the last part. Raises ClusterError.
 
-        The snapshot is ignored if the log has records or producers by now, or starts at offset 0.
+        The part is ignored if the log has records or all producers by now, or starts at offset 0.
         """
         status = self._status
         status.check_follows(leader_epoch)
-        if not self._lacks_producers():  # a late response to an older position
+        if self._lacked_producers_up_to() is None:  # a late response to an older position
             return
         try:
-            self._log.adopt_producers(earlier.snapshot)
+            self._log.producers.adopt(earlier.snapshot)
         except struct.error as error:
             message = f"{status.tp}: producers from node {status.leader_id}: {error}"
             raise ClusterError(ErrorCode.corrupt_message, message) from error
+        self._got_producers = self._log.truncations, earlier.next_id
+        if earlier.next_id is None:
+            self._log.save_adopted()
 
     def on_earlier_event_ids(self, leader_epoch: LeaderEpoch, earlier: EarlierEventIds, wall_ms: int) -> None:
         """Remember event ids of the records before this empty log, and store all with the last part. Raises ClusterError."""
@@ -358,10 +366,17 @@ class Follower:
             return None
         return CommittedRecord(self._log.epochs.epoch_at(offset), offset)
 
-    def _lacks_producers(self) -> bool:
-        """Return whether the log is empty, starts above offset 0, and has no state of the producers of the earlier records."""
+    def _lacked_producers_up_to(self) -> int | None:
+        """Return the highest id of the producers that an empty log above offset 0 must get from its leader; otherwise None.
+
+        After a restart it requests all again, because its snapshot may have been written between two parts.
+        """
         log = self._log
-        return 0 < log.start_offset == log.end_offset and not log.producers
+        if not 0 < log.start_offset == log.end_offset:
+            return None
+        if self._got_producers is None or self._got_producers[0] != log.truncations:
+            return PRODUCER_ID_MAX
+        return self._got_producers[1]
 
     def _event_ids_end(self) -> Offset | None:
         """Return the offset from which an empty log that starts above 0 knows no event id; None for any other log."""

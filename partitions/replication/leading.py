@@ -6,6 +6,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 
 from ..log.log import Log
+from ..producers.stored import PRODUCER_ID_MAX
 from ..remote.retention import may_skip_uploaded
 from ..remote.tier import Tier
 from ..results import DivergingEpoch, EarlierEventIds, EarlierProducers, FollowerPosition, OutOfRange, Refusal, UncomparedEpoch
@@ -68,8 +69,8 @@ class Leader:
             return purged
         if position.event_ids_end is not None and (earlier_ids := self._earlier_ids(position.event_ids_end, position)):
             return earlier_ids
-        if position.lacks_producers and (earlier := log.producers.before(position.fetch_offset)):
-            return EarlierProducers(earlier.encode())  # first, because the position could make it eligible as a leader
+        if position.lacks_producers and (earlier := self._earlier_producers(position)):
+            return earlier  # first, because the position could make it eligible as a leader
         self._replica.on_position(follower, position.flushed_offset, now, log_start_offset=position.log_start_offset)
         return None
 
@@ -105,6 +106,13 @@ class Leader:
         if self._status.damage is not None or self._replica.may_be_incomplete:
             return None
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset)
+
+    def _earlier_producers(self, position: FollowerPosition) -> EarlierProducers | None:
+        """Return the next producers that a follower cannot learn from records, or None if it need not get any."""
+        highest_id = PRODUCER_ID_MAX if position.producers_up_to is None else position.producers_up_to
+        earlier, next_id = self._log.producers.before(position.fetch_offset, highest_id)
+        has_parts = position.producers_up_to is not None and (next_id is not None or highest_id < PRODUCER_ID_MAX)
+        return EarlierProducers(earlier.encode(), next_id) if earlier or has_parts else None
 
     def _earlier_ids(self, start: Offset, position: FollowerPosition) -> EarlierEventIds | None:
         """Return event ids from `start` on that a follower cannot learn from records, because its log begins after them."""

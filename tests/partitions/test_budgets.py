@@ -1,14 +1,11 @@
 """Tests that the logs of a node keep within its shares of files and memory, and behave as they do without a limit."""
 
-import random
 from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 from uuid import UUID
 
-import hypothesis.strategies as st
 import pytest
-from hypothesis import given, settings
 
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.partitions.budgets import EXHAUSTED_MISSES, MINUTE_S, Share, StorageBudgets
@@ -16,15 +13,9 @@ from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers.history import SNAPSHOTS_KEPT
-from quorumlog.partitions.producers.idle import IdleProducers
-from quorumlog.partitions.producers.states import PRODUCER_BYTES, Overflow, ProducerStates
-from quorumlog.wire.batches import read_header
-from quorumlog.wire.errors import ClusterError
-from quorumlog.wire.records.markers import Marker
-from quorumlog.wire.records.record import Record, build_batch
+from quorumlog.partitions.producers.states import PRODUCER_BYTES
 from tests.fakes.store import SimStore
 from tests.partitions.stage import SETTINGS, TOPIC_ID, TP, Host, send, state_of, stored
-from tests.sorting import examples
 
 
 class SharedHost(Host):
@@ -194,43 +185,3 @@ def test_compaction_deletes_the_old_snapshots_of_merged_segments_but_not_the_new
     host.store.write(batch)
     keys = Keys(TOPIC_ID, 0)
     assert [keys.number_of(key) for key, _ in host.store.scan(*keys.of_kind(b"p"))] == list(range(10 - SNAPSHOTS_KEPT, 10))
-
-
-def outcome(states: ProducerStates, action: str, producer_id: int, sequence: int, offset: int, wall_ms: int) -> Any:
-    """Apply one step to the producers, and return what its caller would learn."""
-    producer = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
-    batch = build_batch([Record(0, wall_ms)], is_transactional=action == "begin", **producer)
-    header = read_header(batch).with_offset_and_epoch(offset, 0)
-    match action:
-        case "expire":
-            return states.expire(wall_ms)
-        case "restore":
-            return states.restore(states.encode())
-        case "forget":
-            return states.forget_idle()
-        case "abort":
-            return states.end_transaction(header, Marker(False, 0), wall_ms)
-    try:
-        return states.check(header, wall_ms) or states.update(header, wall_ms)
-    except ClusterError as error:
-        return error.code
-
-
-ACTIONS = st.sampled_from(["send"] * 8 + ["begin", "abort", "expire", "expire", "restore", "forget"])
-
-
-@settings(max_examples=examples(quick=40, rest=600), deadline=None)
-@given(st.lists(st.tuples(ACTIONS, st.integers(0, 7), st.integers(0, 2), st.integers(-3, 9)), min_size=20), st.integers(0, 4))
-def test_no_result_depends_on_the_share_of_the_producers(steps: list[tuple[str, int, int, int]], room: int) -> None:
-    """Replicas with different shares know the same producers, and give the same answers."""
-    share = StorageBudgets(replace(SETTINGS, producer_bytes_total_max=room * PRODUCER_BYTES)).producers
-    overflow = Overflow(share, IdleProducers(SimStore(random.Random(1)), Keys(TOPIC_ID, 0)))
-    limited = ProducerStates(expiration_ms=20, producers_max=5, overflow=overflow)
-    twin = ProducerStates(expiration_ms=20, producers_max=5)
-    wall_ms = 1000
-    for offset, (action, producer_id, sequence, elapsed_ms) in enumerate(steps):
-        wall_ms += elapsed_ms
-        step = action, producer_id, sequence, offset, wall_ms
-        assert outcome(limited, *step) == outcome(twin, *step)
-        assert (limited.known(), len(limited), limited.next_expiry_ms) == (twin.known(), len(twin), twin.next_expiry_ms)
-        assert [state.last_timestamp for _, state in limited.known()] == [state.last_timestamp for _, state in twin.known()]

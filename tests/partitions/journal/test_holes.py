@@ -249,7 +249,7 @@ def test_the_producers_are_those_of_the_valid_records(has_hole: bool) -> None:
     log = storage.logs[0]
     repair(log)
     storage.elect(log)
-    assert (len(log.log.producers), log.log_end_offset) == (2, 3 if has_hole else 8)
+    assert (len(log.known_producers()), log.log_end_offset) == (2, 3 if has_hole else 8)
     offset = put(log, [(b"key", b"resent")], producer_id=8, producer_epoch=0, base_sequence=1 if has_hole else 5)
     assert offset == (3 if has_hole else 7)
     assert log.log_end_offset == (4 if has_hole else 8)

@@ -1,8 +1,10 @@
 """Tests that a replica whose log starts after deleted records still recognises retries of those records."""
 
 import pytest
+from msgspec.structs import replace
 
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.producers import states
 from quorumlog.partitions.results import EarlierProducers, OutOfRange
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.roles import fetch, followed, leading
@@ -37,7 +39,7 @@ def begin(follower: Partition, leader: Partition) -> list[type]:
     kinds: list[type] = []
     while (answer := leader.leader.on_position(2, follower.follower.position(), 0.0)) is not None:
         kinds.append(type(answer))
-        assert len(kinds) <= 2, kinds
+        assert len(kinds) <= 10, kinds
         if isinstance(answer, OutOfRange):
             follower.follower.reset(1, answer.log_start_offset)
         elif isinstance(answer, EarlierProducers):
@@ -169,7 +171,7 @@ def test_a_late_producer_snapshot_is_ignored() -> None:
     follower = followed(host)
     begin(follower, leader)
     fetch(follower, leader)
-    follower.follower.on_earlier_producers(1, EarlierProducers(leader.log.producers.before(3).encode()))
+    follower.follower.on_earlier_producers(1, EarlierProducers(leader.log.producers.before(3)[0].encode()))
     assert_recognises_retries(host, follower)
 
 
@@ -180,3 +182,46 @@ def test_a_malformed_snapshot_is_refused() -> None:
         follower.follower.on_earlier_producers(1, EarlierProducers(leader.log.producers.encode() + b"?"))
     assert refusal.value.code is ErrorCode.corrupt_message
     assert follower.follower.position().lacks_producers
+
+
+def crowded_leader(monkeypatch: pytest.MonkeyPatch, *, log_start: int) -> Partition:
+    """Return a leader with one record of each of 30 producers, of which it keeps 4 in memory, and sends 7 at once."""
+    monkeypatch.setattr(states, "IN_MEMORY_MAX", 4)
+    monkeypatch.setattr(states, "LISTED_MAX", 7)
+    host = Host()
+    leader = leading(host)
+    for producer_id in range(30):
+        send(leader, [b"x"], producer_id=producer_id, base_sequence=0)
+    host.flush(leader)
+    leader.appender.delete_records(log_start)
+    return leader
+
+
+@pytest.mark.parametrize("log_start", [3, 20, 30])
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_many_producers_are_sent_in_parts(monkeypatch: pytest.MonkeyPatch, log_start: int, is_interrupted: bool) -> None:
+    leader, host = crowded_leader(monkeypatch, log_start=log_start), Host(node_id=2)
+    follower = followed(host)
+    follower.follower.reset(1, log_start)
+    if is_interrupted:
+        for _ in range(2):
+            follower.follower.on_earlier_producers(1, leader.leader.on_position(2, follower.follower.position(), 0.0))
+        follower.log.save_adopted()
+        host.crash(power=True)
+        follower = followed(host)
+    assert begin(follower, leader) == [EarlierProducers] * 5
+    fetch(follower, leader)
+    host.flush(follower)
+    host.crash(power=True)
+    follower = host.leader(leader_epoch=2)
+    assert [send(follower, [b"x"], producer_id=number, base_sequence=0) for number in range(31)] == list(range(31))
+
+
+def test_a_follower_of_the_last_release_gets_the_newest_producers_or_none(monkeypatch: pytest.MonkeyPatch) -> None:
+    for log_start, expected in ((30, list(range(23, 30))), (3, None)):
+        leader, follower = crowded_leader(monkeypatch, log_start=log_start), followed(Host(node_id=2))
+        follower.follower.reset(1, log_start)
+        answer = leader.leader.on_position(2, replace(follower.follower.position(), producers_up_to=None), 0.0)
+        if answer is not None:
+            follower.log.producers.restore(answer.snapshot)
+        assert (answer and [producer_id for producer_id, _ in follower.known_producers()]) == expected

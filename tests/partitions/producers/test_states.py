@@ -19,7 +19,7 @@ def header(sequence: int, *, count: int = 1, offset: int = 0, epoch: int = 0, pr
 
 
 def states(**options: int) -> ProducerStates:
-    return ProducerStates(**{"expiration_ms": 1000, "producers_max": 100, **options})
+    return ProducerStates(**{"expiration_ms": 1000, **options})
 
 
 def refusal(producers: ProducerStates, next_header: BatchHeader, **options) -> ErrorCode:
@@ -78,16 +78,7 @@ def test_unknown_and_expired_producers_may_begin_anywhere() -> None:
     producers.update(header(50), 0)
     assert producers.check(header(99), 1001) is None
     producers.expire(1001)
-    assert len(producers) == 0
-
-
-def test_the_least_recently_active_producer_is_evicted_at_the_limit() -> None:
-    """At `producers_max`, the least recently active producer is evicted, which keeps memory bounded."""
-    producers = states(producers_max=3)
-    for producer_id in (1, 2, 3, 1, 4):
-        producers.update(header(0, producer_id=producer_id), 0)
-    assert producers.get(2) is None
-    assert all(producers.get(i) is not None for i in (1, 3, 4))
+    assert not producers
 
 
 @given(
@@ -154,15 +145,15 @@ def test_states_survive_crash_and_truncation() -> None:
 
 
 def test_a_new_producer_begins_in_order_unless_some_were_forgotten() -> None:
-    """An unknown producer's batch with a sequence above 0 gets a retriable error, unless a producer was evicted.
+    """An unknown producer's batch with a sequence above 0 gets a retriable error, unless a producer has expired.
 
     If two requests are in flight when the leader dies, the second may reach the new leader first.
     """
-    producers = states(producers_max=1)
+    producers = states()
     assert refusal(producers, header(20)) is ErrorCode.not_leader_or_follower
     assert producers.check(header(0), 0) is None
-    for producer_id in (7, 8):
-        producers.update(header(0)._replace(producer_id=producer_id), 0)
+    producers.update(header(0)._replace(producer_id=7), 0)
+    producers.expire(1001)
     again = states()
     again.restore(producers.encode())
     assert again.check(header(20)._replace(producer_id=7), 0) is None, "it may be the one that was forgotten"

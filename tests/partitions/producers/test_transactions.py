@@ -273,25 +273,20 @@ def test_a_duplicate_marker_does_not_end_the_next_transaction() -> None:
     assert end(partition, producer_id=1, commit=False, decision=11) is not None
 
 
-def test_a_producer_with_an_open_transaction_is_never_evicted() -> None:
-    """A producer with an open transaction is neither expired nor evicted at the producer limit."""
+def test_a_producer_with_an_open_transaction_never_expires() -> None:
+    """A producer with an open transaction is kept beyond the expiration time."""
     host = Host()
     partition = host.leader()
     write(partition, [b"a"], producer_id=1)
     send(partition, [b"b"], producer_id=2, base_sequence=0)
     partition.apply_retention(1 << 50)
     assert [producer_id for producer_id, _ in partition.known_producers()] == [1]
-    producers = ProducerStates(expiration_ms=1000, producers_max=2)
-    for producer_id in (1, 2, 3):
-        producers.update(read_header(transactional([b""], producer_id=producer_id)), 0)
-    producers.update(read_header(batch_of([b""], producer_id=4, base_sequence=0)), 0)
-    assert [producer_id for producer_id, _ in producers.known()] == [1, 2, 3]
 
 
 def test_a_snapshot_of_before_transactions_can_be_read() -> None:
     """A producer snapshot in format version 2, which has no transaction state, can be restored."""
     old = bytes.fromhex("020000000001" + "0000000000000007" + "0003" + "0000000000000064" + "01" + "00000000" + "00000002")
-    producers = ProducerStates(expiration_ms=1000, producers_max=2)
+    producers = ProducerStates(expiration_ms=1000)
     producers.restore(old + (40).to_bytes(8, "big") + (-1).to_bytes(8, "big", signed=True))
     state = producers.get(7)
     assert state is not None
@@ -301,18 +296,18 @@ def test_a_snapshot_of_before_transactions_can_be_read() -> None:
         -1,
         [ProducerBatch(0, 2, 40, -1)],
     )
-    again = ProducerStates(expiration_ms=1000, producers_max=2)
+    again = ProducerStates(expiration_ms=1000)
     again.restore(producers.encode())
     assert again.get(7) == state
 
 
 def test_a_snapshot_keeps_transactions_with_uncommitted_markers() -> None:
     """A producer snapshot includes ended transactions whose markers were not yet committed."""
-    producers = ProducerStates(expiration_ms=1000, producers_max=2)
+    producers = ProducerStates(expiration_ms=1000)
     producers.update(read_header(transactional([b""], producer_id=1))._replace(base_offset=5), 0)
     control = read_header(build_marker(Marker(True, 1), producer_id=1, producer_epoch=0, wall_ms=0))
     producers.end_transaction(control._replace(base_offset=9), Marker(True, 1), 0)
-    again = ProducerStates(expiration_ms=1000, producers_max=2)
+    again = ProducerStates(expiration_ms=1000)
     again.restore(producers.encode())
     assert [again.transactions.first_unstable(mark) for mark in (8, 9, 10)] == [5, 5, None]
 

@@ -51,7 +51,7 @@ class FakePartition:
     epoch: int = 0
     start: int = 0
     batches: list[tuple[BatchHeader, bytes]] = field(default_factory=list)
-    producers: ProducerStates = field(default_factory=lambda: ProducerStates(expiration_ms=1 << 40, producers_max=1000))
+    producers: ProducerStates = field(default_factory=lambda: ProducerStates(expiration_ms=1 << 40))
     appended: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property

@@ -25,6 +25,7 @@ from .leaders import HighWatermarkRises, LeaderIsComplete, OneLeaderPerEpoch
 from .logs import CommittedStays, DamageHasACause, MaxTimestampIsValid, SequencesAreContiguous, StoredIsSound
 from .metadata import EpochsRise, ImagesAgree, ImagesGoForward, IndexEqualsSearch, OneControllerPerTerm, ReplicasStay
 from .model import ClusterModel
+from .producers import ProducersMatchTheLog
 from .quorum import CommittedEntriesStay, OneLeaderPerTerm, RaftStateSurvivesRestart
 from .sight import ClusterChanges, ClusterObservation, Invariant
 
@@ -51,6 +52,7 @@ ALL: tuple[Callable[[ClusterModel], Invariant], ...] = (
     InSyncIsComplete,
     DeletedStaysDeleted,
     SequencesAreContiguous,
+    ProducersMatchTheLog,
     MaxTimestampIsValid,
     DamageHasACause,
     AcknowledgedIsCommitted,

@@ -208,15 +208,27 @@ STORAGE: tuple[Mutant, ...] = (
         name="forgets-the-producers-in-the-store",
         breaks="A producer that does not fit the node's share of memory is still known.",
         needs="A small share, and a producer that sends a batch again.",
-        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.check", (" or self._read_idle(producer_id)", "")),),
+        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.check", (" or self._read_stored(producer_id)", "")),),
         seeds=40,
     ),
     Mutant(
         name="saves-only-the-producers-in-memory",
-        breaks="A snapshot has the producers that wait in the store, too.",
-        needs="A small share, and a node that restarts, then leads, and gets a batch again.",
-        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.encode", ("if self._idle else", "if False else")),),
-        seeds=80,
+        breaks="A snapshot says which producers in the store belong to it.",
+        needs="A small share, and a node that restarts.",
+        edits=(edit("quorumlog.partitions.producers.states:ProducerStates.encode", ("= self.next_move", "= 0")),),
+        seeds=20,
+    ),
+    Mutant(
+        name="keeps-the-cut-producers-in-the-store",
+        breaks="The producers in the store return to their state at a snapshot, as those in memory do.",
+        needs="A small share, a snapshot, and a later batch that is truncated or lost in a power failure.",
+        edits=(
+            edit(
+                "quorumlog.partitions.producers.stored:StoredProducers.undo_from",
+                ("self._undo(move, oldest_number=self.oldest.number)", "pass"),
+            ),
+        ),
+        seeds=60,
     ),
     Mutant(
         name="keeps-the-cut-producers",
