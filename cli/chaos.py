@@ -143,7 +143,7 @@ def parse_faults(text: str) -> list[str]:
 )
 @click.option("--max-pause", type=Seconds(min=0.01), help="Fail the run if a write or a read has to wait longer.")
 @click.option("--rate", type=click.IntRange(10, 20_000), default=200, show_default=True, help="Records per second.")
-@click.option("--acks", type=click.Choice(["all", "1"]), default="all", show_default=True, help="With 1, records can be lost.")
+@click.option("--acks", type=click.Choice(["all", "1"]), default="all", show_default=True, help="With 1, Kafka can lose records.")
 @set_option("A setting of the load's topics. Repeatable.")
 @click.option("--keep", is_flag=True, help="Keep the topics and the history, as after a violation.")
 @click.option("--report", type=UserPath(dir_okay=False, path_type=Path), help=f"The HTML report. [default: {PREFIX}ID.html]")

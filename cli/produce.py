@@ -102,7 +102,7 @@ def separator(text: str) -> str:
     type=click.Choice(["0", "1", "all"]),
     default="all",
     show_default=True,
-    help="Wait for no acknowledgment (0), for the leader (1), or for all in-sync replicas.",
+    help="0 waits for no acknowledgment. With 1, Kafka and topics with early acks respond before the commit.",
 )
 @click.option(
     "--compression",

@@ -698,6 +698,7 @@ class Node:
             logger.warning(
                 "stopping without a handover: no controller answered within %.1f s, or most voters are gone", timeout_s
             )
+        await self.replicas.leader_changes.finish()
         if self.controller is not None and self.controller.is_active:
             self.quorum.transfer_leadership()
             await self.cluster.wait_for_change(1.0)

@@ -247,7 +247,7 @@ def _move(facts: Facts) -> Iterator[Finding]:
 
 
 def _min_in_sync(facts: Facts) -> Iterator[Finding]:
-    """Yield an error if too few replicas are in sync for writes with acks=all.
+    """Yield an error if too few replicas are in sync for writes.
 
     A topic with fewer replicas than `min.insync.replicas` needs all of them. New replicas of a move do not count yet.
     """
@@ -256,7 +256,7 @@ def _min_in_sync(facts: Facts) -> Iterator[Finding]:
     in_sync_count = len(facts.in_sync)
     if in_sync_count < needed and facts.leader is not None:
         state = f"{in_sync_count} of the needed {needed} replicas are in sync (min.insync.replicas)"
-        yield Finding("min_in_sync", "error", f"Producers with acks=all are refused: {state}.")
+        yield Finding("min_in_sync", "error", f"Producers are refused: {state}.")
 
 
 def _preferred(facts: Facts) -> Iterator[Finding]:

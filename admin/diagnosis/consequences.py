@@ -91,7 +91,7 @@ def _safety_warnings(replicas: int, settings: Values) -> Iterator[str]:
     """Yield warnings about settings that endanger availability or acknowledged records."""
     needed = _number(settings, MIN_IN_SYNC)
     if needed is not None and needed >= replicas > 1:
-        yield f"With {MIN_IN_SYNC}={needed} and {counted(replicas, 'replica')}, writes with acks=all fail while one node is down."
+        yield f"With {MIN_IN_SYNC}={needed} and {counted(replicas, 'replica')}, writes fail while one node is down."
     if needed == 1 and replicas > 2:
         yield f"With {MIN_IN_SYNC}=1, a record can be acknowledged although only one node has it."
     if (settings.get(UNCLEAN) or "").strip().lower() == "true":

@@ -128,10 +128,10 @@ def _has_no_spare_replica(topic: Topic, minimums: Mapping[str, int], stopping: s
 def reasons_against(
     node_id: int | Host, topics: Iterable[Topic], least: Mapping[str, int], voters: Collection[int], up: Collection[int]
 ) -> list[str]:
-    """Return the reasons not to stop a node: the quorum would lose its majority, or partitions their leader or acks=all.
+    """Return the reasons not to stop a node: the quorum would lose its majority, or partitions could not serve or commit.
 
     `least` has `min.insync.replicas` by topic, `voters` is the voter set, and `up` has the nodes that respond. A partition that
-    already refuses acks=all is no reason: it does so whether the node stops or not.
+    already refuses records is no reason: it does so whether the node stops or not.
     """
     stopping = set(ids_of(node_id))
     waiting = []
@@ -153,7 +153,7 @@ def reasons_against(
         *_quorum(stopping, voters, up),
         *about_partitions(waiting, f"can have a leader only when this {'host' if isinstance(node_id, Host) else 'node'} is up"),
         *about_partitions(lost, "would have no leader: no other replica is in sync"),
-        *about_partitions(refusing, "would refuse acks=all: fewer in-sync replicas than min.insync.replicas"),
+        *about_partitions(refusing, "would refuse records: fewer in-sync replicas than min.insync.replicas"),
     ]
 
 

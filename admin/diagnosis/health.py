@@ -345,7 +345,7 @@ def assess(state: State, least: Mapping[str, int], nodes_min: int = 0, hosts: Co
         *(f"node {node} is not in service" for node in unlisted),
         *(f"voter {voter} does not count: its disk was replaced" for voter in summary.uncounted_voters),
         *about_partitions(leaderless, "without a leader"),
-        *about_partitions(refusing, "with fewer in-sync replicas than min.insync.replicas (acks=all is refused)"),
+        *about_partitions(refusing, "with fewer in-sync replicas than min.insync.replicas (records are refused)"),
         *about_partitions(list(missing), "under-replicated"),
     ]
     return Health(

@@ -57,7 +57,7 @@ def crowded_partitions(domains: Sequence[SharedDomain], placement: Placement) ->
 
 
 def partition_warnings(domains: Sequence[SharedDomain], crowded: Placement, min_in_sync: Mapping[str, int]) -> list[str]:
-    """Return a warning for each domain that has several replicas of partitions which would refuse acks=all without it."""
+    """Return a warning for each domain that has several replicas of partitions which would refuse records without it."""
     warnings = []
     for domain in domains:
         stopped = [

@@ -212,7 +212,7 @@ def flush(wait_s: float, bootstrap_servers: Servers, output: str) -> None:
 def safe_to_stop(named: int | str, wait_s: float, strict: bool, bootstrap_servers: Servers, output: str) -> None:
     """Say whether a node or a host can be stopped now, and if not, why. The exit status is 0 or 1.
 
-    A node can be stopped if each partition keeps a leader and enough in-sync replicas for acks=all, and the metadata quorum keeps
+    A node can be stopped if each partition keeps a leader and enough in-sync replicas to commit, and the metadata quorum keeps
     its majority. A drained node must also wait for the running jobs of queues. A tenant's topic that needs each of its replicas
     is only a warning, and so are the jobs of tenants that outlast --wait, unless you give --strict.
 

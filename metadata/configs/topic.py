@@ -65,6 +65,7 @@ class TopicConfig:
     quorumlog_dedup_window_ms: int = 0
     quorumlog_delay_enable: bool = False
     quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000
+    quorumlog_early_acks_enable: bool = False
     quorumlog_record_validation: str = "sample"
     quorumlog_schema_validation: str = "none"
     quorumlog_scrub_request: int = 0
@@ -110,6 +111,7 @@ MIN_INSYNC_REPLICAS = "min.insync.replicas"
 UNCLEAN_LEADER_ELECTION = "unclean.leader.election.enable"
 SCRUB_REQUEST = "quorumlog.scrub.request"
 ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
+EARLY_ACKS = "quorumlog.early.acks.enable"
 
 
 def _throttled(side: str) -> SettingDefinition:
@@ -221,6 +223,13 @@ TOPIC_SETTINGS = table_of(
             False,
             "Lifts the protection of `__consumer_offsets`, `__transaction_state`, `_schemas` or the audit topic. Without it, "
             "such a topic cannot be deleted, or be changed so that it loses or refuses records. Other topics ignore it.",
+        ),
+        flag_setting(
+            EARLY_ACKS,
+            False,
+            "Whether acks=1 is acknowledged as soon as the leader has synced the records, as in Kafka. A failure of the leader "
+            "can then lose them. Otherwise acks=1 is treated as acks=all.",
+            EARLY_ACKS,
         ),
         long_setting(
             SCRUB_REQUEST,

@@ -22,7 +22,7 @@ STORAGE_SETTINGS = StateKind(
     name="settings of topics for replication and disks",
     stored_in=(
         *("min.insync.replicas", "unclean.leader.election.enable", "quorumlog.allow.unsafe.changes", "quorumlog.scrub.request"),
-        *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
+        *("quorumlog.early.acks.enable", "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
         *("segment.bytes", "segment.index.bytes", "segment.jitter.ms", "index.interval.bytes"),
         *("file.delete.delay.ms", "flush.messages", "flush.ms", "preallocate", "quorumlog.original.replicas"),
     ),

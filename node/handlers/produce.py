@@ -193,8 +193,6 @@ class Appends:
             raise not_permitted(client, Operation.WRITE, ResourceType.TOPIC)
         if acks not in (ALL, LEADER, NONE):
             raise ClusterError(ErrorCode.invalid_required_acks, f"acks is {acks}; allowed are -1 (all), 0 and 1")
-        if acks != ALL:  # without the wait for followers, a deposed leader would acknowledge the batch
-            check_fresh(services)
         if is_internal(tp.topic):
             raise ClusterError(
                 ErrorCode.invalid_topic_exception, f"{tp.topic} is an internal topic; only its coordinators can write to it"
@@ -249,8 +247,6 @@ class Appends:
             error = refusal(code, outcome.tp, knows_abortable=version >= ABORTABLE_FROM, knows_concurrent=version >= ADDING_FROM)
             if error is not None:
                 raise error
-            if self._request.acks != ALL:
-                check_fresh(services)
             self._append_alone(services.replicas.get(outcome.tp, services.image), outcome, batch, guard)
         except ClusterError as refused:
             if refused.code is ErrorCode.concurrent_transactions and version < ADDING_FROM:  # older versions do not know it
@@ -279,8 +275,10 @@ class Appends:
         Raises ClusterError.
         """
         writes = self.services.writes
-        acks = self._request.acks
+        acks = self._effective_acks(partition)
         tp = partition.tp
+        if acks != ALL:  # without the wait for followers, a deposed leader would acknowledge the batch
+            check_fresh(self.services)
         appended = writes.append(write_round, partition, batch, acks=acks, guard=guard, is_pipelined=outcome.is_pipelined)
         outcome.produced = ProducedPartition(
             tp.partition,
@@ -293,6 +291,20 @@ class Appends:
             outcome.stored = self.services.replicas.committed.wait_for(tp, end_offset)
         elif acks == LEADER and partition.replica.flushed_offset < end_offset:
             outcome.stored = self.services.replicas.flushed.wait_for(tp, end_offset)
+            outcome.is_early = True
+
+    def _effective_acks(self, partition: Partition) -> int:
+        """Return what the acknowledgment of a batch waits for: acks=1 counts as acks=all, unless the topic has early acks.
+
+        Raises NOT_LEADER_OR_FOLLOWER while such a topic's leader sends its last records (`replication/leader_changes.py`).
+        """
+        acks = self._request.acks
+        if partition.config.quorumlog_early_acks_enable:
+            if self.services.image.leader_of(*partition.tp) != self.services.config.node_id:
+                raise ClusterError(ErrorCode.not_leader_or_follower, f"{partition.tp} is getting another leader")
+            if partition.replica.is_followed_by_isr:  # a follower that has not begun would not wait for the last records
+                return acks
+        return ALL if acks == LEADER else acks
 
 
 def _attributes(records: Buffer) -> int:

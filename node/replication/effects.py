@@ -98,7 +98,7 @@ class Effects:
         self, store: KVStore, journal: Journal, clock: Clock, flush_worker: Worker, store_worker: Worker, tasks: Tasks
     ) -> None:
         self.committed = OffsetWaits()  # requests that wait for the high watermark (acks=all)
-        self.flushed = OffsetWaits()  # requests that wait for the leader's own sync (acks=1)
+        self.flushed = OffsetWaits()  # requests that wait for the leader's own sync (early acks)
         self.reads = ReadWaits()  # fetches that wait for records
         self.low_watermarks = ReadWaits()  # DeleteRecords requests that wait for the low watermark
         self._file_checks = FileChecks(on_corruption=self.perform)
@@ -300,7 +300,7 @@ class Effects:
         self.settling.on_journaled(partitions)
 
     def _report_flushed(self, partitions: Collection[Partition]) -> list[Partition]:
-        """Notify the followers' streams and the producers with acks=1. Return the led partitions that have new commits."""
+        """Notify the followers' streams and producers with early acks. Return the led partitions that have new commits."""
         followers = []
         committed = []
         for partition in partitions:

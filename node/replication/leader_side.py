@@ -78,4 +78,7 @@ class LeaderSide(PartitionListener):
     def on_role_changed(self, partition: Partition) -> None:
         """Stop sending the partition, because its leader epoch has ended. The followers begin again in the new one."""
         for sender in list(self._senders.of(partition)):
-            sender.drop(partition)
+            if partition.config.quorumlog_early_acks_enable:  # the follower may wait for this: leader_changes.py
+                sender.dismiss(partition)
+            else:
+                sender.drop(partition)

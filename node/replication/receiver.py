@@ -547,6 +547,8 @@ class ReplicaReceiver:
                 self._replicas.effects.perform(partition)
                 self._replicas.effects.follow_again(partition)
             case "error_code":
+                if section.error_code != ErrorCode.unknown_leader_epoch:  # with that code, the leader's metadata is late
+                    self._replicas.leader_changes.on_refused(partition)
                 error_name = _name_of(section.error_code)
                 kind = (f"node {self.leader} refused", f"({error_name})")
                 self._summary.add([kind], "%s: node %d refused: %s", partition.tp, self.leader, error_name)

@@ -39,6 +39,7 @@ from .cold_reads import ColdReads
 from .deletions import Deletions
 from .effects import Effects
 from .handovers import Handovers
+from .leader_changes import LeaderChanges
 from .log_comparisons import LogComparisons
 from .openings import Group, Openings
 from .slices import Slices
@@ -95,6 +96,8 @@ class Replicas:
         self.cold_reads = ColdReads(read_workers)  # for followers and coordinators, which must not wait behind consumers
         self.handovers = Handovers(self.effects)
         self.log_comparisons = LogComparisons(self.effects, self.handovers, clock, tasks, is_live=self._is_live)
+        self.leader_changes = LeaderChanges(clock, tasks, reconcile=self._reconcile_postponed)
+        self.effects.subscribe(self.leader_changes)
         self.slices = Slices(clock.now, STEPS_FOR_A_PARTITION * settings.handled_at_once_max)
         self._deletions = Deletions(store, store_worker or flush_worker, self.slices, tasks, on_deleted=self._on_segments_deleted)
         self._openings = Openings(
@@ -245,6 +248,8 @@ class Replicas:
         for key in sorted(keys, key=lambda key: (key[0].int, key[1])):
             state = _state_in(image, key)
             partition = self.by_id.get(key)
+            if state is not None and partition is not None and self.leader_changes.postpones(partition, state, image):
+                continue
             if state is None or self.node_id not in state.replicas:
                 if partition is not None:
                     self._remove(partition, summary, is_elsewhere=state is not None)
@@ -254,6 +259,11 @@ class Replicas:
                 to_open.append(key)
         self._openings.open(to_open, created, summary, cause)
         summary.log(cause)
+
+    def _reconcile_postponed(self, partitions: Iterable[Partition]) -> None:
+        assert self.image is not None
+        keys = [(partition.topic_id, partition.tp.partition) for partition in partitions]
+        self._reconcile(self.image, keys, "a planned change of the leader")
 
     def _apply_state(self, partition: Partition, state: PartitionState, summary: LogSummary) -> None:
         assert self.image is not None
@@ -528,6 +538,7 @@ class Replicas:
         await cancel_and_wait(self._announcement)
         await self._openings.close()
         await self.log_comparisons.close()
+        await self.leader_changes.close()
         if self._deletion is not None:
             await asyncio.wait({self._deletion})
         await self._deletions.close()

@@ -311,6 +311,13 @@ class ReplicaSender:
             self._backlog.discard(progress)
             self._senders.remove(partition, self)
 
+    def dismiss(self, partition: Partition) -> None:
+        """Drop a partition, and notify the follower that this node no longer leads it."""
+        progress = self._by_partition[partition]
+        self.drop(partition)
+        code = ErrorCode.not_leader_or_follower
+        self._refuse(Section(handle=progress.handle, leader_epoch=progress.leader_epoch, error_code=code))
+
     def _refuse(self, section: Section) -> None:
         self._refusals.append(section)
         self._wakeup.set()

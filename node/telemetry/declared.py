@@ -74,8 +74,7 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         ),
         gauge(
             "partitions.under_min_isr",
-            "Partitions led by this node with fewer in-sync replicas than `min.insync.replicas`: they refuse records with "
-            "`acks=all`",
+            "Partitions led by this node with fewer in-sync replicas than `min.insync.replicas`: they refuse records",
             kafka="UnderMinIsrPartitionCount",
         ),
         gauge("partitions.damaged", "Replicas that have bytes that fail their CRC"),

@@ -128,6 +128,11 @@ class ReplicaCore:
         """Whether commits wait for a replica outside the ISR, because the controller may still accept a proposal that adds it."""
         return not self._proposed.issubset(self.isr)
 
+    @property
+    def is_followed_by_isr(self) -> bool:
+        """Whether this leader has accepted the position of each in-sync follower in its epoch."""
+        return all(follower.flushed_offset != UNKNOWN_OFFSET for node, follower in self._followers.items() if node in self.isr)
+
     def low_watermark(self, own_start: int) -> Offset:
         """Return the smallest log start offset on the disks of the ISR. `own_start` is that of this replica.
 

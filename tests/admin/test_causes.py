@@ -52,7 +52,7 @@ def corrupt(node: int, problem: str = "node 2 lacks them") -> CorruptRecords:
             ["it lacks 4 B, and has not grown in a second. Guess:"],
         ),
         (facts(in_sync=[1, 2], found={3: Replica(0, 0, error="error 56 in /d")}), ["(error 56 in /d). Check the disk."]),
-        (facts(in_sync=[1], min_in_sync=2), ["node 2", "node 3", "acks=all are refused: 1 of the needed 2"]),
+        (facts(in_sync=[1], min_in_sync=2), ["node 2", "node 3", "Producers are refused: 1 of the needed 2"]),
         (facts(replicas=[1], in_sync=[1], min_in_sync=2), ["is whole"]),
         (facts(leader=2), ["is whole", "The preferred leader is node 1, not 2"]),
         (

@@ -12,12 +12,12 @@ def test_a_node_of_a_healthy_cluster_can_be_stopped() -> None:
 def test_each_partition_that_needs_the_node_is_named() -> None:
     """The check names each partition that would lose its leader or fall below min.insync.replicas without the node.
 
-    Partitions that already refuse acks=all, or whose ISR lacks the node, are not named.
+    Partitions that already refuse records, or whose ISR lacks the node, are not named.
     """
     topics = [topic("a", [1], [1, 2], [2], [1, 2, 3]), topic("strict", [1, 2])]
     assert reasons_against(1, topics, {"a": 2, "strict": 3}, voters=[], up=[1, 2]) == [
         "1 partition would have no leader: no other replica is in sync: a-0",
-        "1 partition would refuse acks=all: fewer in-sync replicas than min.insync.replicas: a-1",
+        "1 partition would refuse records: fewer in-sync replicas than min.insync.replicas: a-1",
     ]
 
 

@@ -34,7 +34,7 @@ def test_each_reason_names_nodes_and_partitions() -> None:
     assert found.reasons == [
         "node 3 (c:1) is down",
         "1 partition without a leader: lost-0",
-        "2 partitions with fewer in-sync replicas than min.insync.replicas (acks=all is refused): b-0, lost-0",
+        "2 partitions with fewer in-sync replicas than min.insync.replicas (records are refused): b-0, lost-0",
         "3 partitions under-replicated: a-0, b-0, lost-0",
     ]
     assert plain(found.under_replicated) == {"a-0": [3], "b-0": [2, 3], "lost-0": [1, 2, 3]}

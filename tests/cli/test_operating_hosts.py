@@ -64,7 +64,7 @@ def test_a_host_is_drained_stopped_and_returned_as_one(on_hosts):
         verdict = command("cluster safe-to-stop --host c --output json", 1)
         assert (verdict["safe"], verdict["host"], verdict["nodes"]) == (False, "c", [3, 6])
         assert "1 of 3 voters would be up" in verdict["reasons"][0]
-        assert verdict["reasons"][1].startswith("6 partitions would refuse acks=all")
+        assert verdict["reasons"][1].startswith("6 partitions would refuse records")
 
         assert "are not up, and serve when they return: 2, 5" in command("nodes undrain --host b")
         assert {row["service"] for row in command("nodes list --output json")} == {"in service"}

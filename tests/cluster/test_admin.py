@@ -438,7 +438,7 @@ def test_retention_follows_its_setting(cluster: Cluster) -> None:
 
 @pytest.mark.slow
 def test_a_change_of_min_insync_replicas_applies_to_the_next_produce(cluster: Cluster) -> None:
-    """With one of three nodes down, raising `min.insync.replicas` to 3 fails acks=all writes until the node returns."""
+    """With one of three nodes down, raising `min.insync.replicas` to 3 fails all but early acks until the node returns."""
     create(cluster, "insync")
     down = other_than(cluster, leader_of(cluster, "insync"))
     cluster.kill(down)
@@ -447,6 +447,8 @@ def test_a_change_of_min_insync_replicas_applies_to_the_next_produce(cluster: Cl
         assert produce(node, "insync", batch(b"two are enough")).error_code == ErrorCode.none
         assert alter(node, "insync", ("min.insync.replicas", SET, "3")).error_code == ErrorCode.none
         assert produce(node, "insync", batch(b"too few")).error_code == ErrorCode.not_enough_replicas
+        assert produce(node, "insync", batch(b"one asked"), acks=1).error_code == ErrorCode.not_enough_replicas
+        assert alter(node, "insync", ("quorumlog.early.acks.enable", SET, "true")).error_code == ErrorCode.none
         assert produce(node, "insync", batch(b"one asked"), acks=1).error_code == ErrorCode.none
         cluster.start(down)
         wait_until(lambda: produce(node, "insync", batch(b"three")).error_code == ErrorCode.none)

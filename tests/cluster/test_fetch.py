@@ -283,8 +283,10 @@ def test_both_isolations_see_what_is_committed(topic: str, leader: RawConnection
     assert fetch(leader, "nowhere", 0, isolation_level=isolation).aborted_transactions == ()
 
 
-def test_what_is_not_committed_is_not_read(cluster: Cluster, topic: str) -> None:
-    """While the followers are paused, a record with acks=1 is stored but is not visible to consumers."""
+def test_what_is_not_committed_is_not_read(cluster: Cluster) -> None:
+    """While the followers are paused, a record that was acknowledged early is not visible to consumers."""
+    topic = "acknowledged-early"
+    create(cluster, topic, quorumlog_early_acks_enable="true")
     with to_leader(cluster, topic) as node:
         leader = leader_of(cluster, topic)
         others = [one.node_id for one in cluster.nodes if one.node_id != leader]

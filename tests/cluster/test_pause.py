@@ -180,10 +180,10 @@ def pinned(address: str, partitions: list[int], observed: Observed, name: str) -
 def test_a_resumed_leader_acknowledges_and_serves_no_divergent_records(victim_is: str) -> None:
     """Every record that a replaced leader acknowledges or serves after a pause is in the new leader's log.
 
-    This holds for acks=all and acks=1. The old leader truncates its other records.
+    This holds for acks=all, and for acks=1 with early acks. The old leader truncates its other records.
     """
     with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
-        create(cluster, TOPIC, partitions=PARTITIONS)
+        create(cluster, TOPIC, partitions=PARTITIONS, quorumlog_early_acks_enable="true")
         cut = 0
         for number in range(ROUNDS):
             elect_preferred_leaders(cluster)

@@ -103,6 +103,15 @@ class Machine(NodeHarness):
         response = await self.ask_as(CLIENT, ApiKey.PRODUCE, 10, {"acks": acks, "timeout_ms": 1_000, "topic_data": data})
         return ErrorCode(response["responses"][0]["partition_responses"][0]["error_code"])
 
+    async def write_uncommitted(self, topic, records):
+        """Append one batch with acks=0, which needs no follower, and wait until this leader has synced it."""
+        partition = self.partition(topic)
+        end_offset = partition.log_end_offset
+        data = [{"name": topic, "partition_data": [{"index": 0, "records": batch_of(records)}]}]
+        await self.ask_as(CLIENT, ApiKey.PRODUCE, 10, {"acks": 0, "topic_data": data})
+        await asyncio.sleep(0.005)
+        assert partition.replica.flushed_offset > end_offset
+
 
 class VirtualTimeCluster(dict):
     """A cluster of nodes on virtual time and a simulated network, as a mapping from node id to `Machine`."""

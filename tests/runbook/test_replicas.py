@@ -36,7 +36,7 @@ def test_records_are_accepted_again_when_the_missing_node_runs(follow):
         cluster.create_topic("orders", partitions=1, configs={"min.insync.replicas": 3})
         commit(cluster, "orders", b"first")
         cluster.kill(3)
-        operator.sees_alert(unhealthy="(acks=all is refused): orders-0")
+        operator.sees_alert(unhealthy="(records are refused): orders-0")
         assert is_refused(cluster, "orders")
 
         operator.run("quorumlog cluster explain TOPIC:PARTITION", fill=ORDERS_0, shows="node 3")

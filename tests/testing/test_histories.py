@@ -20,7 +20,8 @@ def cluster() -> Iterator[Cluster]:
 
 def test_a_record_that_only_an_isolated_leader_acknowledged_is_lost() -> None:
     with Cluster(settings={"session_timeout_ms": 600_000}) as cluster:  # it must still lead, however late the record comes
-        history, leader = History(cluster), cluster.leader(cluster.create_topic("orders"))
+        cluster.create_topic("orders", configs={"quorumlog.early.acks.enable": "true"})
+        history, leader = History(cluster), cluster.leader("orders")
         producer = history.producer({"acks": 1, "log_level": 0})
         cluster.isolate(leader)
         producer.produce("orders", "a")

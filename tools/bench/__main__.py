@@ -12,6 +12,7 @@ import click
 
 from tests.clients.cache import LackingError
 from tools.bench import (
+    acks,
     capture,
     celery_brokers,
     compaction,
@@ -199,6 +200,7 @@ main.add_command(nodes_command)
 main.add_command(commands_command)
 main.add_command(container_start_command)
 main.add_command(partitions_command)
+main.add_command(acks.command)
 main.add_command(capture.command)
 main.add_command(compaction.command)
 main.add_command(console.command)

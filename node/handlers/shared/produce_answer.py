@@ -1,6 +1,7 @@
 """Waits until the batches of a Produce request are durable, and builds the response.
 
-acks=all waits for the high watermark, acks=1 for this node's own flush. acks=0 waits for nothing and has no response.
+acks=all and acks=1 wait for the high watermark. In a topic with early acks, acks=1 waits only for this node's own flush. acks=0
+waits for nothing and has no response.
 """
 
 import asyncio
@@ -27,6 +28,7 @@ from .leader_hints import endpoints_of, leader_hint
 
 ALL, LEADER, NONE = -1, 1, 0
 TIMEOUT_MAX_S = 3600.0
+LEADER_TIMEOUT_MIN_MS = 5_000  # Kafka ignores the timeout of acks=1, so a client may send one that is too short for a commit
 
 
 class ProducedBatch(Struct):
@@ -42,6 +44,7 @@ class ProducedBatch(Struct):
     produced: ProducedPartition | None = None  # set by the append; sent only if `error` stays None
     error: ClusterError | None = None
     stored: asyncio.Future[None] | None = None  # completes when the batch is as durable as `acks` requires; None: no wait
+    is_early: bool = False  # that wait ends before the commit
 
 
 class PendingProduceResponse(Waiting[ProduceResponse | None]):
@@ -57,7 +60,7 @@ class PendingProduceResponse(Waiting[ProduceResponse | None]):
         self._services = services
         self._client = client
         self._acks = acks
-        self._timeout_ms = timeout_ms
+        self._timeout_ms = max(timeout_ms, LEADER_TIMEOUT_MIN_MS) if acks == LEADER else timeout_ms
         self.outcomes: list[ProducedBatch] = []
         # Verifications of transactions. Each completes when the coordinator has responded, and its batch is appended or refused.
         self.verdicts: list[Verdict] = []
@@ -136,12 +139,12 @@ class PendingProduceResponse(Waiting[ProduceResponse | None]):
         return None
 
     def _check_still_leads(self) -> None:
-        """Refuse the batches that have waited if the sync has taken so long that another leader may have been elected."""
+        """Refuse early acknowledgments if the sync has taken so long that another leader may have been elected."""
         try:
             check_fresh(self._services)
         except ClusterError as error:
             for outcome in self.outcomes:
-                if outcome.stored is not None:
+                if outcome.is_early:
                     outcome.error = outcome.error or error
 
     def _expire(self) -> None:

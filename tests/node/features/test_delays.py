@@ -97,7 +97,7 @@ async def test_a_cancellation_that_is_not_committed_yet_prevents_the_delivery(cl
     await cluster.create("t", [2, 3], settings=DELAYS)
     await cluster[2].produce("t", [later(after_ms=30, deliver_id="a")])
     cluster.network.cut(3, 2)
-    await cluster[2].produce("t", [record(b"", deliver_cancel="a"), record(b"now")], acks=1)
+    await cluster[2].write_uncommitted("t", [record(b"", deliver_cancel="a"), record(b"now")])
     await asyncio.sleep(0.06)
     cluster.network.heal()
     await asyncio.sleep(0.1)
@@ -110,7 +110,7 @@ async def test_a_leader_whose_delivery_was_truncated_delivers_when_it_leads_agai
     await cluster[2].produce("t", [later(b"first", 50), later(b"second", 3_000)])
     for other in (1, 3):
         cluster.network.cut_both(2, other)
-    await cluster[2].produce("t", [record(b"lost")] * 20, acks=1)
+    await cluster[2].write_uncommitted("t", [record(b"lost")] * 20)
     await asyncio.sleep(1.5)
     cluster.network.heal()
     await asyncio.sleep(1)

@@ -1,4 +1,4 @@
-"""Tests that a leader needs a recently confirmed session to acknowledge acks=1, or to report a truncated log.
+"""Tests that a leader needs a recently confirmed session to acknowledge early, or to report a truncated log.
 
 The scenario is a leader that is paused (SIGSTOP), replaced, and then resumed. tests/cluster/test_pause.py runs it with real
 processes.
@@ -131,7 +131,7 @@ class FakeControllerClient:
 def test_a_session_is_confirmed_only_once_the_image_shows_what_the_controller_knew() -> None:
     """A session becomes fresh only when the broker's image reaches the index of the heartbeat reply.
 
-    A broker that was fenced meanwhile may have lost its leaderships, and must know that before it acknowledges acks=1.
+    A broker that was fenced meanwhile may have lost its leaderships, and must know that before it acknowledges early.
     """
 
     async def run() -> None:
@@ -157,7 +157,7 @@ def test_a_session_is_confirmed_only_once_the_image_shows_what_the_controller_kn
 
 
 def test_acks_1_is_refused_if_the_session_expires_during_the_sync() -> None:
-    """An acks=1 write is refused if the session expired during its fsync, since a new leader may truncate the record."""
+    """An early acknowledgment is refused if the session expired during its fsync, since a new leader may truncate the record."""
 
     async def run() -> None:
         waits, tp = OffsetWaits(), TopicPartition("orders", 0)
@@ -167,7 +167,8 @@ def test_acks_1_is_refused_if_the_session_expires_during_the_sync() -> None:
         )
         produced = ProducedPartition(0, base_offset=3)
         pending = produce_answer.PendingProduceResponse(services, Client("10.0.0.1", "PLAINTEXT"), acks=LEADER, timeout_ms=1_000)
-        pending.outcomes.append(ProducedBatch(tp, ("orders", NO_TOPIC_ID), False, None, produced, stored=waits.wait_for(tp, 4)))
+        stored = waits.wait_for(tp, 4)
+        pending.outcomes.append(ProducedBatch(tp, ("orders", NO_TOPIC_ID), False, None, produced, stored=stored, is_early=True))
         answer = asyncio.ensure_future(pending.respond())
         await turns()
         session.is_fresh = False

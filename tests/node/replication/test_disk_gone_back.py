@@ -39,7 +39,7 @@ def reasons_of_leaders(cluster):
 async def test_a_leader_that_lacks_committed_records_gives_way(cluster):
     await outage(cluster)
     assert state_of(cluster).leader == 2
-    assert not await cluster[2].produce("t", [Record(timestamp=1, value=b"never committed")], acks=1)
+    await cluster[2].write_uncommitted("t", [Record(timestamp=1, value=b"never committed")])
     await start_and_catch_up(cluster, 3)
     assert (state_of(cluster).leader, state_of(cluster).isr, served(cluster)) == (3, (2, 3), EARLY + LATE)
     assert "the log of node 2 lacks committed records" in reasons_of_leaders(cluster)
@@ -61,7 +61,7 @@ async def test_a_longer_log_is_not_forgotten_while_its_node_is_fenced(cluster):
     with patch.object(DamageReports, "is_pending", True):
         starting = asyncio.create_task(cluster[3].start())
         await asyncio.sleep(1)
-        assert not await cluster[2].produce("t", [Record(timestamp=1, value=b"never committed")], acks=1)
+        await cluster[2].write_uncommitted("t", [Record(timestamp=1, value=b"never committed")])
     await starting
     await asyncio.sleep(5)
     assert (state_of(cluster).isr, served(cluster)) == ((2, 3), EARLY + LATE)
@@ -71,7 +71,7 @@ async def test_a_longer_log_is_not_forgotten_while_its_node_is_fenced(cluster):
 @on_nodes(3, **SETTINGS)
 async def test_a_shorter_log_with_a_later_epoch_does_not_replace_a_complete_leader(cluster):
     await outage(cluster)
-    assert not await cluster[2].produce("t", [Record(timestamp=1, value=b"never committed")], acks=1)
+    await cluster[2].write_uncommitted("t", [Record(timestamp=1, value=b"never committed")])
     await kill(cluster, 2)
     await start_and_catch_up(cluster, 3)
     await start_and_catch_up(cluster, 2)
@@ -99,7 +99,7 @@ def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
                 await two_histories(cluster)
             else:
                 await outage(cluster, settings={"unclean.leader.election.enable": "true"})
-                assert not await cluster[2].produce("t", [Record(timestamp=1, value=NEW[0])], acks=1)
+                await cluster[2].write_uncommitted("t", [Record(timestamp=1, value=NEW[0])])
             if cause == "new commits in an earlier epoch":
                 await cluster[2].stop()
                 await cluster[2].start()

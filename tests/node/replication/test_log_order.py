@@ -56,7 +56,7 @@ async def append_alone(cluster, value):
     leader = state_of(cluster).leader
     for node_id in cluster.keys() - {1, leader}:
         cluster.network.cut_both(leader, node_id)
-    assert not await cluster[leader].produce("t", [Record(timestamp=1, value=value)], acks=1)
+    await cluster[leader].write_uncommitted("t", [Record(timestamp=1, value=value)])
 
 
 async def fail(cluster, *node_ids):

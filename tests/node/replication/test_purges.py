@@ -195,7 +195,7 @@ async def test_assumed_purges_spare_a_follower_that_lacks_only_the_uncommitted_t
     batch = WriteBatch()
     batch.delete(cluster[2].partition("t").log.keys.purges())
     cluster.network.cut_both(2, 3)
-    assert not await cluster[2].produce("t", [Record(timestamp=1, key=b"tail", value=b"1")], acks=1)
+    await cluster[2].write_uncommitted("t", [Record(timestamp=1, key=b"tail", value=b"1")])
     committed_end = cluster[2].partition("t").high_watermark
     await cluster[2].stop()
     cluster[2]._store.write(batch)

@@ -121,8 +121,11 @@ def _draw_times(rng: random.Random, count: int, lasts_s: float) -> list[float]:
 def _draw_topic(rng: random.Random, name: str, nodes: int) -> TopicPlan:
     replicas = min(nodes, rng.choice((3, 3, 3, 5)))
     configs = {}
-    if rng.random() < 0.2:
+    chance = rng.random()
+    if chance < 0.2:
         configs["message.timestamp.type"] = "LogAppendTime"
+    elif chance > 0.8:
+        configs["quorumlog.early.acks.enable"] = "true"
     if replicas > 3 and rng.random() < 0.5:
         configs["min.insync.replicas"] = "3"
     if name != "t0" and rng.random() < 0.3:  # of one topic at least all must stay

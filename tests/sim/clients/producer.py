@@ -11,8 +11,8 @@ all partitions, as librdkafka does. Those that were stored are then stored twice
 A batch that is given up leaves a real gap. Here the producer is more careful than librdkafka, so that a duplicate is always the
 cluster's fault: it ends every batch that has a sequence, and continues with a new producer id.
 
-Not idempotent: each batch is sent once. A batch acknowledged with acks=1 can still be lost, so its outcome is recorded as
-unknown.
+Not idempotent: each batch is sent once. If the topic promises nothing for an acknowledged batch, as for acks=1 with early acks,
+its outcome is recorded as unknown.
 """
 
 import asyncio
@@ -342,7 +342,7 @@ class Producer:
     def _settle(self, queue: Queue, batch: Batch, outcome: Outcome, base_offset: int | None) -> None:
         queue.batches.remove(batch)
         self._unsettled -= 1
-        if outcome is Outcome.OK and (self._acks != ALL or not self._promises(queue.topic)):
+        if outcome is Outcome.OK and not self._promises(queue.topic):
             outcome, base_offset = Outcome.UNKNOWN, None
         if batch.are_events and len(batch.values) > 1:
             base_offset = None  # each was somewhere else perhaps

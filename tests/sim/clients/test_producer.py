@@ -249,14 +249,14 @@ def test_without_idempotence_there_is_one_attempt() -> None:
 
 
 def test_a_send_without_a_durability_guarantee_is_recorded_as_unknown() -> None:
-    """A send with acks=1, or to a topic that may lose records, is recorded as unknown and without an offset.
+    """A send to a topic that may lose records is recorded as unknown and without an offset.
 
     Another record could later take that offset.
     """
 
     async def main(scene: ClientsHarness) -> None:
         scene.cluster.create("t")
-        leader = make(scene, is_idempotent=False, acks=LEADER)
+        leader = make(scene, is_idempotent=False, acks=LEADER, promises=lambda topic: False)
         fleeting = make(scene, promises=lambda topic: False)
         leader.send("t", 0, ("v0",))
         fleeting.send("t", 0, ("v1",))

@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
 from quorumlog.checker.history import Operation
+from quorumlog.metadata.configs.topic import EARLY_ACKS
 from quorumlog.wire.records.record import Compression
 from tests.sim.wire import SimWire
 
@@ -129,11 +130,14 @@ class Workload:
                     acks=LEADER if plan.kind == "leader" else ALL,
                     compression=Compression[plan.compression.upper()],
                     delivery_timeout_s=plan.delivery_timeout_s,
-                    promises=self._keeps.__getitem__,
+                    promises=self._keeps_acks_1 if plan.kind == "leader" else self._keeps.__getitem__,
                     on_given_up=self._on_given_up,
                 )
             case _:
                 raise ValueError(f"client {number} is of no known kind: {plan.kind!r}")
+
+    def _keeps_acks_1(self, topic: str) -> bool:
+        return self._keeps[topic] and EARLY_ACKS not in self.plan.topic(topic).configs
 
     def _client(self, name: str) -> Client:
         return Client(name, self._wire, self._node_ids, random.Random(self._rng.getrandbits(64)))

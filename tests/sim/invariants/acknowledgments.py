@@ -5,7 +5,7 @@ from .sight import ClusterChanges, Invariant
 
 
 class AcknowledgedIsCommitted(Invariant):
-    """Checks that records are committed when a client receives their acknowledgment (acks=all).
+    """Checks that records are committed when a client receives their acknowledgment, unless that is an early one.
 
     The check runs at the first observation after the response. It skips the name of a deleted topic, because the response may
     refer to that topic. It also skips a partition with an unreadable log, because the commits of a corrupt leader cannot be seen.

@@ -9,7 +9,7 @@ These safeguards have no mutant, because removing only one of them violates no i
 - the epoch's start in `ReplicaCore._may_join`: a replica outside the ISR also lags until it catches up in this epoch;
 - the fsync after a truncation: epochs are compared again at the next start;
 - the broker epochs of a proposed ISR: they matter only after a disk is lost;
-- read rounds and the freshness of a session: they protect acks=1, which the simulator does not check;
+- read rounds and the freshness of a session: they protect early acks, which the simulator does not check;
 - the rule of Raft's figure 8: entries of an old term are sent and committed together with the new leader's first entry;
 - pre-votes and check-quorum: without them, elections are more frequent but still safe.
 """

@@ -42,6 +42,13 @@ REQUESTS: tuple[Mutant, ...] = (
         seeds=40,
     ),
     Mutant(
+        name="answers-acks-1-early",
+        breaks="acks=1 is answered when the record is committed, unless the topic has early acks.",
+        needs="A producer with acks=1.",
+        edits=(edit("quorumlog.node.handlers.produce:Appends._effective_acks", ("ALL if acks == LEADER else acks", "acks")),),
+        seeds=40,
+    ),
+    Mutant(
         name="answers-one-record-early",
         breaks="acks=all is answered when all records of the batch are committed, the last one too.",
         needs="A record while the one before is committed already; for clients, a leader that falls then.",

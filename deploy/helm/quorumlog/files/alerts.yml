@@ -74,7 +74,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | printf `%.0f` }} partitions led by {{ $labels.instance }} refuse records with acks=all"
+          summary: "{{ $value | printf `%.0f` }} partitions led by {{ $labels.instance }} refuse records"
           runbook_url: docs/runbook.md#partitionsunderminisr
       - alert: PartitionsUnderReplicated
         expr: quorumlog_partitions_under_replicated > 0

@@ -323,7 +323,7 @@ def test_a_record_is_neither_delivered_nor_lag_before_it_is_committed():
     async def main():
         async with queues_on([2, 3], {"share.auto.offset.reset": "latest"}) as (cluster, queue_on):
             cluster.network.cut(3, 2)
-            await cluster[2].produce("jobs", [record(b"v")], acks=1)
+            await cluster[2].write_uncommitted("jobs", [record(b"v")])
             member = await queue_on(2).member(joins=False)
             assert await member.fetch(max_wait_ms=20) == []
             assert await queue_on(1).offsets() == [(0, 0)]
