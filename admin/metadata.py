@@ -59,6 +59,11 @@ class Topic:
         """The largest number of replicas of a partition."""
         return max((len(partition.replicas) for partition in self.partitions), default=0)
 
+    @property
+    def fewest_replicas(self) -> int:
+        """The smallest number of replicas of a partition."""
+        return min((len(partition.replicas) for partition in self.partitions), default=0)
+
     def places(self, numbers: Iterable[int] = ()) -> list[TopicPartition]:
         """Return the partitions with these numbers, or all, as sorted `TopicPartition`s.
 

@@ -29,7 +29,7 @@ from .probations import Probations, excluded_nodes
 from .receipts import REPLY_BYTES_MAX, Origin, ReceiptRecord
 from .recent_changes import TOO_OLD, StaleRequest
 from .records import LevelRecord
-from .replicas import handovers, isr, reassignment
+from .replicas import handovers, isr, reassignment, state_copies
 from .replicas.balancing import Balancer, Description, Progress
 from .replicas.evacuation import Evacuation
 from .replicas.requests import DescribeBalance, ReportLoads
@@ -93,6 +93,7 @@ class Controller:
         self._sweep_at = now  # each `_at` is the time at which `tick` next runs that job, or NEVER
         self._evacuation = Evacuation()
         self._evacuate_at = now  # continue what the last controller has begun
+        self._copies_at = now
         self._probations = Probations(image, now)
         self._exclude_at = now
         self._links = LinkWatch(image, now, session_timeout_s=config.session_timeout_s)
@@ -127,6 +128,8 @@ class Controller:
         if draft.image.replica_index.moving is not self.image.replica_index.moving:  # a move may have ended
             self._evacuate_at = now if self._evacuate_at != NEVER else NEVER
             self._balance_at = now if self._balance_at != NEVER else NEVER
+        if draft.image.brokers is not self.image.brokers or draft.image.broker_configs is not self.image.broker_configs:
+            self._copies_at = now
         if draft.image.broker_configs is not self.image.broker_configs:
             self._balance_at = now
         if self._exclude_at == NEVER and excluded_nodes(draft.image):
@@ -192,6 +195,8 @@ class Controller:
             self._rebalance_at = now + self._rebalance_leaders(draft)
         if now >= self._evacuate_at:
             self._evacuate_at = now + self._evacuate(draft)
+        if now >= self._copies_at:
+            self._copies_at = now + self._config.moves_idle_s if state_copies.add_missing_replicas(draft) else NEVER
         if now >= self._balance_at:
             self._balance_at = now + self._balance(draft, now)
         return self._take(draft, Done())
@@ -256,7 +261,8 @@ class Controller:
 
     def next_job_at(self) -> float:
         """Return `next_deadline` without the ends of sessions and probations. Its cost does not depend on the cluster."""
-        return min(self._sweep_at, self._exclude_at, self._links_at, self._rebalance_at, self._evacuate_at, self._balance_at)
+        moves_at = min(self._rebalance_at, self._evacuate_at, self._copies_at, self._balance_at)
+        return min(self._sweep_at, self._exclude_at, self._links_at, moves_at)
 
     def _note_links(self, report: ReportLinks, now: float) -> None:
         self._links.report(self.image, report, now)

@@ -169,7 +169,8 @@ def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
     if current_count < request.partitions:
         partitions = Partitions(draft)
         existing = [state.target for _, state in sorted(topic.partitions.items())]
-        added = partitions.assign_replicas(request.name, existing, request.partitions - current_count, len(existing[0]))
+        factor = partitions.intended_factor(topic)
+        added = partitions.assign_replicas(request.name, existing, request.partitions - current_count, factor)
         partitions.add(topic.topic_id, current_count, added)
 
 

@@ -15,11 +15,13 @@ from .configs.broker import broker_value
 from .configs.growth import check_count, check_growth
 from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
 from .configs.removed import is_always_so
+from .configs.replication_factors import DEFAULT_FACTOR, FACTOR_OF_TOPIC, with_present_factors
 from .configs.setting import setting_named
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .features.compaction import CLEANUP_POLICY
 from .features.delays import CANCEL_BY_KEY, DELAY_ENABLE
+from .features.restore import original_replicas
 from .image import Image, PartitionState, Topic, collision_key
 from .records import ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
 from .remote_logs import on_topic_settings
@@ -138,6 +140,14 @@ class Partitions:
             )
         self.count(topic, count)
         return self._placer.place(existing, count, replication_factor)
+
+    def intended_factor(self, topic: Topic) -> int:
+        """Return the number of replicas for further partitions of a topic: the most that one of its partitions has.
+
+        If a restore has reduced the topic, it is the number before that, as far as there are brokers.
+        """
+        before_restore = min(original_replicas(self._draft.image, topic.name), self._placer.broker_count)
+        return max(before_restore, *(len(state.target) for state in topic.partitions.values()))
 
     def add(self, topic_id: UUID, first: int, assignments: list[Replicas]) -> None:
         """Add the records that create partitions with these replicas, numbered from `first`.
@@ -261,15 +271,15 @@ def _assignments(draft: Draft, new: NewTopic, partitions: Partitions) -> list[Re
             f"the number of partitions is {new.num_partitions}; it must be at least 1, or -1 for the default",
         )
     count = _or_default(draft, new.name, new.num_partitions, "num.partitions")
-    return partitions.assign_replicas(
-        new.name, (), count, _or_default(draft, new.name, new.replication_factor, "default.replication.factor")
-    )
+    factor = _or_default(draft, new.name, new.replication_factor, FACTOR_OF_TOPIC.get(new.name, DEFAULT_FACTOR))
+    return partitions.assign_replicas(new.name, (), count, factor)
 
 
 def _or_default(draft: Draft, topic: str, number: int, name: str) -> int:
     if number != USE_DEFAULT:
         return number
-    return default_number(draft.image, topic, name, int(broker_value(draft.image, name, draft.config.broker_defaults)))
+    of_cluster = broker_value(draft.image, name, with_present_factors(draft.image, draft.config.broker_defaults))
+    return default_number(draft.image, topic, name, int(of_cluster))
 
 
 def _given_assignments(
@@ -345,7 +355,7 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         danger = "with more partitions, the nodes would search for its records in the wrong ones"
         check_unprotected(draft.image, new.name, draft.config.broker_defaults, danger)
     existing = [state.target for _, state in sorted(topic.partitions.items())]
-    replication_factor = len(existing[0])
+    replication_factor = partitions.intended_factor(topic)
     if new.assignments is None:
         assignments = partitions.assign_replicas(new.name, existing, new.count - current_count, replication_factor)
     else:

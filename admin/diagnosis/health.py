@@ -25,6 +25,7 @@ from quorumlog.wire.ids import TopicPartition
 from .budgets import exhausted_share_warnings
 from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
+from .copies import missing_copy_warnings
 from .leftovers import missing_voter_warnings, throttle_warnings
 from .log_faults import log_faults
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
@@ -113,6 +114,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     reasons += [] if state.complaint else _waiting_nodes(admin, state)
     reasons += [] if state.complaint else _wrong_clocks(admin, sorted(state.up))
     warnings += [] if state.complaint else lost_replica_warnings(admin, state.up)
+    warnings += [] if state.complaint else missing_copy_warnings(admin, state)
     all_mirrors = [] if state.complaint else visible_mirrors(admin)
     mirrors = [mirror for mirror in all_mirrors if mirror.state != ENDED or mirror.topics]
     reasons += [f"mirror {mirror.name}: {stop}" for mirror in mirrors for stop in mirror.stop_reasons()]

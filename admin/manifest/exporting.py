@@ -53,6 +53,11 @@ def export_manifest(target: Target, claims: Claims) -> Export:
         "queues": {name: _queue(name, state) for name in sorted(state.queues.keys() & state.topics.keys())},
     }
     omissions = [f"topic {name}: {UNCERTAIN}" for name in sorted(state.uncertain)]
+    omissions += [
+        f"topic {name}: the file says {max(counts)} replicas, but a partition has only {min(counts)}"
+        for name, topic in state.topics.items()
+        if len(counts := topic.replica_counts) > 1
+    ]
     omissions += hidden_topics(target.admin, claims)
     readers: dict[str, Callable[[], object]] = {
         "acls": lambda: _acls(_selected_acls(target, selected)),

@@ -11,6 +11,7 @@ from quorumlog.admin.dependents import CAPTURE_PREFIX
 from quorumlog.admin.diagnosis.access import read_policy
 from quorumlog.admin.errors import if_permitted, partly
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.permissions import check_topics
 from quorumlog.admin.queue_creation import RETENTION, RETENTION_MS, is_queue
 from quorumlog.admin.quotas import KEYS, TYPES
@@ -159,11 +160,7 @@ def _read_topics(admin: Admin, manifest: Manifest, topics: list[Topic], tenants:
         declared = manifest.topics.get(topic.name)
         removed = own.keys() - declared.settings.keys() if declared else ()
         fallbacks = _fallbacks(admin, topic.name, removed, _tenant_of(topic.name, tenants), defaults) if removed else {}
-        # While a partition is reassigned, it has both its old and its new replicas.
-        replica_counts = frozenset(
-            len(moves[place].to if place in moves else partition.replicas)
-            for place, partition in zip(topic.places(), topic.partitions, strict=True)
-        )
+        replica_counts = frozenset(map(len, final_replicas([topic], moves).values()))
         return TopicState(topic, replica_counts, own, values_of(settings), fallbacks)
 
     return {state.metadata.name: state for state in in_parallel(state_of, [topic for topic in topics if topic.name in described])}

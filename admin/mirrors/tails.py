@@ -73,7 +73,7 @@ class SavedTail:
 def plan_target(admin: Admin, tail: Tail) -> targets.NewTarget:
     """Plan the topic for a tail, which keeps its records forever. Raises AdminError if the cluster would not create it."""
     settings = {targets.SIZE_MAX: str(BATCH_BYTES_MAX)}
-    replicas = len(tail.topic.partitions[0].replicas)
+    replicas = tail.topic.replication_factor
     return targets.plan_topic(
         admin, tail.target, partitions=len(tail.topic.partitions), replicas=replicas, settings=settings, largest=0
     )

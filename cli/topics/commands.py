@@ -6,7 +6,9 @@ from typing import Any
 import click
 
 from quorumlog.admin import Admin, AdminError, ErrorCode, NotFound, partly
+from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted, utc_text
 from quorumlog.cli.aliases import AliasedGroup, OneNameCommand
@@ -75,20 +77,28 @@ def create(
 def list_topics(admin: Admin, output: str) -> None:
     """List the topics of the cluster.
 
+    The column `fewest replicas` appears if a partition has fewer replicas than others of its topic.
+
     \b
     quorumlog topics list --output yaml
     """
+    listed = admin.topics.all()
+    is_uneven = any(topic.fewest_replicas < topic.replication_factor for topic in listed.values())
+    moves = (if_permitted(admin.moves.all) if is_uneven else None) or {}
+    counts = {name: set(map(len, final_replicas([topic], moves).values())) for name, topic in listed.items()}
     rows = [
         {
             "name": name,
             "partitions": len(topic.partitions),
-            "replication_factor": topic.replication_factor,
+            "replication_factor": max(counts[name], default=0),
+            "fewest_replicas": min(counts[name], default=0),
             "under_replicated": sum(len(partition.in_sync) < len(partition.replicas) for partition in topic.partitions),
             "leaderless": sum(partition.leader is None for partition in topic.partitions),
         }
-        for name, topic in admin.topics.all().items()
+        for name, topic in listed.items()
     ]
-    print_rows(rows, output, columns=("name", "partitions", "replication_factor", "under_replicated", "leaderless"))
+    fewest = ["fewest_replicas"] if any(row["fewest_replicas"] != row["replication_factor"] for row in rows) else []
+    print_rows(rows, output, columns=("name", "partitions", "replication_factor", *fewest, "under_replicated", "leaderless"))
 
 
 @topics.command(cls=OneNameCommand, if_several=ALL_TOPICS, if_none=ALL_TOPICS)

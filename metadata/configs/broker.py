@@ -13,6 +13,7 @@ from ..image import CLUSTER_DEFAULT, Image
 from .balance import BALANCE_SETTINGS
 from .group import COORDINATOR_SETTINGS
 from .maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
+from .replication_factors import with_present_factors
 from .setting import (
     DOUBLE_MAX,
     INT_MAX,
@@ -304,6 +305,9 @@ BROKER_SETTINGS = broker_settings_table(
             "num.partitions", INT, "1", "Number of partitions of a new topic if the request does not contain it.", least=1
         ),
         _read_only(
+            "offsets.topic.replication.factor", SettingType.SHORT, "3", "Number of replicas of __consumer_offsets.", least=1
+        ),
+        _read_only(
             "process.roles",
             LIST,
             "broker",
@@ -373,8 +377,9 @@ def describe_broker_config(
             if setting.name in cluster_values
         ]
     else:
+        static_values = with_present_factors(image, broker_defaults)
         entries = [
-            describe_setting(setting, layers(setting, image, broker_defaults, topic=None, node_id=node_id))
+            describe_setting(setting, layers(setting, image, static_values, topic=None, node_id=node_id))
             for setting in select_settings(BROKER_SETTINGS, names)
         ]
     wanted = None if names is None else set(names)

@@ -16,7 +16,6 @@ from ..image import Image
 from ..persistent import PersistentMap
 from .setting import (
     INT_MAX,
-    SHORT_MAX,
     ConfigDescription,
     SettingDefinition,
     SettingSource,
@@ -155,14 +154,6 @@ COORDINATOR_SETTINGS = broker_settings_table(
             50,
             "Number of partitions of __consumer_offsets. It applies when the topic is created.",
             least=1,
-        ),
-        SettingDefinition(
-            "offsets.topic.replication.factor",
-            SettingType.SHORT,
-            "3",
-            "Number of replicas of __consumer_offsets. It applies when the topic is created.",
-            least=1,
-            most=SHORT_MAX,
         ),
         int_setting(
             "offsets.topic.segment.bytes",

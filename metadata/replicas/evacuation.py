@@ -2,7 +2,8 @@
 
 All of the state is in the image: the lists of nodes, and the moves in progress. So any controller continues what another one
 has begun. A replica leaves a node when its successor is in sync, as in every move (`reassignment.py`), and so a partition never
-has fewer replicas than before. The exception is a tenant's partition with more replicas than nodes remain.
+has fewer replicas than before. The exceptions have more replicas than nodes remain: a tenant's partition, and one of the
+cluster's own state that has gained its replicas by growth (`state_copies.py`).
 """
 
 from collections import Counter
@@ -13,6 +14,7 @@ from quorumlog.wire.ids import NodeId
 from quorumlog.wire.wording import counted
 
 from ..configs.maintenance import NODE_LISTS, decommissioned_nodes, drained_nodes
+from ..configs.replication_factors import automatic_factor, follows_cluster
 from ..configs.tenant import tenants_of
 from ..draft import Draft
 from ..elections import move_leaders_off_drained, restore_preferred_leaders
@@ -55,7 +57,7 @@ def _check_room(draft: Draft) -> None:
             len(state.replicas) > remaining  # the quickest test first
             and len(state.target) > remaining
             and not decommissioned.isdisjoint(state.target)
-            and not _may_shrink(draft.image, topic, remaining)
+            and not _may_shrink(draft, topic, remaining)
         ):
             raise ClusterError(
                 ErrorCode.policy_violation,
@@ -64,16 +66,19 @@ def _check_room(draft: Draft) -> None:
             )
 
 
-def _may_shrink(image: Image, topic: str, node_count: int) -> bool:
-    """Return whether the topic belongs to a tenant and may be reduced to `node_count` replicas."""
-    tenant = tenants_of(image).owner(topic)
+def _may_shrink(draft: Draft, topic: str, node_count: int) -> bool:
+    """Return whether the topic follows the cluster's size or belongs to a tenant, and may be reduced to `node_count` replicas."""
+    defaults = draft.config.broker_defaults
+    if follows_cluster(topic, defaults):
+        return node_count >= automatic_factor(draft.image, defaults)
+    tenant = tenants_of(draft.image).owner(topic)
     return tenant is not None and node_count >= max(ENOUGH_REPLICAS, tenant.numbers.get(REPLICAS_MIN, 1))
 
 
-def _fitting(image: Image, topic: str, replicas: Replicas, decommissioned: frozenset[NodeId]) -> Replicas:
+def _fitting(draft: Draft, topic: str, replicas: Replicas, decommissioned: frozenset[NodeId]) -> Replicas:
     """Return the replicas without those on decommissioned nodes for which no other node remains, if the topic may shrink."""
-    remaining = len(set(image.brokers) - decommissioned)
-    if len(replicas) <= remaining or not _may_shrink(image, topic, remaining):
+    remaining = len(set(draft.image.brokers) - decommissioned)
+    if len(replicas) <= remaining or not _may_shrink(draft, topic, remaining):
         return replicas
     dropped = [node for node in replicas if node in decommissioned][: len(replicas) - remaining]
     return tuple(node for node in replicas if node not in dropped)
@@ -123,7 +128,7 @@ class Evacuation:
                 continue
             if self._topic_load is None or self._topic_load[0] != topic:
                 self._topic_load = topic, _load_of(draft.image, topic)
-            target = placer.substitute(self._topic_load[1], _fitting(draft.image, topic, state.target, self._nodes), self._nodes)
+            target = placer.substitute(self._topic_load[1], _fitting(draft, topic, state.target, self._nodes), self._nodes)
             if target is not None:
                 move(draft, topic, state, target)
                 self._has_moved = True

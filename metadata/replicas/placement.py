@@ -107,15 +107,30 @@ class Placer:
             load.count(tuple(placed))
         return tuple(placed)
 
+    def extend(self, topic: BrokerLoad, replicas: Replicas, count: int) -> Replicas | None:
+        """Return a partition's replicas with further live nodes, up to `count` in all, and update the load counts.
+
+        Return None if no node can be added now.
+        """
+        placed = list(replicas)
+        while len(placed) < count and (free := self._successors(replicas, placed)):
+            placed.append(min(self._places.farthest_from(free, placed), key=partial(self._follower_cost, topic, placed[0])))
+        if len(placed) == len(replicas):
+            return None
+        topic.count(tuple(placed))
+        self._cluster.discount(replicas)
+        self._cluster.count(tuple(placed))
+        return tuple(placed)
+
     def _successors(self, replicas: Replicas, kept: Sequence[NodeId]) -> Sequence[NodeId]:
-        """Return the live nodes that can replace a replica.
+        """Return the live nodes that can replace a replica, or join the kept ones.
 
         Drained ones count only if two replicas would otherwise share a host.
         """
         free = [node for node in self._live if node not in self._drained and node not in (*replicas, *kept)]
         if not free or self._places.on_other_hosts(free, kept):
             return free
-        apart = self._places.on_other_hosts([node for node in self._staying if node not in replicas], kept)
+        apart = self._places.on_other_hosts([node for node in self._staying if node not in (*replicas, *kept)], kept)
         return [node for node in apart if node in self._live] if apart else free
 
     def _repeated(self, even: list[Replicas], count: int) -> list[Replicas]:

@@ -120,8 +120,8 @@ class NodeConfig(StreamsSettings):
 
     num_partitions: int = broker_setting("num.partitions")
     default_replication_factor: int = setting(
-        "Number of replicas of a new topic if the request does not contain it. 0: three, or the number of voters "
-        "if that is smaller.",
+        "Number of replicas of a new topic if the request does not contain it. 0: three, or fewer if the "
+        "cluster has fewer hosts and fewer `voters`.",
         0,
         minimum=0,
     )
@@ -254,8 +254,8 @@ class NodeConfig(StreamsSettings):
     offsets_commit_timeout_ms: int = broker_setting("offsets.commit.timeout.ms")
     offsets_topic_num_partitions: int = broker_setting("offsets.topic.num.partitions")
     offsets_topic_replication_factor: int = setting(
-        "Number of replicas of __consumer_offsets. It applies when the topic is created. 0: three, or the number "
-        "of voters if that is smaller.",
+        "Number of replicas with which __consumer_offsets and _schemas are created. 0: as for default_replication_factor=0, "
+        "and they get further replicas when the cluster grows.",
         0,
         minimum=0,
     )
@@ -284,8 +284,7 @@ class NodeConfig(StreamsSettings):
         kafka="transaction.state.log.num.partitions",
     )
     transaction_state_log_replication_factor: int = setting(
-        "Number of replicas of __transaction_state. It applies when the topic is created. 0: three, or the number "
-        "of voters if that is smaller.",
+        "Number of replicas with which __transaction_state is created. 0: as for offsets_topic_replication_factor=0.",
         0,
         minimum=0,
     )
@@ -404,18 +403,6 @@ class NodeConfig(StreamsSettings):
         return parse_address("peer_advertised", self.peer_advertised or self.peer_listen)
 
     @property
-    def replication_factor_default(self) -> int:
-        return self.default_replication_factor or min(3, len(self.voter_addresses))
-
-    @property
-    def offsets_replication_factor(self) -> int:
-        return self.offsets_topic_replication_factor or min(3, len(self.voter_addresses))
-
-    @property
-    def transactions_replication_factor(self) -> int:
-        return self.transaction_state_log_replication_factor or min(3, len(self.voter_addresses))
-
-    @property
     def broker_defaults(self) -> Mapping[str, str]:
         """This node's settings under Kafka's names, where they differ from Kafka's defaults: the static broker configuration."""
         return _broker_defaults(self)
@@ -436,9 +423,9 @@ def _broker_defaults(config: NodeConfig) -> Mapping[str, str]:
         "log.dirs": config.data_dir,
         "process.roles": "broker,controller" if config.is_voter else "broker",
         "controller.quorum.voters": config.voters,
-        "default.replication.factor": str(config.replication_factor_default),
-        "offsets.topic.replication.factor": str(config.offsets_replication_factor),
-        "transaction.state.log.replication.factor": str(config.transactions_replication_factor),
+        "default.replication.factor": str(config.default_replication_factor),
+        "offsets.topic.replication.factor": str(config.offsets_topic_replication_factor),
+        "transaction.state.log.replication.factor": str(config.transaction_state_log_replication_factor),
         "authorizer.class.name": AUTHORIZER if config.access_policy.is_enforced else "",
         **security_values(config),
         "remote.log.storage.system.enable": as_text(bool(config.remote_storage_url)),

@@ -44,7 +44,7 @@ def unusable_values(config: NodeConfig) -> Iterator[str]:
     for name in ("num_partitions", "offsets_topic_num_partitions", "transaction_state_log_num_partitions"):
         if getattr(config, name) > partitions_max:
             yield f"{name} is {getattr(config, name)}; a new topic can have at most {partitions_max} partitions"
-    for name in ("default_replication_factor", "transaction_state_log_replication_factor"):
+    for name in ("default_replication_factor", "offsets_topic_replication_factor", "transaction_state_log_replication_factor"):
         if getattr(config, name) > SHORT_MAX:
             yield f"{name} is {getattr(config, name)}; it must not be more than the number of nodes"
     if config.group_min_session_timeout_ms > config.group_max_session_timeout_ms:

@@ -17,6 +17,7 @@ from typing import Any
 from quorumlog.metadata.image import NO_LEADER, Broker, Image
 from quorumlog.metadata.records import Record, RemoveTopic
 from quorumlog.metadata.requests import ConfigEntry, CreateTopics, CreateTopicsReply, NewTopic
+from quorumlog.metadata.topics import USE_DEFAULT
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicPartition
@@ -183,9 +184,9 @@ def partition_among(key: str, count: int) -> int:
 
 
 def internal_topic(name: str, *, partitions: int, replication_factor: int, configs: Mapping[str, str]) -> NewTopic:
-    """Describe an internal topic for a CreateTopics request."""
+    """Describe an internal topic for a CreateTopics request. With a `replication_factor` of 0, the controller chooses."""
     entries = tuple(ConfigEntry(key, value) for key, value in configs.items())
-    return NewTopic(name, num_partitions=partitions, replication_factor=replication_factor, configs=entries)
+    return NewTopic(name, num_partitions=partitions, replication_factor=replication_factor or USE_DEFAULT, configs=entries)
 
 
 def completed_future(error: ClusterError) -> Answer:

@@ -176,7 +176,7 @@ def new_offsets_topic(config: NodeConfig) -> NewTopic:
     return internal_topic(
         OFFSETS_TOPIC,
         partitions=config.offsets_topic_num_partitions,
-        replication_factor=config.offsets_replication_factor,
+        replication_factor=config.offsets_topic_replication_factor,
         configs={
             "cleanup.policy": "compact",
             "compression.type": "producer",

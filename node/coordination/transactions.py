@@ -311,7 +311,7 @@ def new_transactions_topic(config: NodeConfig) -> NewTopic:
     return internal_topic(
         TRANSACTIONS_TOPIC,
         partitions=config.transaction_state_log_num_partitions,
-        replication_factor=config.transactions_replication_factor,
+        replication_factor=config.transaction_state_log_replication_factor,
         configs={
             "cleanup.policy": "compact",
             "compression.type": "uncompressed",

@@ -31,6 +31,9 @@ SETTINGS = {
     "authorization": "acl",  # tenants need it
     "super_users": "User:ANONYMOUS",
     "min_insync_replicas": "1",
+    "default_replication_factor": "1",
+    "offsets_topic_replication_factor": "1",
+    "transaction_state_log_replication_factor": "1",
     "offsets_topic_num_partitions": "1",
     "transaction_state_log_num_partitions": "1",
     "retention_check_interval_ms": "1000",

@@ -74,13 +74,6 @@ def test_a_superscript_is_no_number(text: str) -> None:
         parse_voters(text)
 
 
-def test_the_default_replication_factor_depends_on_the_voter_count() -> None:
-    """The default replication factor is 3, or the number of voters if that is smaller."""
-    one = load_config(environment={}, overrides=LEAST)
-    five = load_config(environment={}, overrides=LEAST | {"voters": ",".join(f"{n}@h:{n}" for n in range(1, 6))})
-    assert (one.replication_factor_default, five.replication_factor_default) == (1, 3)
-
-
 @pytest.mark.parametrize(
     ("settings", "message"),
     [

@@ -80,7 +80,7 @@ def test_three_brokers_form_one_quorum(in_image, prefix):
         ("0.0.0.0:19092", "kafka:19092"),
         ("0.0.0.0:9092", "localhost:9092"),
     ]
-    assert (config.certs_dir, config.authorization, config.replication_factor_default) == ("", "none", 3)
+    assert (config.certs_dir, config.authorization, config.default_replication_factor) == ("", "none", 0)
 
 
 def test_listeners_follow_the_advertised_ones_except_in_bitnamis_image(in_image):

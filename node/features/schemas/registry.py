@@ -245,4 +245,4 @@ class SchemaRegistry(Coordinator[LedSchemas]):
 def new_schemas_topic(config: NodeConfig) -> NewTopic:
     """Return the definition of the topic `_schemas`: one compacted partition, without unclean elections."""
     configs = {"cleanup.policy": "compact", "unclean.leader.election.enable": "false"}
-    return internal_topic(TOPIC, partitions=1, replication_factor=config.offsets_replication_factor, configs=configs)
+    return internal_topic(TOPIC, partitions=1, replication_factor=config.offsets_topic_replication_factor, configs=configs)

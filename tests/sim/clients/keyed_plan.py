@@ -23,7 +23,7 @@ def draw_keyed_settings(rng: random.Random) -> dict[str, int]:
         "log_cleaner_dedupe_buffer_size": rng.choice((1024, 1 << 20)),
         "retention_check_interval_ms": 500,
         "offsets_topic_num_partitions": 1,
-        "offsets_topic_replication_factor": 3,  # the default follows the number of voters
+        "offsets_topic_replication_factor": 3,
         "offsets_retention_minutes": 7 * 24 * 60,
         "offsets_retention_check_interval_ms": 500,
         "transaction_state_log_num_partitions": 1,

@@ -30,6 +30,7 @@ class TopicRow:
     is_of_cluster: bool  # internal, or `_schemas`
     partitions: int
     replication_factor: int
+    fewest_replicas: int  # of a partition
     under_replicated: int
     leaderless: int
     rate: float | None
@@ -182,6 +183,7 @@ def _row(topic: Topic, rates: Mapping[str, float], points: Sequence[Point]) -> T
         is_of_cluster=topic.is_of_cluster,
         partitions=len(topic.partitions),
         replication_factor=topic.replication_factor,
+        fewest_replicas=topic.fewest_replicas,
         under_replicated=sum(len(partition.in_sync) < len(partition.replicas) for partition in topic.partitions),
         leaderless=sum(partition.leader is None for partition in topic.partitions),
         rate=rates.get(topic.name),

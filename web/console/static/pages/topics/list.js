@@ -31,7 +31,12 @@ const COLUMNS = [
     cell: (one) => one.groups && html`<${Links} page="group" names=${one.groups} />`,
   },
   { title: "Partitions", number: true, value: (one) => one.partitions, cell: (one) => count(one.partitions) },
-  { title: "Replicas", number: true, value: (one) => one.replication_factor },
+  {
+    title: "Replicas",
+    number: true,
+    value: (one) => one.fewest_replicas,
+    cell: (one) => [...new Set([one.fewest_replicas, one.replication_factor])].join(" to "),
+  },
 ];
 
 export function Topics({ internal }) {
