@@ -315,7 +315,8 @@ def test_topics_list_and_cluster_status_agree_across_output_formats(run: Run, mo
     """`topics list` and `cluster status` describe the mock cluster consistently in different output formats."""
     rows = json.loads(run("topics", "list", "--bootstrap-server", mock_cluster, "--output", "json").output)
     assert yaml.safe_load(run("topics", "list", "--bootstrap-server", mock_cluster, "--output", "yaml").output) == rows
-    assert {"name": topic, "partitions": 4, "replication_factor": 3, "under_replicated": 0, "leaderless": 0} in rows
+    replicas = {"replication_factor": 3, "fewest_replicas": 3}
+    assert {"name": topic, "partitions": 4, **replicas, "under_replicated": 0, "leaderless": 0} in rows
     assert topic in run("topics", "list", "--bootstrap-server", mock_cluster).output
     status = json.loads(run("cluster", "status", "--bootstrap-server", mock_cluster, "--output", "json").output)
     assert [node["id"] for node in status["nodes"]] == [1, 2, 3]

@@ -7,33 +7,21 @@ from msgspec import structs
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES, drained_nodes
 from quorumlog.metadata.controller import Controller
 from quorumlog.metadata.image import NO_LEADER, Image, PartitionState
-from quorumlog.metadata.records import BrokerRecord, ResourceKind
+from quorumlog.metadata.records import BrokerRecord
 from quorumlog.metadata.replicas.placement import Placer
 from quorumlog.metadata.requests import (
-    AlterConfigs,
-    AlterConfigsReply,
     AlterIsr,
     AlterIsrReply,
-    ConfigChange,
     ConfigOperation,
     ElectLeaders,
     IsrProposal,
-    ResourceChanges,
     UnregisterBroker,
 )
 from quorumlog.wire.errors import ErrorCode
 
 from .conftest import ControllerOf
 from .given import TOPIC_ID, broker_record, image_of, state
-
-ADD, REMOVE = ConfigOperation.APPEND, ConfigOperation.SUBTRACT
-
-
-def change(controller: Controller, key: str, operation: ConfigOperation, nodes: str, broker: str = "") -> ErrorCode:
-    request = AlterConfigs((ResourceChanges(ResourceKind.BROKER, broker, (ConfigChange(key, operation, nodes),)),))
-    reply = controller.decide(request, 0.1).reply
-    assert isinstance(reply, AlterConfigsReply)
-    return reply.resources[0].error_code
+from .node_lists import ADD, REMOVE, change
 
 
 def states(image: Image) -> list[PartitionState]:

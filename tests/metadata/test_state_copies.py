@@ -14,7 +14,7 @@ from quorumlog.metadata.requests import AlterIsr, CreatePartitions, CreateTopics
 from quorumlog.wire.errors import ErrorCode
 
 from .given import broker_record, image_of, state
-from .test_evacuation import ADD, REMOVE, change
+from .node_lists import ADD, REMOVE, change
 
 DEFAULTS = {"controller.quorum.voters": "1@peer1:9192", **dict.fromkeys([DEFAULT_FACTOR, *FACTOR_OF_TOPIC.values()], AUTOMATIC)}
 PATIENT = {"session_timeout_s": 1e6}

@@ -90,9 +90,8 @@ class NodeHarness:
         """Send an encoded request through the dispatcher as `client`, and return the decoded response."""
         header = encode_request_header(RequestHeader(key, version, 7, client_id))
         answer = self.node.dispatcher.dispatch(memoryview(header + encode_request(key, version, body)), client)
-        answer = await answer if inspect.isawaitable(answer) else answer
-        if answer is None:  # a Produce with acks=0
+        response = b"".join((await answer if inspect.isawaitable(answer) else answer).parts)
+        if not response:  # a Produce with acks=0
             return None
-        response = b"".join(answer.parts)
         _, position = read_response_header(response, key, version)
         return decode_response(key, version, response, position).as_dict()
