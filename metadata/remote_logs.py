@@ -14,13 +14,11 @@ from quorumlog.wire.ids import LeaderEpoch
 from .configs.topic import TOPIC_SETTINGS, TopicConfig, effective_topic_config, topic_value
 from .draft import Draft
 from .features.compaction import CLEANUP_POLICY
-from .features.tiering import REMOTE_ENABLE, REMOTE_SYSTEM_ENABLE
+from .features.tiering import AS_TOTAL, REMOTE_ENABLE, REMOTE_SYSTEM_ENABLE
 from .image import Image, RemoteLog
 from .internal_topics import TRANSACTIONS_TOPIC
 from .records import BucketRecord, PartitionChange, RemoteRecord
 from .requests import ClaimBucket, Done, ExtendRemote, TrimRemote
-
-AS_TOTAL = -2  # a local retention of -2 means the same as the total retention
 
 
 def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Done:

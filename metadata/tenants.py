@@ -13,8 +13,8 @@ from quorumlog.wire.acls import WILDCARD
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from .access.quotas import NAME_LENGTH_MAX
-from .configs.broker import AUDIT_TOPIC
 from .configs.maintenance import decommissioned_nodes
+from .configs.setting import AUDIT_TOPIC
 from .configs.share import DEAD_LETTER_TOPIC
 from .configs.tenant import (
     DEFAULT_PARTITIONS,

@@ -16,6 +16,7 @@ from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.targets import NewTarget
 from quorumlog.admin.wording import counted, join_limited, utc_text
+from quorumlog.metadata.configs.setting import KAFKA_RETENTION_MS
 from quorumlog.metadata.features.core import USERS
 from quorumlog.metadata.features.delays import DELAY_ENABLE, WAITING_RECORDS
 from quorumlog.metadata.features.growth import GROWTHS
@@ -401,13 +402,17 @@ class Restoration:
         return {**present, **{key: changed[name] for key, name in retention.CLUSTER_NAMES.items() if name in changed}}
 
     def _with_inherited(self, target: Target) -> NewTarget:
-        """Return the new topic with explicit retention settings wherever the defaults of the two clusters differ."""
+        """Return the new topic with explicit retention settings wherever the defaults of the two clusters differ.
+
+        Kafka's seven days, which nobody has chosen, never shorten the time for which this cluster keeps records.
+        """
         topic = replace(target.topic, effective=self._defaults(target.topic.effective))
         by_broker = {change.key for change in self._changes if change.affects_retention and change.name}
         for key, value in self._inherited(target.source).items():
             differs = topic.effective.get(key, value) != value or retention.CLUSTER_NAMES.get(key) in by_broker
             is_refused = key == retention.AGE and topic.age_limit is not None and not 0 <= int(value) <= topic.age_limit.ms
-            if differs and key not in topic.settings and not is_refused:
+            is_unchosen = key == retention.AGE and int(value) == KAFKA_RETENTION_MS and topic.keeps_for(KAFKA_RETENTION_MS)
+            if differs and key not in topic.settings and not is_refused and not is_unchosen:
                 topic.settings[key] = value
                 topic.notes.append(f"with {key}={value}, which was the default of its cluster")
         return topic

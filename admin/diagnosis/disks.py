@@ -10,6 +10,7 @@ from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import partly
 from quorumlog.admin.logs import Directory
 from quorumlog.admin.tiers import ENABLE, TopicTiers, read_tiers, store_failures
+from quorumlog.metadata.features.tiering import AS_TOTAL, local_retention_ms
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import TierReport
@@ -19,7 +20,6 @@ from .disk_forecast import Log, days_until, growth
 __all__ = ["NodeUsage", "TopicTiers", "TopicUsage", "Usage", "read_usage"]
 
 TOPICS_MAX = 20  # the largest ones
-AS_TOTAL = -2  # as a local retention limit: the topic's total limit applies
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +94,8 @@ def _logs(
         tp: Log(
             size=size,
             oldest_s=time.time() - first_ms / 1000 if (first_ms := first_times_ms.get(tp)) is not None else None,
-            retention_ms=_local_limit(settings[tp.topic], "retention.ms"),
-            retention_bytes=_local_limit(settings[tp.topic], "retention.bytes"),
+            retention_ms=_local_ms(settings[tp.topic]),
+            retention_bytes=_local_bytes(settings[tp.topic]),
             is_compacted="delete" not in settings[tp.topic]["cleanup.policy"],
             total_size=tier.total_bytes if (tier := tiers.get(tp.topic, {}).get(tp.partition)) else None,
         )
@@ -105,10 +105,19 @@ def _logs(
     return logs, tiers
 
 
-def _local_limit(settings: Mapping[str, str], name: str) -> int:
-    """Return the retention limit that applies on disk: `local.NAME` if a tiered topic has one, otherwise NAME."""
-    local = int(settings[f"local.{name}"]) if settings.get(ENABLE) == "true" else AS_TOTAL
-    return int(settings[name]) if local == AS_TOTAL else local
+def _local_ms(settings: Mapping[str, str]) -> int:
+    """Return the limit of age that applies on disk, which is the local one if the topic is tiered."""
+    total_ms = int(settings["retention.ms"])
+    if settings.get(ENABLE) != "true":
+        return total_ms
+    is_uploading = settings.get("remote.log.copy.disable") != "true"
+    return local_retention_ms(local_ms=int(settings["local.retention.ms"]), total_ms=total_ms, is_uploading=is_uploading)
+
+
+def _local_bytes(settings: Mapping[str, str]) -> int:
+    """Return the limit of size that applies on disk, which is the local one if a tiered topic has one."""
+    local = int(settings["local.retention.bytes"]) if settings.get(ENABLE) == "true" else AS_TOTAL
+    return int(settings["retention.bytes"]) if local == AS_TOTAL else local
 
 
 def _node(directory: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:

@@ -18,8 +18,7 @@ from quorumlog.admin.quotas import KEYS, TYPES
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.tenants import Tenant
 from quorumlog.admin.transport import in_parallel
-from quorumlog.metadata.configs.broker import AUDIT_TOPIC
-from quorumlog.metadata.configs.setting import LONG_MAX
+from quorumlog.metadata.configs.setting import AUDIT_TOPIC, LONG_MAX
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.tenants import PROLONGING

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource, values_of
 from quorumlog.admin.errors import InvalidInput, partly
-from quorumlog.metadata.configs.broker import AUDIT_TOPIC
 from quorumlog.metadata.configs.protection import holds_state
+from quorumlog.metadata.configs.setting import AUDIT_TOPIC
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.topic import ALLOW_UNSAFE
 from quorumlog.wire.acls import Operation, is_unauthorized

@@ -123,3 +123,17 @@ def complaint(servers: Target) -> str | None:
             return admin.transport.contact().complaint
         except AdminError as error:
             return str(error)
+
+
+def create_without_age_limit(create: Callable[[Mapping[str, str]], None], settings: Mapping[str, str]) -> None:
+    """Call `create` with the settings for a topic that keeps its records forever, unless `settings` have a `retention.ms`.
+
+    If a tenant's limit or another policy of the cluster refuses that, the topic gets the cluster's retention. Raises
+    KafkaException.
+    """
+    try:
+        create({"retention.ms": "-1", **settings})
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.POLICY_VIOLATION:
+            raise
+        create(settings)

@@ -141,6 +141,7 @@ def _prepared(
         planned = targets.plan_topic(
             to_admin, target, partitions=partition_count, replicas=replicas, settings=settings, largest=0
         )
+        planned.keep_as_long_as(admin.configs.of_topic(source.name))
         limit = planned.age_limit
         if limit and planned.deletes_by_age and _has_older(admin, source, wanted, limit.ms):
             raise limit.refusal(target, "copy only the newer ones with --from")

@@ -17,6 +17,7 @@ from quorumlog.admin.configs import Kind, Resource, Settings
 from quorumlog.admin.errors import AdminError, Refused, Unavailable, error_in, if_offered
 from quorumlog.admin.topics import LATEST, TIMEOUT_MS
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.configs.setting import KAFKA_RETENTION_MS
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.features.deduplication import DEDUPLICATION
 from quorumlog.metadata.features.delays import DELAYS
@@ -86,6 +87,20 @@ class NewTarget:
     @property
     def deletes_by_age(self) -> bool:
         return "delete" in {**self.effective, **self.settings}.get("cleanup.policy", "delete")
+
+    def keeps_for(self, age_ms: int) -> bool:
+        """Return whether the topic's `retention.ms` is at least `age_ms`, where -1 means forever."""
+        limit_ms = int({**self.effective, **self.settings}.get("retention.ms", KAFKA_RETENTION_MS))
+        return limit_ms < 0 or 0 <= age_ms <= limit_ms
+
+    def keep_as_long_as(self, origin: Mapping[str, str]) -> None:
+        """State the `retention.ms` of the origin, whose effective settings are given, if the default here is shorter."""
+        origin_ms = int(origin["retention.ms"])
+        if self.age_limit is not None and not 0 <= origin_ms <= self.age_limit.ms:
+            origin_ms = self.age_limit.ms
+        if self.deletes_by_age and not self.keeps_for(origin_ms):
+            self.settings["retention.ms"] = str(origin_ms)
+            self.notes.append(f"with retention.ms={origin_ms}, because the default of its cluster would keep less")
 
     @property
     def while_copying(self) -> dict[str, str]:

@@ -174,6 +174,7 @@ class WayBack:
             settings=settings,
             largest=0,
         )
+        new.keep_as_long_as(self._admin.configs.of_topic(source.name))
         for note in new.notes:
             self._notify_once(f"{source.name}: {note}")
         return new

@@ -130,7 +130,7 @@ def duration(text: str) -> int:
     show_default=True,
     type=duration,
     metavar="TIME",
-    help="How long records are kept, such as 90m, 12h or 7d.",
+    help="How long records are kept, such as 90m, 12h or 7d. A topic needs retention.ms for that.",
 )
 @click.option(
     "--local-retention",

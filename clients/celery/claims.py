@@ -10,7 +10,7 @@ import threading
 import time
 from uuid import uuid4
 
-from quorumlog.admin import Admin, AdminError, InvalidInput, NotFound
+from quorumlog.admin import Admin, AdminError, ErrorCode, InvalidInput, NotFound, Refused
 from quorumlog.admin.first_writer import is_first_writer
 from quorumlog.admin.sharing.locked import LockedRecord
 
@@ -18,6 +18,7 @@ from .errors import is_transient
 
 WINDOW = "quorumlog.dedup.window.ms"
 SETTINGS: dict[str, str | float] = {"cleanup.policy": "delete", WINDOW: 24 * 3600 * 1000}
+RETENTION: dict[str, str | float] = {"retention.ms": 7 * 24 * 3600 * 1000}  # a claim counts only within the window
 AT_ONCE_MAX = 4
 RETRY_S = 0.5
 
@@ -51,7 +52,12 @@ class Claims:
 
     def _ensure_topic(self) -> None:
         if not self._has_topic:
-            self._admin.topics.create(self.topic, partitions=1, configs=SETTINGS, exist_ok=True)
+            try:
+                self._admin.topics.create(self.topic, partitions=1, configs=SETTINGS | RETENTION, exist_ok=True)
+            except Refused as error:
+                if error.code is not ErrorCode.policy_violation:  # a tenant's limit is lower, and applies instead
+                    raise
+                self._admin.topics.create(self.topic, partitions=1, configs=SETTINGS, exist_ok=True)
             if self._admin.configs.of_topic(self.topic).get(WINDOW, "0") == "0":
                 raise InvalidInput(f"topic {self.topic!r} lacks the setting {WINDOW}")
             self._has_topic = True

@@ -13,7 +13,7 @@ from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCol
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, OffsetSpec
 
 from quorumlog.admin import TopicPartition, Unavailable
-from quorumlog.admin.records.clients import sentence
+from quorumlog.admin.records.clients import create_without_age_limit, sentence
 from quorumlog.admin.records.continuity import UNKNOWN
 from quorumlog.admin.records.last import last_of_each
 from quorumlog.admin.records.positions import Span
@@ -167,10 +167,17 @@ class CaptureTopics:
         return {TopicPartition(key.topic, key.partition): self._result(request).offset for key, request in requests.items()}
 
     def _create(self, topic: str, partitions: int, config: Mapping[str, str], *, is_trial: bool = False) -> None:
-        """Create the topic unless it exists. With `is_trial`, only validate the request."""
-        new_topic = NewTopic(topic, partitions, self._config.replicas, config=dict(config))
-        try:
+        """Create the topic unless it exists. With `is_trial`, only validate the request.
+
+        It keeps its records forever, unless `config` or a policy of the cluster has a limit.
+        """
+
+        def create(settings: Mapping[str, str]) -> None:
+            new_topic = NewTopic(topic, partitions, self._config.replicas, config=dict(settings))
             self._result(self._admin.create_topics([new_topic], request_timeout=REQUEST_S, validate_only=is_trial)[topic])
+
+        try:
+            create_without_age_limit(create, config)
         except KafkaException as error:
             code = error.args[0].code()
             # The cluster's own default lacks nodes only while they start.

@@ -2,18 +2,20 @@
 
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
-from confluent_kafka.admin import AdminClient, ConfigResource
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from quorumlog.admin.records.clients import sentence
+from quorumlog.admin.records.clients import create_without_age_limit, sentence
 from quorumlog.connect.librdkafka import SILENT
 from quorumlog.connect.outbox.relay import Published, Row
 
 WINDOW_SETTING, SIZE_SETTING = "quorumlog.dedup.window.ms", "max.message.bytes"
+AUTO_CREATION = "auto.create.topics.enable"
 TIMEOUT_S = 60.0  # for the acknowledgment of all rows that are sent together
 REQUEST_TIMEOUT_S = 10.0
 STOPPING_S = 5.0  # for records in flight when the relay is stopped, or when a record was refused
@@ -121,7 +123,10 @@ class OutboxPublisher:
                 if is_transient(error.args[0]):
                     raise
                 return sentence(error.args[0])
-            configs = {}  # the client may not see them, or the topic is created by its first record
+            if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+                with suppress(KafkaException):  # the first record then creates the topic, or is refused with the cause
+                    _create_if_automatic(client, topic)
+            configs = {}  # the client may not see them, or the topic is new
         if not self._allow_duplicates and _integer_setting(configs, WINDOW_SETTING) <= 0:
             return (
                 f"it has no deduplication window, so a crash could publish events twice; "
@@ -133,6 +138,18 @@ class OutboxPublisher:
             self._producers.clear()
         self._known_topics.add(topic)
         return None
+
+
+def _create_if_automatic(client: AdminClient, topic: str) -> None:
+    """Create a topic without a limit of age, if its first record would create it with the cluster's. Raises KafkaException."""
+
+    def create(settings: Mapping[str, str]) -> None:
+        client.create_topics([NewTopic(topic, config=dict(settings))], request_timeout=REQUEST_TIMEOUT_S)[topic].result()
+
+    broker = ConfigResource(ConfigResource.Type.BROKER, str(min(client.list_topics(timeout=REQUEST_TIMEOUT_S).brokers)))
+    configs = client.describe_configs([broker], request_timeout=REQUEST_TIMEOUT_S)[broker].result()
+    if AUTO_CREATION in configs and configs[AUTO_CREATION].value == "true":
+        create_without_age_limit(create, {})
 
 
 class _Sending:

@@ -15,6 +15,7 @@ from .group import COORDINATOR_SETTINGS
 from .maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
 from .replication_factors import with_present_factors
 from .setting import (
+    AUDIT_TOPIC,
     DOUBLE_MAX,
     INT_MAX,
     LONG_MAX,
@@ -34,7 +35,6 @@ from .setting import (
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION
 from .unknown import describe_unknown, unknown_names
 
-AUDIT_TOPIC = "quorumlog.audit.topic"
 MAX_CONNECTIONS = "max.connections"
 MAX_CONNECTIONS_PER_IP = "max.connections.per.ip"
 MAX_CONNECTIONS_OVERRIDES = "max.connections.per.ip.overrides"

@@ -10,7 +10,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..image import Image
 from ..internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal
-from .broker import AUDIT_TOPIC
+from .setting import AUDIT_TOPIC
 from .topic import ALLOW_UNSAFE, TOPIC_SETTINGS, TopicConfig, effective_topic_config, topic_value
 
 CONTENTS = {
@@ -52,7 +52,8 @@ def check_settings_are_safe(before: Image | None, image: Image, topic: str, brok
     old = effective_topic_config(before or image, topic if before else "", broker_defaults)  # a new one: the cluster's defaults
     dangers = list(_refusals(old, new))
     if holds_state(topic):
-        if _expires(new) and (before is None or not _expires(old) or _keeps_less(old, new)):
+        could_expire = before is not None and _may_expire(before, topic, old)
+        if _may_expire(image, topic, new) and (not could_expire or _keeps_less(old, new)):
             dangers.append("retention would delete records that are needed, so cleanup.policy must be compact")
     elif new.is_compacted and not old.is_compacted:
         dangers.append("its records have no keys, so it cannot be compacted")
@@ -70,6 +71,11 @@ def _is_written_by_nodes(topic: str, broker_defaults: Mapping[str, str]) -> bool
 def _expires(config: TopicConfig) -> bool:
     """Return whether retention by time or size deletes records under these settings."""
     return config.is_deleting and (config.retention_ms >= 0 or config.retention_bytes >= 0)
+
+
+def _may_expire(image: Image, topic: str, config: TopicConfig) -> bool:
+    """Return whether retention deletes a topic's records, or would do so as soon as the cluster gets a default for it."""
+    return _expires(config) or (config.is_deleting and "retention.ms" not in image.topic_configs.get(topic, ()))
 
 
 def _keeps_less(old: TopicConfig, new: TopicConfig) -> bool:

@@ -23,6 +23,8 @@ INT_MAX = 2**31 - 1
 DOUBLE_MAX = int(sys.float_info.max)
 SHORT_MAX = 2**15 - 1
 TEXT_LENGTH_MAX = 64 * 1024
+AUDIT_TOPIC = "quorumlog.audit.topic"
+KAFKA_RETENTION_MS = 604_800_000  # the default of Apache Kafka, and of a node that is set up with Kafka's settings
 DECIMAL = re.compile(r"[0-9]*\.?[0-9]+([eE]-?[0-9]{1,3})?|[0-9]+\.")
 
 
@@ -255,6 +257,9 @@ def layers(
         yield Synonym(setting.name, image.topic_configs[topic][setting.name], SettingSource.TOPIC)
     # A small limit for users' batches must not stop groups and transactions.
     has_minimum = name == "message.max.bytes" and topic in INTERNAL_TOPICS
+    has_kafkas_retention = name == "log.retention.ms" and broker_defaults.get(name) == str(KAFKA_RETENTION_MS)
+    if has_kafkas_retention and topic is not None and not _is_ordinary(image, topic, broker_defaults):
+        broker_defaults = {}
     for source, values in (
         (SettingSource.BROKER, None if node_id is None else image.broker_configs.get(str(node_id))),
         (SettingSource.ALL_BROKERS, image.broker_configs.get(CLUSTER_DEFAULT)),
@@ -263,6 +268,17 @@ def layers(
         if values is not None and name in values and (not has_minimum or int(values[name]) >= int(setting.default)):
             yield Synonym(name, values[name], source)
     yield Synonym(name or setting.name, setting.default, SettingSource.DEFAULT)
+
+
+def _is_ordinary(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> bool:
+    """Return whether Kafka's seven days apply to a topic.
+
+    They do not apply to the audit log, to dead-letter records, or to a topic with deduplication, as an outbox needs it.
+    """
+    own: Mapping[str, str] = image.topic_configs.get(topic, {})
+    takes_dead_letters = own.get("errors.deadletterqueue.group.enable", "").lower() == "true"
+    has_window = int(own.get("quorumlog.dedup.window.ms", 0)) > 0
+    return not (topic == (broker_defaults.get(AUDIT_TOPIC) or None) or takes_dead_letters or has_window)
 
 
 def describe_setting(setting: SettingDefinition, layers_given: Iterable[Synonym]) -> ConfigDescription:

@@ -35,7 +35,7 @@ class TopicConfig:
     """The effective settings of one topic. Fields are named as in TOPIC_SETTINGS and have Kafka's meaning; -1 is "no limit"."""
 
     cleanup_policy: str = "delete"
-    retention_ms: int = 7 * 24 * 3600 * 1000
+    retention_ms: int = -1
     retention_bytes: int = -1
     local_retention_ms: int = -2
     local_retention_bytes: int = -2
@@ -255,7 +255,7 @@ TOPIC_SETTINGS = table_of(
         ),
         long_setting(
             "retention.ms",
-            604_800_000,
+            -1,
             "A segment is deleted when its newest record is older than this. -1: no limit.",
             "log.retention.ms",
             bare=True,

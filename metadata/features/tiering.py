@@ -8,6 +8,8 @@ from .state_kind import CARRIED, CopyOutcome, Handling, StateKind, not_carried
 
 REMOTE_ENABLE = "remote.storage.enable"
 REMOTE_SYSTEM_ENABLE = "remote.log.storage.system.enable"  # of brokers
+AS_TOTAL = -2  # as the value of `local.retention.ms` or `local.retention.bytes`: use the limit of the whole log
+LOCAL_MS_WITHOUT_LIMIT = 7 * 24 * 3600 * 1000
 
 ENABLE = flag_setting(
     REMOTE_ENABLE,
@@ -39,11 +41,22 @@ SETTINGS = (
         "local.retention.ms",
         -2,
         "With tiered storage, an uploaded segment is deleted from the nodes when it is older than this. -2: as "
-        "retention.ms. -1: no limit.",
+        "retention.ms, or 7 days if that has no limit. -1: no limit.",
         "log.local.retention.ms",
         least=-2,
     ),
 )
+
+
+def local_retention_ms(*, local_ms: int, total_ms: int, is_uploading: bool) -> int:
+    """Return for how long the nodes keep the uploaded records of a tiered topic, given its settings. -1 means no limit.
+
+    A topic that keeps its records forever still frees the disks, because the object store has the records.
+    """
+    if local_ms != AS_TOTAL:
+        return local_ms
+    return LOCAL_MS_WITHOUT_LIMIT if total_ms < 0 and is_uploading else total_ms
+
 
 TIERING = StateKind(
     name="settings of tiered storage",

@@ -7,13 +7,13 @@ from uuid import UUID, uuid5
 
 from quorumlog.metadata.configs.maintenance import NODE_LISTS
 from quorumlog.metadata.features.restore import ORIGINAL_REPLICAS, original_replicas
+from quorumlog.metadata.features.tiering import AS_TOTAL
 from quorumlog.metadata.growth import GROWTH, steps_of, steps_text, truncated_steps
 from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Bucket, Endpoint, Image, PartitionState
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
 from quorumlog.metadata.old_levels import DISASTER_RECOVERY, INCARNATIONS
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import BrokerRecord, BucketRecord, ConfigRecord, LineageRecord, Record, RemoteRecord, ResourceKind
-from quorumlog.metadata.remote_logs import AS_TOTAL
 from quorumlog.metadata.replay import replay_all
 from quorumlog.wire.identity import RESTORED
 from quorumlog.wire.ids import NodeId
@@ -170,4 +170,4 @@ def _changes_of_topic(plan: RestorePlan, sources: Sequence[SourcePartition]) -> 
         advice = "Set it again when they may be deleted"
         yield f"retention.{unit}", "-1", f"gets retention.{unit}=-1, because {limit} would delete restored records. {advice}"
         if config.remote_storage_enable and local_limit == AS_TOTAL and not config.remote_log_copy_disable:
-            yield f"local.retention.{unit}", str(limit), ""  # or the disks would keep everything
+            yield f"local.retention.{unit}", str(limit), ""  # or the disks would keep more than before

@@ -5,19 +5,20 @@ from itertools import chain, islice
 
 from quorumlog.host.ports import NEVER
 from quorumlog.metadata.configs.topic import TopicConfig
+from quorumlog.metadata.features.tiering import AS_TOTAL, local_retention_ms
 from quorumlog.wire.ids import Offset
 
 from ..log.segment import Segment
 from .manifest import Manifest, RemoteSegment
-
-AS_TOTAL = -2  # as the value of `local.retention.ms` or `local.retention.bytes`: use the limit of the whole log
 
 
 def local_limits(config: TopicConfig) -> tuple[int, int]:
     """Return the retention limits of the local part of a tiered log as (age in ms, bytes). -1 means no limit."""
     total_ms, total_bytes = (config.retention_ms, config.retention_bytes) if config.is_deleting else (-1, -1)
     return (
-        total_ms if config.local_retention_ms == AS_TOTAL else config.local_retention_ms,
+        local_retention_ms(
+            local_ms=config.local_retention_ms, total_ms=total_ms, is_uploading=not config.remote_log_copy_disable
+        ),
         total_bytes if config.local_retention_bytes == AS_TOTAL else config.local_retention_bytes,
     )
 

@@ -73,7 +73,8 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def target() -> Iterator[Cluster]:
-    with Cluster(nodes=1) as cluster:
+    """An empty cluster with Kafka's default retention."""
+    with Cluster(nodes=1, settings={"broker_settings": "log.retention.ms=604800000"}) as cluster:
         yield cluster
 
 
@@ -111,6 +112,15 @@ def test_without_rules_the_topics_keep_their_records_by_settings_of_their_own(ma
     assert "log.retention.ms" not in settings(target, "broker --all-brokers")
     assert settings(target, "topic ledger") == settings(target, "topic daily") == {"retention.ms": "-1"}
     assert settings(target, "topic small") == {"retention.ms": "-1", "retention.bytes": "-1"}
+
+
+@pytest.mark.extended
+def test_kafkas_seven_days_do_not_become_a_setting_of_a_restored_topic(target: Cluster, tmp_path: Path) -> None:
+    send(target, target.create_topic("orders", partitions=1), "a")
+    ask(target, f"backup create {tmp_path / 'backup'}")
+    with Cluster(nodes=1) as cluster:
+        ask(cluster, f"backup restore {tmp_path / 'backup'}")
+        assert settings(cluster, "topic orders") == {}
 
 
 @pytest.mark.extended

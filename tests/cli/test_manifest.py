@@ -100,7 +100,7 @@ def test_nothing_is_changed_if_anything_is_refused(scene):
     [
         ("{}", "{retention.ms: 1d}", "older than 24 h"),
         ("{retention.ms: -1}", "{retention.ms: 999d}", "older than 999 d"),
-        ("{retention.ms: 30d}", "{}", "older than 7 d"),
+        ("{retention.ms: 30d}", "{retention.ms: 7d}", "older than 7 d"),
         ("{}", "{retention.bytes: 1GiB}", "larger than 1.0 GiB"),
         ("{}", "{cleanup.policy: compact}", "all but the last record"),
         ("{cleanup.policy: compact}", "{}", "older than 7 d"),

@@ -103,7 +103,7 @@ def configs(at: ToolRunner) -> None:
     assert_matches(described, r"retention\.ms=654321", r"cleanup\.policy=compact", r"DYNAMIC_TOPIC_CONFIG")
     at.ask("ConfigCommand", *entity, "--alter", "--delete-config", "retention.ms")
     everything = at.ask("ConfigCommand", *entity, "--describe", "--all")
-    assert_matches(everything, r"retention\.ms=604800000", r"DEFAULT_CONFIG")
+    assert_matches(everything, r" retention\.ms=(-1|604800000) ", r"DEFAULT_CONFIG")
     user = ("--entity-type", "users", "--entity-name", "tool", "--entity-type", "clients", "--entity-default")
     at.ask("ConfigCommand", *user, "--alter", "--add-config", "consumer_byte_rate=2048000")
     assert_matches(at.ask("ConfigCommand", *user, "--describe"), r"user-principal 'tool'.*consumer_byte_rate=2048000")

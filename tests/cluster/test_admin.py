@@ -399,7 +399,7 @@ def test_settings_are_set_tried_and_removed(cluster: Cluster, node: RawConnectio
     name = f"altered-{node.socket.getpeername()[1]}"
     create(cluster, name)
     assert alter(node, name, ("retention.ms", SET, "5"), validate_only=True).error_code == ErrorCode.none
-    assert describe_configs(node, name, names=["retention.ms"]).configs[0].value == "604800000"
+    assert describe_configs(node, name, names=["retention.ms"]).configs[0].value == "-1"
     assert alter(node, name, ("retention.ms", SET, "5")).error_code == ErrorCode.none
     assert describe_configs(node, name, names=["retention.ms"]).configs[0].value == "5"
     assert alter(node, name, ("retention.ms", DELETE, None)).error_code == ErrorCode.none

@@ -59,7 +59,7 @@ def test_records_that_were_deleted_during_their_upload_do_not_return(offset: int
     ("configs", "reason"),
     [
         ({"cleanup.policy": "compact,delete"}, "cannot be compacted"),
-        ({"local.retention.ms": "-1"}, "local.retention.ms is -1, which keeps more than retention.ms, 604800000"),
+        ({"retention.ms": "5", "local.retention.ms": "-1"}, "local.retention.ms is -1, which keeps more than retention.ms, 5"),
         ({"retention.bytes": "5", "local.retention.bytes": "6"}, "keeps more than retention.bytes"),
         ({"local.retention.ms": "5", "remote.log.copy.disable": "true"}, "must be -2 or equal to retention.ms"),
         ({"remote.storage.enable": "false"}, "needs remote.log.delete.on.disable=true"),

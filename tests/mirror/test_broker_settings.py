@@ -24,9 +24,9 @@ def test_each_compared_setting_is_described_and_can_be_set():
 def test_a_preview_gives_the_settings_to_set(start, new):
     old = start({"transaction_max_timeout_ms": 3_600_000})
     assert preview(old, start({"transaction_max_timeout_ms": 3_600_000}))["settings"] == []
-    old.client.configs.alter(ALL_BROKERS, {"log.retention.ms": "-1"})
+    old.client.configs.alter(ALL_BROKERS, {"log.retention.ms": "86400000"})
     assert preview(new, old)["settings"] == [
-        {"name": "log.retention.ms", "source_value": "-1", "value": "604800000", "node_setting": None},
+        {"name": "log.retention.ms", "source_value": "86400000", "value": "-1", "node_setting": None},
         {
             "name": "transaction.max.timeout.ms",
             "source_value": "3600000",
@@ -36,7 +36,7 @@ def test_a_preview_gives_the_settings_to_set(start, new):
     ]
     for output in (create(new, "move", old, "--topics", ".*", "--dry-run").output, standby(new, old, "--dry-run").output):
         assert "start each node with transaction_max_timeout_ms=3600000" in output
-        assert "`quorumlog configs alter broker --all-brokers --set log.retention.ms=-1`" in output
+        assert "`quorumlog configs alter broker --all-brokers --set log.retention.ms=86400000`" in output
 
 
 @on_virtual_time

@@ -8,7 +8,7 @@ from quorumlog.node.features.mirror.inheritance import Inheritance
 from tests.metadata.given import uuid
 from tests.metadata.mirror_settings import controller_of
 
-INHERITED = {"retention.ms": "604800000", "segment.ms": "604800000", "quorumlog.delay.enable": "false"}
+INHERITED = {"retention.ms": "-1", "segment.ms": "604800000", "quorumlog.delay.enable": "false"}
 IMAGE = controller_of().image
 ALL_NODES = {node_id: {} for node_id in IMAGE.brokers}
 
@@ -17,7 +17,7 @@ def test_one_node_with_a_shorter_retention_keeps_the_setting_on_the_topic():
     inheritance = Inheritance(IMAGE, ALL_NODES | {2: {"log.retention.ms": "1000"}})
     assert inheritance.inheritable("events", INHERITED) == ["quorumlog.delay.enable", "segment.ms"]
     (sentence,) = inheritance.kept_settings()
-    assert "--all-brokers --set log.retention.ms=604800000" in sentence
+    assert "--all-brokers --set log.retention.ms=-1" in sentence
 
 
 def test_while_a_node_is_silent_only_settings_that_were_compared_before_are_inherited():

@@ -17,11 +17,21 @@ def own_settings(cluster, topic="orders"):
 
 @on_virtual_time
 def test_a_promoted_topic_has_only_its_own_settings_also_if_they_equal_the_default(old, new):
-    own = {"compression.type": "lz4", "retention.ms": "604800000", "quorumlog.delay.enable": "false"}
+    own = {"compression.type": "lz4", "retention.ms": "-1", "quorumlog.delay.enable": "false"}
     old.create_topic("customers", configs=own)
     create(new, "move", old, "--topics", ".*")
     assert data(new, "mirror", "promote", "move")["kept_settings"] == []
     assert (own_settings(new, "customers"), own_settings(new)) == (own, {})
+
+
+@on_virtual_time
+def test_kafkas_seven_days_stay_only_on_a_topic_that_has_chosen_them(start, new):
+    old = start({"broker_settings": "log.retention.ms=604800000"})
+    old.create_topic("inherits")
+    old.create_topic("chooses", configs={"retention.ms": "604800000"})
+    create(new, "move", old, "--topics", ".*")
+    assert data(new, "mirror", "promote", "move")["kept_settings"] == []
+    assert (own_settings(new, "inherits"), own_settings(new, "chooses")) == ({}, {"retention.ms": "604800000"})
 
 
 @pytest.mark.extended
@@ -53,7 +63,7 @@ def test_defaults_that_change_while_a_standby_is_paused_do_not_reach_its_topics(
     new.client.configs.alter(ALL_BROKERS, {"log.retention.ms": "1000", "log.cleanup.policy": "compact"})
     assert new.client.configs.of_topic("orders")["cleanup.policy"] == "delete"
     run(new, "mirror", "failover", "shop")
-    assert own_settings(new) == {"cleanup.policy": "delete", "retention.ms": "604800000"}
+    assert own_settings(new) == {"cleanup.policy": "delete", "retention.ms": "-1"}
 
 
 @pytest.mark.extended
@@ -65,7 +75,7 @@ def test_the_defaults_of_a_tenant_do_not_replace_the_values_of_the_source(old, n
     new.client.configs.alter(Resource(Kind.TENANT, "shop"), defaults)
     create(new, "move", old, "--topic", "shop.orders")
     assert "quorumlog.delay.enable=false of shop.orders: the tenant has" in run(new, "mirror", "promote", "move").output
-    assert own_settings(new, "shop.orders") == {"quorumlog.delay.enable": "false", "retention.ms": "604800000"}
+    assert own_settings(new, "shop.orders") == {"quorumlog.delay.enable": "false", "retention.ms": "-1"}
 
 
 @pytest.mark.extended

@@ -11,7 +11,11 @@ from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.configs import Resource
 from quorumlog.host.ports import StorageError
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
+from quorumlog.metadata.configs.setting import AUDIT_TOPIC
+from quorumlog.metadata.configs.topic import effective_topic_config
 from quorumlog.metadata.configs.unknown import NOT_ALTERABLE
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node import commands
 from quorumlog.node.config import ConfigError, load, load_config
 from quorumlog.node.config.kafka import page
@@ -99,7 +103,29 @@ def test_the_defaults_of_topics_take_effect(in_image):
         ("delete.topic.enable", "false"),
         ("unclean.leader.election.enable", "true"),
     }
-    assert in_image(ONE | {"LOG_RETENTION_HOURS": "-1"}).config.broker_defaults["log.retention.ms"] == "-1"
+    assert "log.retention.ms" not in in_image(ONE | {"LOG_RETENTION_HOURS": "-1"}).config.broker_defaults
+
+
+@pytest.mark.parametrize(
+    ("topic", "own", "without_setting", "with_a_day"),
+    [
+        ("orders", {}, 604_800_000, 86_400_000),
+        ("orders", {"quorumlog.dedup.window.ms": "0"}, 604_800_000, 86_400_000),
+        ("of-an-outbox", {"quorumlog.dedup.window.ms": "60000"}, -1, 86_400_000),
+        ("dlq.hook", {"errors.deadletterqueue.group.enable": "true"}, -1, 86_400_000),
+        ("audit", {}, -1, 86_400_000),
+        ("audit", {"retention.ms": "5"}, 5, 5),
+    ],
+)
+def test_kafkas_seven_days_apply_only_to_ordinary_topics(in_image, topic, own, without_setting, with_a_day):
+    image = Image(cluster_id="", topic_configs=PersistentMap({topic: PersistentMap(own)}))
+
+    def retention_ms(settings):
+        defaults = {**in_image(ONE | settings).config.broker_defaults, AUDIT_TOPIC: "audit"}
+        return effective_topic_config(image, topic, defaults).retention_ms
+
+    assert retention_ms({}) == retention_ms({"LOG_RETENTION_HOURS": "168"}) == without_setting
+    assert retention_ms({"LOG_RETENTION_HOURS": "24"}) == with_a_day
 
 
 def test_a_setting_without_a_meaning_is_named_once_and_without_its_value(in_image):

@@ -49,11 +49,10 @@ def test_a_backup_is_restored(release: Release, tmp_path: Path) -> None:
     expected = frozen.expected["backups"][-1]
     assert differences(restored_part(expected), restored_part(contents)) == {}
 
-    has_broker_settings = release.is_at_least("0.3")  # without them, each topic gets the cluster's retention
+    has_broker_settings = release.is_at_least("0.3")
     assert ("lacks the settings of brokers" not in warnings) == has_broker_settings
     assert contents["broker settings"].get("log.retention.ms") == ("-1" if has_broker_settings else None)
-    inherited = {} if has_broker_settings else {"retention.ms": "-1"}
-    assert contents["topic settings"]["orders"] == expected["topic settings"]["orders"] | inherited
+    assert contents["topic settings"]["orders"] == expected["topic settings"]["orders"]
 
 
 @pytest.mark.parametrize("release", releases_since("0.5"))

@@ -43,4 +43,4 @@ def test_a_pair_that_has_changed_its_roles_continues_and_fences_the_right_cluste
         assert admin.groups.offsets("billing") == {TopicPartition("orders", 0): 1}
         settings = admin.configs.describe(Resource.topic("returns")).values()
         kept = [setting.name for setting in settings if setting.source == "topic"]
-        assert kept == ["retention.ms"], "of the copied defaults, only the one in which the clusters differ stays"
+        assert kept == [], "the copied defaults are those of this cluster, so none stays"

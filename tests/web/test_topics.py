@@ -79,15 +79,19 @@ def test_a_preview_refuses_what_the_creation_refuses(api, new, status, words):
 
 @pytest.mark.extended
 def test_the_preview_of_a_shorter_retention_counts_the_records(api, cluster, admin):
-    admin.topics.create("kept", partitions=1, configs={"retention.ms": "-1"})
+    admin.topics.create("kept", partitions=1, configs={"retention.ms": str(999 * HOUR_MS)})
     write(cluster, "kept", 3, timestamp=round(1000 * time.time()) - 200 * HOUR_MS)
     write(cluster, "kept", 2)
-    inherit = {"settings": {"retention.ms": None}}
-    assert api.post("topic/settings/preview", inherit, name="kept") == {
-        "changes": [{"name": "retention.ms", "old": "-1", "new": str(168 * HOUR_MS)}],
+    assert api.post("topic/settings/preview", {"settings": {"retention.ms": str(168 * HOUR_MS)}}, name="kept") == {
+        "changes": [{"name": "retention.ms", "old": str(999 * HOUR_MS), "new": str(168 * HOUR_MS)}],
         "warnings": ["Records are deleted when they are older than 7 d. 3 records are that old now."],
     }
-    assert admin.configs.of_topic("kept")["retention.ms"] == "-1"
+    inherit = {"settings": {"retention.ms": None}}
+    assert api.post("topic/settings/preview", inherit, name="kept") == {
+        "changes": [{"name": "retention.ms", "old": str(999 * HOUR_MS), "new": "-1"}],
+        "warnings": [],
+    }
+    assert admin.configs.of_topic("kept")["retention.ms"] == str(999 * HOUR_MS)
     api.send("PATCH", "topic/settings", inherit, name="kept")
     assert named(api.get("topic/settings", name="kept"), "retention.ms")["source"] == "default"
 
@@ -96,10 +100,10 @@ def test_the_preview_of_a_shorter_retention_counts_the_records(api, cluster, adm
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ({}, {"retention.ms": "-1"}, None),
+        ({"retention.ms": 1000}, {"retention.ms": "-1"}, None),
         ({}, {"retention.bytes": "1048576"}, "larger than 1.0 MiB"),
         ({}, {"cleanup.policy": "compact"}, "Compaction deletes"),
-        ({"cleanup.policy": "compact"}, {"cleanup.policy": "delete"}, "older than 7 d"),
+        ({"cleanup.policy": "compact", "retention.ms": 168 * HOUR_MS}, {"cleanup.policy": "delete"}, "older than 7 d"),
         ({"cleanup.policy": "compact"}, {"retention.ms": "1000"}, None),
         ({}, {"min.insync.replicas": "3"}, "fail while one node is down"),
         ({}, {"unclean.leader.election.enable": "true"}, "lose acknowledged records"),

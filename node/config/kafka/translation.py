@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from quorumlog.host.network.listen import ANY_ADDRESS, ANY_IPV4
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
+from quorumlog.metadata.configs.setting import KAFKA_RETENTION_MS
 
 from ..address import ConfigError
 from ..broker_settings import SEPARATOR, parse_broker_settings
@@ -79,6 +80,7 @@ def _convert_values(given: GivenSettings, own: Mapping[str, object], result: Tra
         if setting := given.take(name):
             base, _, unit = name.rpartition(".")
             given.set_default(f"{base}.ms", Given(str(max(-1, setting.as_number() * MILLISECONDS[unit])), setting.source))
+    given.set_default("log.retention.ms", Given(str(KAFKA_RETENTION_MS), "Kafka's default of log.retention.ms"))
     if any(name in given for name in KAFKA_SESSION):  # the node's default of the other one would not fit
         for name, default in KAFKA_SESSION.items():
             given.set_default(name, Given(default, f"Kafka's default of {name}"))

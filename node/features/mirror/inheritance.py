@@ -8,6 +8,7 @@ from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.mirrored_settings import StaticDefaults, is_default_everywhere, is_set_by_tenant
+from quorumlog.metadata.tenants import RETENTION
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.wording import join_limited
 
@@ -61,9 +62,18 @@ class Inheritance:
                 self._kept[kept][topic] = None
         return keys
 
+    def keeps_forever(self, topic: str) -> bool:
+        """Return whether the topic would have no limit of age here, without a setting of its own."""
+        return not is_set_by_tenant(self._image, topic, RETENTION) and self._is_default_here(RETENTION, "-1")
+
     def kept_settings(self) -> list[str]:
         """Return a sentence for each setting that topics keep as their own although they inherit it at the source."""
         return [f"{setting} of {join_limited(list(topics))}: {why}" for (setting, why), topics in sorted(self._kept.items())]
+
+    def _is_default_here(self, key: str, value: str) -> bool:
+        if (key, value) not in self._is_default:
+            self._is_default[key, value] = is_default_everywhere(self._image, key, value, self._static_defaults)
+        return self._is_default[key, value]
 
     def _why_kept(self, topic: str, key: str, value: str, compared_before: Collection[str]) -> tuple[str, str] | None:
         """Return the setting and an explanation with the remedy if the topic must keep it, or None."""
@@ -71,9 +81,7 @@ class Inheritance:
         removal = f"`quorumlog configs alter topic TOPIC --delete {key}`"
         if is_set_by_tenant(self._image, topic, key):
             return f"{key}={value}", f"the tenant has a default or a limit for it. After the promotion, {removal} applies that"
-        if (key, value) not in self._is_default:
-            self._is_default[key, value] = is_default_everywhere(self._image, key, value, self._static_defaults)
-        if not self._is_default[key, value]:
+        if not self._is_default_here(key, value):
             if not broker_name:
                 return f"{key}={value}", f"it is the default only at the source. After the promotion, {removal} removes it"
             return f"{key}={value}", (

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from msgspec import ValidationError
 
 from quorumlog.metadata.configs.mirror import RUNNING, state_of
-from quorumlog.metadata.configs.setting import SettingSource
+from quorumlog.metadata.configs.setting import KAFKA_RETENTION_MS, SettingSource
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from quorumlog.metadata.features import tiering
 from quorumlog.metadata.features.conflicts import needed_settings
@@ -18,6 +18,7 @@ from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps
 from quorumlog.metadata.image import DeferredSetting
 from quorumlog.metadata.mirrors import FOLLOWED, followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
+from quorumlog.metadata.tenants import RETENTION
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.lineage import Fork
@@ -70,6 +71,8 @@ async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Str
     followed = await _followed(now, name, values)
     own = followed.keys() & {entry.name for entry in settings.configs if entry.config_source == SettingSource.TOPIC}
     followed = _switched_off(now, name) | followed
+    if _has_kafkas_retention(settings) and inheritance.keeps_forever(name):
+        followed[RETENTION] = "-1"
     unneeded = inheritance.inheritable(name, {key: value for key, value in followed.items() if key not in own})
     # A broker's default can change while the topic is mirrored, so such a setting stays until the end.
     inherited = tuple(key for key in unneeded if TOPIC_SETTINGS[key].broker_name)
@@ -82,6 +85,15 @@ async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Str
         await now.request_controller(request)
     if not (now.config.schemas or now.config.standby) and VALIDATION.is_on(TopicView(now.image, name, {})):
         now.differences.append(f"topic {name} validates schemas, and this mirror copies none, so it may refuse producers")
+
+
+def _has_kafkas_retention(settings: Struct) -> bool:
+    """Return whether a topic of the source has the seven days that nobody has chosen: those of Kafka and of its sample file."""
+    return any(
+        (entry.name, entry.value) == (RETENTION, str(KAFKA_RETENTION_MS))
+        and entry.config_source in (SettingSource.DEFAULT, SettingSource.STATIC)
+        for entry in settings.configs
+    )
 
 
 def _switched_off(sync_round: Round, topic: str) -> dict[str, str]:

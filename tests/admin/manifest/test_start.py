@@ -48,7 +48,7 @@ def test_several_nodes_apply_the_same_file_at_once(tmp_path):
 
 
 def test_a_start_deletes_nothing_and_discards_no_records(tmp_path):
-    first = "topics: {gone: , short: , keyed: , fewer: {partitions: 2}, longer: , empty: }"
+    first = "topics: {gone: , short: , keyed: , fewer: {partitions: 2}, longer: {settings: {retention.ms: 7d}}, empty: }"
     second = """
         claims: ["*"]
         topics:
@@ -65,7 +65,7 @@ def test_a_start_deletes_nothing_and_discards_no_records(tmp_path):
         assert any("line 4: skipped: change topic short" in line and "older than" in line for line in lines)
         counts = {name: len(topic.partitions) for name, topic in admin.topics.all().items()}
         assert counts == {"gone": 1, "short": 1, "keyed": 1, "fewer": 2, "longer": 1, "empty": 2}
-        assert [admin.configs.of_topic(name)["retention.ms"] for name in ("short", "longer")] == ["604800000", "2592000000"]
+        assert [admin.configs.of_topic(name)["retention.ms"] for name in ("short", "longer")] == ["-1", "2592000000"]
 
 
 def test_a_voter_that_has_not_registered_does_not_lower_the_replicas(tmp_path, monkeypatch):

@@ -16,6 +16,7 @@ FIELDS |= {
 # What the tests' plug-ins make of the subject of a certificate.
 MAPPING_RULES = {"kafka.api.SslEndToEndAuthorizationTest$TestPrincipalBuilder": "RULE:^.*,CN=super-user$/server/,DEFAULT"}
 KAFKA_DEFAULTS = {
+    "broker_settings": "log.retention.ms=604800000",
     "default_replication_factor": "1",
     "min_insync_replicas": "1",
     "offsets_topic_replication_factor": "3",

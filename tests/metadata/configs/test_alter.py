@@ -147,7 +147,7 @@ def test_the_most_specific_config_source_wins() -> None:
     ):
         image = replay(image, layer)
         seen.append(effective_topic_config(image, "events", static, 1))
-    assert [config.retention_ms for config in seen] == [604800000, 2, 3, 4, 5]
+    assert [config.retention_ms for config in seen] == [-1, 2, 3, 4, 5]
     assert effective_topic_config(image, "other", static).retention_ms == 3, "without a node id no single broker counts"
 
 

@@ -248,7 +248,7 @@ def test_each_way_to_a_longer_retention_is_limited():
             return stage.node.cluster.image.topic_configs[topic]
 
         await create(stage, "acme.t")
-        assert "topic acme.t: retention.ms is 604800000" in await alter(stage, TENANT, "acme", {"retention.ms.max": "9000"})
+        assert "topic acme.t: retention.ms is -1" in await alter(stage, TENANT, "acme", {"retention.ms.max": "9000"})
         await alter(stage, TOPIC, "acme.t", {"retention.ms": "8000"})
         assert await alter(stage, TENANT, "acme", {"retention.ms.max": "9000", "topic.retention.ms": "5000"}) is None
         assert (own("acme.t")["retention.ms"], own("acme.t")["segment.ms"]) == ("8000", "9000")
@@ -465,7 +465,7 @@ def test_the_exemption_covers_the_topics_of_kafka_streams():
         assert await create(stage, "acme.new-changelog", who="ann") is None
         assert "retention.ms.max" in await create(stage, "acme.other", 1, forever, "ann")
         kept = [own["retention.ms"] for _, own in sorted(stage.node.cluster.image.topic_configs.items())]
-        assert kept == ["90000", "-1", "604800000", "-1"]
+        assert kept == ["90000", "-1", "-1", "-1"]
 
     run_with_tenants(scenario)
 

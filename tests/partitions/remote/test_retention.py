@@ -53,3 +53,14 @@ def test_timestamps_in_the_future_do_not_keep_a_segment_on_the_disk() -> None:
 def test_events_stay_on_the_disk_for_the_window_of_deduplication() -> None:
     config = TopicConfig(local_retention_bytes=0, quorumlog_dedup_window_ms=500)
     assert [local_start(local([0, 5, 9]), config, uploaded_to=9, wall_ms=now) for now in (499, 500)] == [0, 5]
+
+
+def test_a_topic_without_a_retention_frees_the_disk_after_a_week() -> None:
+    week_ms = 604_800_000
+
+    def start(wall_ms: int, **settings: int) -> int:
+        return local_start(local([0, 5, 9]), TopicConfig(**settings), uploaded_to=9, wall_ms=wall_ms)
+
+    assert [start(week_ms), start(week_ms + 1)] == [0, 5]
+    assert start(2 * week_ms, retention_ms=3 * week_ms) == 0
+    assert start(99 * week_ms, local_retention_ms=-1) == start(99 * week_ms, remote_log_copy_disable=True) == 0
