@@ -2,6 +2,7 @@
 
 import logging
 import re
+import time
 from collections.abc import Mapping
 
 from quorumlog.metadata.configs.share import (
@@ -15,12 +16,16 @@ from quorumlog.metadata.configs.share import (
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.features.deduplication import WINDOW
 from quorumlog.metadata.features.delays import DELAY_ENABLE
+from quorumlog.metadata.features.shares import FINISHED_RETENTION, FINISHED_RETENTION_MS
+from quorumlog.metadata.old_retention import OLD_JOBS_MS, old_jobs_ms
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.interventions import REPLAYED_RECORDS_MAX
+from quorumlog.wire.levels import FINISHED_RETENTION_LEVEL
 
 from .configs import Configs, Resource, Settings, values_of
 from .errors import InvalidInput, PartialFailure, Refused
+from .features import Features
 from .groups import Groups
 from .needed import KEEPING_ALL
 from .settings.properties import as_text
@@ -33,7 +38,6 @@ log = logging.getLogger(__name__)
 
 JOB_TIMEOUT_MS = 900_000
 RETENTION = "retention.ms"
-RETENTION_MS = 14 * 24 * 3600 * 1000
 WINDOW_MS = 24 * 3600 * 1000  # of deduplication, which the outbox and the gateway's Idempotency-Key need
 WAITING_RECORDS = "50000"
 EARLY_JOBS_MAX = 10_000  # a group that has skipped more records is taken for the reader of a stream
@@ -96,11 +100,10 @@ class QueueCreation:
         name = self._name
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
-        longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, 2**63 - 1))
+        longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
         deduplication = _deduplication(tenant)
-        of_jobs: Values = {**UNLIMITED, RETENTION: min(RETENTION_MS, longest_ms), **deduplication, **self._of_topic}
-        letters_ms = min(2 * max(int(of_jobs[RETENTION]), RETENTION_MS), longest_ms)
-        of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: letters_ms, TAKES_DEAD_LETTERS: True}
+        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **deduplication, **self._of_topic}
+        of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
 
         has_topic = self._exists(name, self._partitions or 1, of_jobs)
         settings = values_of(self._configs.describe(Resource.group(name)))
@@ -156,6 +159,15 @@ class QueueCreation:
 
     # --- the topics
 
+    def _retention(self, longest_ms: int) -> Values:
+        """Return the default limits of age for the topic of the jobs. `longest_ms` is the tenant's limit, or -1.
+
+        A requested retention applies to finished jobs, too.
+        """
+        if Features(self._transport).level() < FINISHED_RETENTION_LEVEL:  # an upgraded controller converts this form
+            return {RETENTION: old_jobs_ms(longest_ms)}
+        return {RETENTION: longest_ms, FINISHED_RETENTION: -1 if RETENTION in self._of_topic else FINISHED_RETENTION_MS}
+
     def _exists(self, topic: str, partitions: int, wanted: Values) -> bool:
         """Return whether a topic exists. If it does not, check that it can be created."""
         try:
@@ -174,7 +186,9 @@ class QueueCreation:
         settings = self._configs.describe(resource)
         needed = {key: value for key, value in wanted.items() if key != WINDOW.name}
         if _differing(values_of(settings), needed) and not self._has_other_readers():
-            needed = {key: value for key, value in needed.items() if key in _stated(settings)}
+            needed = {key: value for key, value in needed.items() if key in _stated(settings) - {FINISHED_RETENTION}}
+            if values_of(settings)[RETENTION] == str(OLD_JOBS_MS) and RETENTION not in self._of_topic:
+                needed.pop(RETENTION, None)  # the topic of a queue of version 0.6, or a copy of one
         _check_same(resource, values_of(settings), needed)
 
     def _has_other_readers(self) -> bool:
@@ -185,12 +199,14 @@ class QueueCreation:
         return any(partition.topic == self._name for positions in (commits | starts).values() for partition in positions)
 
     def _take_over_topic(self, wanted: Values) -> None:
-        """Give an existing topic the settings that it does not state, and the requested partitions. Its retention never falls."""
+        """Give an existing topic the settings that it does not state, and the requested partitions. It loses no job."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
         missing = {key: value for key, value in wanted.items() if key not in _stated(settings)}
-        if not 0 <= int(values_of(settings)[RETENTION]) <= int(wanted[RETENTION]):
-            missing.pop(RETENTION, None)
+        if RETENTION not in missing:  # its own retention also applies to finished jobs
+            missing.pop(FINISHED_RETENTION, None)
+        elif self._has_jobs_older_than(int(wanted[RETENTION])):
+            del missing[RETENTION]
         is_ordered = "share.ordering" in self._of_group  # more partitions would move keys away from their waiting jobs
         if self._partitions and not is_ordered and len(self._topics.describe(self._name).partitions) < self._partitions:
             try:
@@ -200,6 +216,13 @@ class QueueCreation:
                     raise
         if missing:
             self._configs.alter(resource, missing)
+
+    def _has_jobs_older_than(self, age_ms: int) -> bool:
+        """Return whether a partition of the queue's topic begins with a record of more than this age. -1 is no limit."""
+        if age_ms < 0:
+            return False
+        first_times_ms = self._topics.first_times(self._topics.describe(self._name).places())
+        return any(first_ms is not None and first_ms < 1000 * time.time() - age_ms for first_ms in first_times_ms.values())
 
     def _complete_topic(self, wanted: Values) -> None:
         """Create the topic of the jobs if it is missing, and compare it with the request."""

@@ -107,8 +107,8 @@ class Queues:
         """Create the parts of a queue that are missing, and return the name of its dead-letter topic.
 
         By default, a job gets 10 attempts of 15 minutes, the first backoff is 2 s, a worker holds one job, and there is one
-        partition. Jobs are kept for 14 days. Dead-letter records are kept twice as long as jobs, and at least 28 days. A tenant's
-        limit lowers these two defaults.
+        partition. A job stays until it is finished and 14 days old. With `retention_ms`, each job is deleted at that age instead,
+        even if it is unfinished. Dead-letter records have no limit. A tenant's limit applies to both topics.
 
         Workers and jobs may arrive first. An existing queue keeps its settings, and a warning is logged if they differ from the
         options; only `is_ordered` and `has_delays` are switched on. If the name is used for another purpose, nothing is created.

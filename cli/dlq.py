@@ -24,6 +24,7 @@ from quorumlog.admin.records.letters import (
 from quorumlog.admin.records.positions import Goal
 from quorumlog.admin.records.replay import Replay
 from quorumlog.admin.records.routing import Router, to_group, to_source
+from quorumlog.admin.records.settled_letters import delete_settled
 from quorumlog.admin.records.shown import iso_time
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted
@@ -181,8 +182,14 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
         _preview(topic, router, letters, output)
         return
     count = Replay(admin, topic).send_routed(letters, router)
+    _delete_settled(admin, topic)
     _report_routing(router, count)
     print_result(output, {"topic": topic, "result": "replayed", "count": count}, f"{counted(count, 'record')} replayed")
+
+
+def _delete_settled(admin: Admin, topic: str) -> None:
+    if warning := delete_settled(admin, topic):
+        notify(warning)
 
 
 def _report_routing(router: Router, count: int = 0) -> None:
@@ -211,7 +218,9 @@ def _preview(topic: str, router: Router, letters: Iterable[Letter], output: str)
 @client_options
 @output_option
 def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
-    """Stop listing and replaying dead-letter records of TOPIC. They stay in the topic until its retention deletes them.
+    """Stop listing and replaying dead-letter records of TOPIC.
+
+    In the DLQ of a queue, share group or subscription, this command and `replay` also delete such records after 28 days.
 
     Example: quorumlog dlq discard dlq.images --record 0:17
     """
@@ -222,6 +231,7 @@ def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, ou
     if confirm_action(f"discard {records} of {topic}", dry_run=dry_run, yes=yes or not positions, output=output):
         if positions:  # this stops a running replay
             Replay(admin, topic).discard(positions)
+            _delete_settled(admin, topic)
         print_result(output, result | {"result": "discarded"}, f"{records} discarded")
     else:
         print_result(output, result | {"result": "would be discarded"})

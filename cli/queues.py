@@ -68,7 +68,7 @@ def queues() -> None:
 @click.option(
     "--retention",
     "retention_ms",
-    help="Jobs older than this are deleted, even if they are unfinished.  [default: 14d]",
+    help="Jobs older than this are deleted, even if they are unfinished. By default, only finished jobs are, after 14d.",
     **DURATION,
 )
 @click.option("--delays", "has_delays", is_flag=True, help="Let the headers deliver-at and deliver-after-ms delay a job.")

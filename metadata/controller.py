@@ -25,6 +25,7 @@ from .image import Image
 from .links.broken import ReportLinks
 from .links.groups import QuorumMembers
 from .links.watch import LinkWatch
+from .old_retention import convert_old_topics
 from .probations import Probations, excluded_nodes
 from .receipts import REPLY_BYTES_MAX, Origin, ReceiptRecord
 from .recent_changes import TOO_OLD, StaleRequest
@@ -72,6 +73,8 @@ from .sweep import Sweep
 __all__ = ["Controller", "ControllerConfig", "ControllerResult"]
 
 UNKNOWN_QUORUM = QuorumMembers(controller=-1, voters=frozenset())  # no node is then avoided
+CONVERSION_PAUSE_S = 10.0  # an old client that is creating a queue compares the settings with its own
+CONVERSIONS_MAX = 100  # in one decision
 
 
 class Controller:
@@ -100,6 +103,7 @@ class Controller:
         self._links_at = now
         self._balancer = Balancer()
         self._balance_at = now
+        self._convert_at = now
         self._preferred: Search | None = None  # for partitions that their preferred replicas should lead
         self._preferred_moves = 0  # since the last pause of that search
         self._rebalance_at = now + config.leader_rebalance_interval_s if config.leader_rebalance_interval_s else NEVER
@@ -132,6 +136,8 @@ class Controller:
             self._copies_at = now
         if draft.image.broker_configs is not self.image.broker_configs:
             self._balance_at = now
+        if _may_have_old_topics(draft.image, before=self.image):
+            self._convert_at = min(self._convert_at, now + CONVERSION_PAUSE_S)
         if self._exclude_at == NEVER and excluded_nodes(draft.image):
             self._exclude_at = now
         if origin is not None and draft.records:
@@ -199,6 +205,8 @@ class Controller:
             self._copies_at = now + self._config.moves_idle_s if state_copies.add_missing_replicas(draft) else NEVER
         if now >= self._balance_at:
             self._balance_at = now + self._balance(draft, now)
+        if now >= self._convert_at:
+            self._convert_at = now if convert_old_topics(draft, CONVERSIONS_MAX) else NEVER
         return self._take(draft, Done())
 
     def _decide_part(self, draft: Draft) -> None:
@@ -262,7 +270,7 @@ class Controller:
     def next_job_at(self) -> float:
         """Return `next_deadline` without the ends of sessions and probations. Its cost does not depend on the cluster."""
         moves_at = min(self._rebalance_at, self._evacuate_at, self._copies_at, self._balance_at)
-        return min(self._sweep_at, self._exclude_at, self._links_at, moves_at)
+        return min(self._sweep_at, self._exclude_at, self._links_at, moves_at, self._convert_at)
 
     def _note_links(self, report: ReportLinks, now: float) -> None:
         self._links.report(self.image, report, now)
@@ -357,3 +365,9 @@ class Controller:
                 return tokens.delete_tokens(draft, request)
             case _:
                 assert_never(request)
+
+
+def _may_have_old_topics(image: Image, *, before: Image) -> bool:
+    """Return whether a decision has changed something that `convert_old_topics` looks at."""
+    has_new_settings = image.topic_configs is not before.topic_configs or image.group_configs is not before.group_configs
+    return has_new_settings or len(image.mirrored) < len(before.mirrored)

@@ -29,6 +29,7 @@ class Levels:
 
 FIRST = 1  # of metadata that has no record of its level yet
 SUPPORTED = Levels(6, 7)
+FINISHED_RETENTION_LEVEL = 7  # from this level on, each controller accepts `quorumlog.finished.retention.ms` from a client
 LAST_RELEASE = "0.6"  # its newest level is `SUPPORTED.least`
 WAYS_TO_UPGRADE = (
     f"Either stop all nodes, and then start them with this version, or upgrade them one by one to version {LAST_RELEASE}, "

@@ -1,7 +1,6 @@
 """Compares a manifest with the topics, queues, ACLs and quotas of a cluster, and returns the steps between them. No I/O."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 
 from quorumlog.admin.diagnosis.access import sentence
 from quorumlog.admin.settings.properties import as_text
@@ -115,16 +114,17 @@ def _queue_steps(name: str, declared: DeclaredQueue, state: ClusterState) -> Ite
 
 
 def _option_steps(name: str, declared: DeclaredQueue, queue: QueueState, topic: TopicState) -> Iterator[Step]:
-    current = options_of(queue.settings, topic.values)
-    wanted = replace(declared.options, retention_ms=declared.options.retention_ms or queue.default_retention_ms)
+    current = options_of(queue, topic)
+    wanted = declared.options
     if wanted == current:
         return
-    old = as_in_file(current)
-    differences = [Difference(key, as_text(old[key]), as_text(new)) for key, new in as_in_file(wanted).items() if new != old[key]]
+    old, new = ({"retention": "default", **as_in_file(options)} for options in (current, wanted))
+    differences = [Difference(key, as_text(old[key]), as_text(value)) for key, value in new.items() if value != old[key]]
     of_group = _changed(group_settings(current), group_settings(wanted))
     if BACKOFF in of_group and wanted.backoff_ms > int(queue.settings[BACKOFF_MAX]):
         of_group[BACKOFF_MAX] = of_group[BACKOFF]
-    request = AlterSettings(_changed(topic_settings(current), topic_settings(wanted)), of_group)
+    of_topic = _changed(topic_settings(current, queue), topic_settings(wanted, queue))
+    request = AlterSettings({key: value for key, value in of_topic.items() if key in topic.values}, of_group)  # 0.6 lacks one
     yield Step(CHANGE, QUEUE, name, declared.line, request, differences)
 
 

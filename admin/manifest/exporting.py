@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -92,9 +92,7 @@ def _topic(topic: TopicState) -> Entry:
 def _queue(name: str, state: ClusterState) -> Entry:
     queue = state.queues[name]
     topic = state.topics[name]
-    options = options_of(queue.settings, topic.values)
-    if options.retention_ms == queue.default_retention_ms:
-        options = replace(options, retention_ms=None)
+    options = options_of(queue, topic)
     stated = {key: _plain(value) if isinstance(value, str) else value for key, value in stated_options(options).items()}
     return {"partitions": len(topic.metadata.partitions), **stated}
 

@@ -71,7 +71,7 @@ def _setting(definition: SettingDefinition) -> Schema:
 
 
 def _queue() -> Schema:
-    retention = "Jobs older than this are deleted, even if they are unfinished. -1: no limit. Default: 14d."
+    retention = "Jobs older than this are deleted, even if they are unfinished. -1: no limit. Default: until finished."
     properties = {
         "partitions": _count("Number of partitions. It does not limit the number of workers. A new queue has 1."),
         "job_timeout": _duration("Time after which an unfinished attempt counts as failed. Default: 15m."),

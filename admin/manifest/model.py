@@ -24,7 +24,7 @@ class DeclaredTopic:
 
 @dataclass(frozen=True, slots=True)
 class QueueOptions:
-    """The options of a queue, with their defaults. A `retention_ms` of None is the default, which a tenant can lower."""
+    """The options of a queue, with their defaults. With a `retention_ms` of None, only finished jobs are deleted."""
 
     job_timeout_ms: int = JOB_TIMEOUT_MS
     attempts: int = int(GROUP_DEFAULTS["share.delivery.count.limit"])

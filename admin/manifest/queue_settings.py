@@ -1,29 +1,36 @@
 """Translates between the options of a queue and the settings of its group and its topic."""
 
-from collections.abc import Mapping
-
 from quorumlog.admin.queue_creation import RETENTION
 from quorumlog.admin.settings.properties import as_text
 from quorumlog.metadata.configs.share import MEMBER_LOCKS_MAX
 from quorumlog.metadata.features.delays import DELAY_ENABLE
+from quorumlog.metadata.features.shares import FINISHED_RETENTION, FINISHED_RETENTION_MS
+from quorumlog.metadata.old_retention import old_jobs_ms
 
 from .model import QueueOptions
 from .settings import duration_text
+from .state import QueueState, TopicState
 
 JOB_TIMEOUT, ATTEMPTS, ORDERING = "share.record.lock.duration.ms", "share.delivery.count.limit", "share.ordering"
 BACKOFF, BACKOFF_MAX = "share.backoff.ms", "share.backoff.max.ms"
 
 
-def options_of(of_group: Mapping[str, str], of_topic: Mapping[str, str]) -> QueueOptions:
+def options_of(queue: QueueState, topic: TopicState) -> QueueOptions:
     """Return the options that an existing queue has."""
+    of_group = queue.settings
+    retention_ms = int(topic.values[RETENTION])
+    if topic.values.get(FINISHED_RETENTION, "-1") != "-1":
+        has_default_retention = retention_ms == queue.longest_retention_ms
+    else:
+        has_default_retention = not topic.states_finished_retention and retention_ms == old_jobs_ms(queue.longest_retention_ms)
     return QueueOptions(
         job_timeout_ms=int(of_group[JOB_TIMEOUT]),
         attempts=int(of_group[ATTEMPTS]),
         backoff_ms=int(of_group[BACKOFF]),
         jobs_per_worker=int(of_group[MEMBER_LOCKS_MAX]),
         is_ordered=of_group[ORDERING] == "key",
-        retention_ms=int(of_topic[RETENTION]),
-        has_delays=of_topic.get(DELAY_ENABLE) == "true",
+        retention_ms=None if has_default_retention else retention_ms,
+        has_delays=topic.values.get(DELAY_ENABLE) == "true",
     )
 
 
@@ -37,10 +44,14 @@ def group_settings(options: QueueOptions) -> dict[str, str]:
     }
 
 
-def topic_settings(options: QueueOptions) -> dict[str, str]:
-    """Return the settings for a queue's topic. The retention must be stated."""
-    assert options.retention_ms is not None
-    return {RETENTION: str(options.retention_ms), DELAY_ENABLE: as_text(options.has_delays)}
+def topic_settings(options: QueueOptions, queue: QueueState) -> dict[str, str]:
+    """Return the settings for a queue's topic."""
+    is_default = options.retention_ms is None
+    return {
+        RETENTION: str(queue.longest_retention_ms if is_default else options.retention_ms),
+        FINISHED_RETENTION: str(FINISHED_RETENTION_MS if is_default else -1),
+        DELAY_ENABLE: as_text(options.has_delays),
+    }
 
 
 def as_in_file(options: QueueOptions) -> dict[str, str | int | bool]:

@@ -9,6 +9,7 @@ from quorumlog.admin.errors import partly
 from quorumlog.admin.wording import amount
 from quorumlog.metadata.access.acls import applies_to
 from quorumlog.metadata.features.compaction import MIN_COMPACTION_LAG
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 
 from .state import ClusterState, TopicState
 from .steps import CREATE, AddPartitions, AlterSettings, ChangeAcl, DeleteQueue, DeleteTopic, Step
@@ -66,6 +67,8 @@ def _other_discards(old: Mapping[str, str], new: Values) -> Iterator[str]:
     """Yield a sentence for each change that deletes records by other means than the retention or the policy."""
     if old.get(TIERED) == "true" and new.get(TIERED) == "false":
         yield "The records in the object store are deleted."
+    if old.get(FINISHED_RETENTION) == "-1" != new.get(FINISHED_RETENTION):
+        yield "Finished jobs are deleted when they are older than 14 days."
     if "compact" in old.get("cleanup.policy", "") and "compact" in (new.get("cleanup.policy") or ""):
         for name, kept in KEPT_BY_COMPACTION.items():
             value = new.get(name)

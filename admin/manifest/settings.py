@@ -6,6 +6,7 @@ from quorumlog.metadata.configs.topic import SCRUB_REQUEST, TOPIC_SETTINGS
 from quorumlog.metadata.features.compaction import COMPACTION_REQUEST
 from quorumlog.metadata.features.delays import CANCEL_BY_KEY
 from quorumlog.metadata.features.restore import ORIGINAL_REPLICAS
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.metadata.growth import GROWTH
 from quorumlog.wire.errors import ClusterError
 
@@ -16,6 +17,7 @@ OPERATIONAL = frozenset(
         "leader.replication.throttled.replicas",
         CANCEL_BY_KEY,
         COMPACTION_REQUEST,
+        FINISHED_RETENTION,  # it follows the option `retention` of a queue
         GROWTH,
         ORIGINAL_REPLICAS.name,
         SCRUB_REQUEST,

@@ -13,7 +13,7 @@ from quorumlog.admin.errors import if_permitted, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.permissions import check_topics
-from quorumlog.admin.queue_creation import RETENTION, RETENTION_MS, is_queue
+from quorumlog.admin.queue_creation import RETENTION, is_queue
 from quorumlog.admin.quotas import KEYS, TYPES
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.tenants import Tenant
@@ -21,6 +21,7 @@ from quorumlog.admin.transport import in_parallel
 from quorumlog.metadata.configs.setting import AUDIT_TOPIC, LONG_MAX
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.metadata.tenants import PROLONGING
 from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.wire.codes import ErrorCode
@@ -46,6 +47,7 @@ class TopicState:
     own: Mapping[str, str]
     values: Mapping[str, str]
     fallbacks: Mapping[str, str] = field(default_factory=dict)
+    states_finished_retention: bool = False  # a queue of version 0.6 does not, until the controller converts it
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +56,7 @@ class QueueState:
 
     settings: Mapping[str, str]
     is_complete: bool
-    default_retention_ms: int = RETENTION_MS
+    longest_retention_ms: int = -1  # its tenant's limit
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +108,8 @@ def read_topics_and_queues(admin: Admin, manifest: Manifest) -> ClusterState:
         reserved[name] = f"the topic of queue {name!r}"
         has_topics = name in existing and (not dead_letter_topic or dead_letter_topic in existing)
         is_complete = has_topics and (name not in manifest.queues or admin.groups.find(name) is not None)
-        queues[name] = QueueState(settings, is_complete, min(RETENTION_MS, _retention_max(_tenant_of(name, tenants))))
+        tenant = _tenant_of(name, tenants)
+        queues[name] = QueueState(settings, is_complete, int(tenant.limits.get(RETENTION_MAX, -1)) if tenant else -1)
     for name in claimed - declared:
         if name.startswith(INTERNAL):
             reserved[name] = "an internal topic"
@@ -160,7 +163,8 @@ def _read_topics(admin: Admin, manifest: Manifest, topics: list[Topic], tenants:
         removed = own.keys() - declared.settings.keys() if declared else ()
         fallbacks = _fallbacks(admin, topic.name, removed, _tenant_of(topic.name, tenants), defaults) if removed else {}
         replica_counts = frozenset(map(len, final_replicas([topic], moves).values()))
-        return TopicState(topic, replica_counts, own, values_of(settings), fallbacks)
+        is_stated = FINISHED_RETENTION in settings and settings[FINISHED_RETENTION].source == "topic"
+        return TopicState(topic, replica_counts, own, values_of(settings), fallbacks, states_finished_retention=is_stated)
 
     return {state.metadata.name: state for state in in_parallel(state_of, [topic for topic in topics if topic.name in described])}
 

@@ -17,6 +17,7 @@ from quorumlog.admin.shares import SHARE
 from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, copy_header, read_origins, webhook_id
 from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record
@@ -193,7 +194,8 @@ class Router:
 
     def _may_be_deleted_soon(self, letter: Letter) -> bool:
         settings = self._topic_settings(letter.causes[TOPIC])
-        retention_ms = int(settings.get("retention.ms", -1))
+        limits_ms = [int(settings.get(name, -1)) for name in ("retention.ms", FINISHED_RETENTION)]
+        retention_ms = min((limit_ms for limit_ms in limits_ms if limit_ms >= 0), default=-1)
         left_ms = (letter.number(TIMESTAMP) or letter.message.timestamp()[1]) + retention_ms - time.time() * 1000
         is_expiring = retention_ms >= 0 and left_ms < min(NEAR_EXPIRY_MS, retention_ms / 2)
         return is_expiring or "compact" in settings.get("cleanup.policy", "")

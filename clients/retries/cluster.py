@@ -38,6 +38,7 @@ LATEST = OffsetSpec.latest()
 START_TIMEOUT_S = 60.0
 MEMBERSHIP_POLL_S = 0.2
 SCAN_TIMEOUT_S = 60.0
+DELETION_PAUSE_S = 1800.0  # an idle worker commits its offsets again every hour
 CONSUMER_ONLY = (  # a producer would warn of them
     *("auto.", "enable.auto.", "enable.partition.eof", "fetch.", "group.", "heartbeat.", "isolation.", "max.partition."),
     *("max.poll.", "partition.assignment.", "queued.", "session.", "check.crcs"),
@@ -75,6 +76,8 @@ class KafkaCluster:
         self._paused: set[Spot] = set()
         self._early: deque[ConsumedRecord] = deque()  # received while they could not be handled
         self._is_source_next = False
+        self._handled: dict[Spot, GroupOffset] = {}  # the offsets that were committed since the last deletion
+        self._deleted_at = self.now()
 
     def _prepared(self) -> dict[str, SourceTopic]:
         """Create the missing topics, retrying while the cluster starts or fails over. Raises RetriesError and KafkaException."""
@@ -195,6 +198,7 @@ class KafkaCluster:
             self._retries.incremental_assign([self._place(spot, offset) for spot, offset in starts.items()])
         except KafkaException as error:
             raise translate_error(error) from error
+        self._delete_handled(positions)
         return {
             chain: OpenedChain(
                 {spot: position for spot, position in positions.items() if spot[:2] == chain},
@@ -218,10 +222,26 @@ class KafkaCluster:
         if released:
             self._retries.incremental_unassign(released)
         self._early = deque(message for message in self._early if message.spot[:2] not in chains)
+        self._handled = {spot: position for spot, position in self._handled.items() if spot[:2] not in chains}
 
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> RefusedOutput | None:
         partitions = [self._place(spot, position.offset, position.note) for spot, position in positions.items()]
-        return self._transactions.commit(outputs, partitions, self._source.consumer_group_metadata())
+        refused = self._transactions.commit(outputs, partitions, self._source.consumer_group_metadata())
+        if refused is None:
+            self._handled |= positions
+            if self.now() >= self._deleted_at + DELETION_PAUSE_S:
+                self._delete_handled(self._handled)
+                self._handled.clear()
+                self._deleted_at = self.now()
+        return refused
+
+    def _delete_handled(self, committed: Mapping[Spot, GroupOffset]) -> None:
+        """Delete the records of the retry topics before these committed offsets. A failure is only logged."""
+        places = [self._place(spot, position.offset) for spot, position in committed.items() if spot.level and position.offset]
+        deletions = self._admin.delete_records(places, request_timeout=REQUEST_TIMEOUT_S) if places else {}
+        errors = {place.topic: error for place, deletion in deletions.items() if (error := deletion.exception()) is not None}
+        for topic, error in errors.items():
+            log.warning("%s keeps the records that are handled, because their deletion has failed: %s", topic, error)
 
     def _committed(self, partitions: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
         """Fetch the group's committed offsets, waiting for transactions that another member has left open.

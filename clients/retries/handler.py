@@ -13,7 +13,6 @@ from typing import Any
 from quorumlog.clients.retries.cluster import KafkaCluster, WorkerStopped
 from quorumlog.clients.retries.names import RetriesError, require_names
 from quorumlog.clients.retries.records import Record
-from quorumlog.clients.retries.topics import RETRY_RETENTION_MS
 from quorumlog.clients.retries.worker import RetryPolicy, RetryWorker
 
 Delay = str | float | datetime.timedelta
@@ -22,7 +21,6 @@ Function = Callable[[Record], None] | Callable[[Record], Coroutine[Any, Any, Non
 UNITS_S = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 DELAY = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)")
 LEVELS_MAX = 20
-DELAY_MAX_DAYS = RETRY_RETENTION_MS // 86_400_000 - 1  # a day is left to handle the record
 
 
 class Handler:
@@ -130,7 +128,7 @@ class Handler:
 
 
 def seconds(delay: Delay) -> float:
-    """Convert a delay ("10s", "1.5m", a timedelta, or a number) to seconds. Raises ValueError if it is invalid or too long."""
+    """Convert a delay ("10s", "1.5m", a timedelta, or a number) to seconds. Raises ValueError if it is invalid."""
     if isinstance(delay, datetime.timedelta):
         delay_s = delay.total_seconds()
     elif isinstance(delay, str):
@@ -142,6 +140,4 @@ def seconds(delay: Delay) -> float:
         delay_s = float(delay)
     if not 0 <= delay_s < float("inf"):
         raise ValueError(f"the delay {delay!r} is negative or infinite")
-    if delay_s > DELAY_MAX_DAYS * UNITS_S["d"]:
-        raise ValueError(f"the delay {delay!r} is too long for the retention of retry topics: at most {DELAY_MAX_DAYS} days")
     return delay_s

@@ -4,16 +4,26 @@ from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    NewPartitions,
+    NewTopic,
+)
 
-from quorumlog.admin.needed import KEEPING_ALL
+from quorumlog.admin.needed import KEEPING_ALL, has_old_retry_retention
+from quorumlog.admin.records.clients import create_without_age_limit
 from quorumlog.admin.retry import persist
 from quorumlog.clients.retries.names import RetriesError, dead_letter_topic, retry_topic
+from quorumlog.clients.retries.worker import log
 
 REQUEST_TIMEOUT_S = 30.0
 METADATA_LAG_S = 5.0  # a broker may not know yet what another one has just created
-# A cluster keeps the offsets of a stopped group for seven days. Then no record may be left that the group would handle again.
-RETRY_RETENTION_MS = 7 * 86_400_000
+OF_TOPIC = ConfigSource.DYNAMIC_TOPIC_CONFIG
+LIMITS = ("retention.ms", "retention.bytes")
 HEADER_BYTES = 64 * 1024  # more than the headers of a cause need
 REFUSALS = {KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED}
 
@@ -53,6 +63,8 @@ def _prepare(admin: AdminClient, group: str, source: str, levels: int, existing:
         elif len(existing[name].partitions) < count:
             change = admin.create_partitions([NewPartitions(name, count)], request_timeout=REQUEST_TIMEOUT_S)[name]
             _wait(f"give the topic {name!r} {count} partitions", change, KafkaError.INVALID_PARTITIONS)
+        if name in existing and name != dead_letter_topic(group, source):
+            _remove_old_limit(admin, name)
     return SourceTopic(count, levels)
 
 
@@ -62,11 +74,26 @@ def _create(admin: AdminClient, name: str, source: str, metadata: Any) -> None:
     size = int(config.pop("max.message.bytes", 0))
     if size:
         config["max.message.bytes"] = str(size + max(size // 10, HEADER_BYTES))
-    config["retention.ms"] = "-1" if name.endswith(".dlq") else str(RETRY_RETENTION_MS)
     replicas = max(len(partition.replicas) for partition in metadata.partitions.values())
-    topic = NewTopic(name, len(metadata.partitions), replicas, config=config)
-    change = admin.create_topics([topic], request_timeout=REQUEST_TIMEOUT_S)[name]
-    _wait(f"create the topic {name!r}", change, KafkaError.TOPIC_ALREADY_EXISTS)
+
+    def create(settings: Mapping[str, str]) -> None:
+        topic = NewTopic(name, len(metadata.partitions), replicas, config=dict(settings))
+        change = admin.create_topics([topic], request_timeout=REQUEST_TIMEOUT_S)[name]
+        _wait(f"create the topic {name!r}", change, KafkaError.TOPIC_ALREADY_EXISTS)
+
+    create_without_age_limit(create, config | {"retention.bytes": "-1"})
+
+
+def _remove_old_limit(admin: AdminClient, name: str) -> None:
+    """Remove the seven days that version 0.6 has stored for a retry topic. A quorumlog cluster does that by itself."""
+    own = {key: str(entry.value) for key, entry in _described(admin, name).items() if ConfigSource(entry.source) is OF_TOPIC}
+    if has_old_retry_retention(own):
+        entries = [ConfigEntry(key, "-1", incremental_operation=AlterConfigOpType.SET) for key in LIMITS]
+        resource = ConfigResource(ConfigResource.Type.TOPIC, name, incremental_configs=entries)
+        try:
+            admin.incremental_alter_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result(REQUEST_TIMEOUT_S)
+        except KafkaException as error:
+            log.warning("%s deletes waiting records after seven days; set %s to -1: %s", name, " and ".join(LIMITS), error)
 
 
 def _settings(admin: AdminClient, source: str) -> dict[str, str]:
@@ -74,15 +101,22 @@ def _settings(admin: AdminClient, source: str) -> dict[str, str]:
 
     They are empty if this client may not read the source's settings. The defaults of the cluster apply then.
     """
-    resource = ConfigResource(ConfigResource.Type.TOPIC, source)
+    described = _described(admin, source)
+    inherited = {name: str(described[name].value) for name in ("max.message.bytes", "min.insync.replicas") if name in described}
+    return inherited | {name: value for name, value in KEEPING_ALL.items() if name in described}  # if the cluster knows them
+
+
+def _described(admin: AdminClient, topic: str) -> Mapping[str, ConfigEntry]:
+    """Return the settings of a topic, or none if this client may not read them."""
+    resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     try:
-        described = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource].result(REQUEST_TIMEOUT_S)
+        request = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_S)[resource]
+        described: Mapping[str, ConfigEntry] = request.result(REQUEST_TIMEOUT_S)
     except KafkaException as error:
         if error.args[0].code() in REFUSALS:
             return {}
         raise
-    inherited = {name: str(described[name].value) for name in ("max.message.bytes", "min.insync.replicas") if name in described}
-    return inherited | {name: value for name, value in KEEPING_ALL.items() if name in described}  # if the cluster knows them
+    return described
 
 
 def _wait(task: str, change: Any, code_of_others: int) -> None:

@@ -129,6 +129,7 @@ class Machines:
             await sleep(CHECK_S)
             for machine in self.all.values():
                 machine.notify(lambda node: node.retention.apply_now())
+                machine.notify(lambda node: node.services.shares.finished_jobs.check_soon())
                 machine.notify(lambda node: node.services.delays.on_time_jumped())
             await sleep(CHECK_S)
 

@@ -66,6 +66,7 @@ class TopicConfig:
     quorumlog_delay_enable: bool = False
     quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000
     quorumlog_early_acks_enable: bool = False
+    quorumlog_finished_retention_ms: int = -1
     quorumlog_record_validation: str = "sample"
     quorumlog_schema_validation: str = "none"
     quorumlog_scrub_request: int = 0

@@ -9,7 +9,7 @@ TOPICS = StateKind(
         *("TopicRecord", "RemoveTopic", "topic", "retention.bytes", "retention.ms", "segment.ms", "max.message.bytes"),
         *("compression.type", "compression.gzip.level", "compression.lz4.level", "compression.zstd.level"),
         *("message.timestamp.type", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"),
-        "quorumlog.record.validation",
+        *("quorumlog.record.validation", "quorumlog.finished.retention.ms"),
     ),
     needs=(),
     mirror=CARRIED,

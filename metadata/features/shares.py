@@ -5,7 +5,7 @@
 
 from functools import lru_cache
 
-from ..configs.setting import flag_setting
+from ..configs.setting import flag_setting, long_setting
 from ..configs.share import DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
 from ..persistent import PersistentMap
 from .compaction import COMPACTION
@@ -14,6 +14,9 @@ from .declaration import Declaration, Switch
 from .deduplication import DEDUPLICATION
 from .delays import DELAYS
 from .state_kind import CARRIED, INCLUDED, CopyOutcome, Handling, StateKind, carried, not_carried
+
+FINISHED_RETENTION = "quorumlog.finished.retention.ms"
+FINISHED_RETENTION_MS = 14 * 24 * 3600 * 1000  # of a queue without a retention
 
 
 @lru_cache(maxsize=4)
@@ -36,7 +39,15 @@ SHARE_POSITIONS = StateKind(
 
 SHARE_GROUPS = Declaration(
     name="share groups",
-    settings=(),
+    settings=(
+        long_setting(
+            FINISHED_RETENTION,
+            -1,
+            "Records that are older than this are deleted when the share group with the topic's name and the topic's push "
+            "subscriptions have finished them and all earlier ones. A queue without a retention has 14 days. -1: no limit.",
+            least=-1,
+        ),
+    ),
     switch=None,
     conflicts={},
     state_kinds=(SHARE_POSITIONS,),

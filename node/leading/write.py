@@ -22,6 +22,7 @@ from quorumlog.partitions.checks.verification import VerificationGuard
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.results import AppendResult
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import Offset
 
 from ..measures.traffic import TrafficCounters
 from ..replication.effects import Effects, PartitionListener
@@ -230,6 +231,11 @@ class Writes(PartitionListener):
             return appended
         finally:  # a failed append may have found damage
             self._effects.perform(partition, () if appended is None else [appended])
+
+    def delete_records(self, partition: Partition, before: Offset) -> None:
+        """Raise the log start of a partition that is not tiered, and notify its followers. Raises ClusterError."""
+        partition.appender.delete_records(before)
+        self._effects.perform(partition)
 
     # --- steps
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from uuid import UUID
 
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.metadata.image import NO_LEADER, Endpoint, Image, PartitionState
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC, is_internal
 from quorumlog.metadata.persistent import PersistentMap
@@ -73,7 +74,7 @@ def _retention_changes(image: Image) -> Iterator[tuple[ConfigRecord, str]]:
         settings = image.topic_configs.get(topic, PersistentMap())
         if settings.get("cleanup.policy") == "compact":
             continue
-        for key in ("retention.ms", "retention.bytes"):
+        for key in ("retention.ms", "retention.bytes", *settings.keys() & {FINISHED_RETENTION}):
             if settings.get(key) != "-1":
                 note = f"topic {topic}: gets {key}=-1 instead of {settings.get(key, 'the default')}, so that nothing is deleted"
                 yield ConfigRecord(ResourceKind.TOPIC, topic, key, "-1"), note

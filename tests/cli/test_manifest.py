@@ -103,7 +103,7 @@ def test_nothing_is_changed_if_anything_is_refused(scene):
         ("{retention.ms: 30d}", "{retention.ms: 7d}", "older than 7 d"),
         ("{}", "{retention.bytes: 1GiB}", "larger than 1.0 GiB"),
         ("{}", "{cleanup.policy: compact}", "all but the last record"),
-        ("{cleanup.policy: compact}", "{}", "older than 7 d"),
+        ("{cleanup.policy: compact, retention.ms: 7d}", "{retention.ms: 7d}", "older than 7 d"),
         ("{cleanup.policy: compact}", "{cleanup.policy: compact, delete.retention.ms: 1h}", "tombstones sooner"),
         ("{cleanup.policy: compact, min.compaction.lag.ms: 1d}", "{cleanup.policy: compact}", "records of a key sooner"),
     ],
@@ -259,13 +259,13 @@ def test_a_topic_that_appears_meanwhile_is_corrected_unless_that_discards_record
     perform = applying.perform
 
     def overtaken(admin, registry, step):
-        scene.admin.topics.create("t", exist_ok=True)
+        scene.admin.topics.create("t", configs={"retention.ms": 7 * DAY_MS}, exist_ok=True)
         perform(admin, registry, step)
 
     monkeypatch.setattr(applying, "perform", overtaken)
     output = scene.apply(f"topics: {{t: {{settings: {{retention.ms: {retention}}}}}}}", "--yes", status=status)
     assert ("further differences appeared" if status else "also done: change topic t") in output
-    assert scene.own_settings("t") == ({} if status else {"retention.ms": str(30 * DAY_MS)})
+    assert scene.own_settings("t") == {"retention.ms": str((7 if status else 30) * DAY_MS)}
 
 
 @pytest.mark.extended
@@ -451,3 +451,16 @@ def test_an_export_of_some_names_claims_them(scene):
     """
     assert scene.command("export", "shop.*").stdout == textwrap.dedent(expected).rstrip(" ")
     assert "one * at its end" in scene.command("export", "*.a", status=2).stderr
+
+
+def test_the_retention_of_a_queue_decides_about_finished_jobs(scene):
+    def limits():
+        return [scene.own_settings("q")[key] for key in ("retention.ms", "quorumlog.finished.retention.ms")]
+
+    scene.apply("queues: {q: {retention: -1}}")
+    assert limits() == ["-1", "-1"]
+    assert "Finished jobs are deleted" in scene.apply("queues: {q: }", status=1)
+    scene.apply("queues: {q: }", "--yes")
+    assert limits() == ["-1", str(14 * DAY_MS)]
+    scene.apply("queues: {q: {retention: 14d}}", "--yes")
+    assert limits() == [str(14 * DAY_MS), "-1"]

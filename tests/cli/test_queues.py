@@ -152,8 +152,8 @@ def test_a_queue_follows_prefixes_and_limits_but_no_default_that_loses_jobs():
         tenant = {"prefix": "shop.", "retention.ms.max": 86_400_000, "topic.retention.bytes": 10**7}
         admin.configs.alter(Resource(Kind.TENANT, "shop"), tenant | {"topic.cleanup.policy": "compact,delete"})
         assert (admin.queues.create("jobs"), admin.queues.create("shop.jobs")) == ("dead-jobs", "shop.dead-jobs")
-        for topic, days in {"jobs": 14, "dead-jobs": 28, "shop.jobs": 1, "shop.dead-jobs": 1}.items():
-            wanted = {"cleanup.policy": "delete", "retention.bytes": "-1", "retention.ms": str(days * 86_400_000)}
+        for topic, limit_ms in {"jobs": -1, "dead-jobs": -1, "shop.jobs": 86_400_000, "shop.dead-jobs": 86_400_000}.items():
+            wanted = {"cleanup.policy": "delete", "retention.bytes": "-1", "retention.ms": str(limit_ms)}
             assert wanted.items() <= admin.configs.of_topic(topic).items()
 
 

@@ -124,12 +124,22 @@ def unpacked(release: Release, directory: Path) -> Iterator[FrozenData]:
 def differences(expected: dict[str, dict | list], found: dict[str, dict | list]) -> dict[str, tuple]:
     """Return the expected and the found value of each item that differs. Further items in `found` are accepted."""
     pairs = {}
+    found = _without_mark_of_conversion(found)
     for part, items in _without_removed_settings(expected).items():
         if isinstance(items, dict):
             pairs |= {f"{part}: {name}": (value, found[part].get(name)) for name, value in items.items()}
         else:
             pairs[part] = (items, found[part])
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+
+
+def _without_mark_of_conversion(found: dict[str, dict | list]) -> dict[str, dict | list]:
+    """Leave out the setting that the controller states for an old queue, if it has the default value."""
+    shown = {
+        topic: {name: value for name, value in settings.items() if (name, value) != ("quorumlog.finished.retention.ms", "-1")}
+        for topic, settings in found.get("topic settings", {}).items()
+    }
+    return found | {"topic settings": shown}
 
 
 def _without_removed_settings(expected: dict[str, dict | list]) -> dict[str, dict | list]:

@@ -29,6 +29,7 @@ from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge,
 from ..feature import NodeFeature, NodeParts
 from .acknowledgment_forwarder import AcknowledgmentForwarder
 from .dead_letters import DeadLetters
+from .finished_jobs import FinishedJobs
 from .heartbeats import Heartbeats
 from .inspections import Inspections
 from .positions import PositionKeeper
@@ -122,6 +123,9 @@ class ShareGroupService(NodeFeature):
             on_dropped=self._on_dropped,
         )
         self._led = leading.partition_tasks.register(partial(LedShares, self._note_readiness))
+        self.finished_jobs = FinishedJobs(
+            parts, load=self.load, begins_at_start=lambda group_id: self.config_of(group_id).share_auto_offset_reset == "earliest"
+        )
         self._checking: asyncio.Task[None] | None = None
         self._is_draining = self._is_stopping = False  # queues get no more jobs; the node then closes the connections
         self._is_fenced = cluster_fence(self._cluster.image) is not None

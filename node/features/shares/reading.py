@@ -20,6 +20,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
 from ...leading.scan import ScanMode
+from ...replication.cold_reads import ColdReads
 from ..feature import NodeParts
 
 READ_BYTES_MIN = 4 << 10
@@ -218,16 +219,23 @@ class ShareReader:
         policy = self._config.share_auto_offset_reset
         if not policy.startswith(BY_DURATION):
             return latest if policy == "latest" else self._partition.log_start_offset
-        steps = self._partition.reader.search_time(max(0, wall_ms - _duration_ms(policy)), isolation_committed=self._is_committed)
-        try:
-            async with asyncio.timeout(SEARCH_TIMEOUT_S), self._cold_reads.searches:
-                step = next(steps)
-                while True:
-                    step = steps.send(await self._cold_reads.run(step))
-        except StopIteration as stop:
-            return latest if stop.value is None else int(stop.value.offset)
-        except TimeoutError:
-            raise ClusterError(ErrorCode.request_timed_out, f"{self._partition.tp}: the search by time takes too long") from None
+        time_ms = wall_ms - _duration_ms(policy)
+        offset = await offset_at_time(self._partition, self._cold_reads, time_ms, is_committed=self._is_committed)
+        return latest if offset is None else offset
+
+
+async def offset_at_time(partition: Partition, cold_reads: ColdReads, time_ms: int, *, is_committed: bool) -> Offset | None:
+    """Return the offset of the first record with a timestamp of at least `time_ms`, or None. Raises ClusterError."""
+    steps = partition.reader.search_time(max(0, time_ms), isolation_committed=is_committed)
+    try:
+        async with asyncio.timeout(SEARCH_TIMEOUT_S), cold_reads.searches:
+            step = next(steps)
+            while True:
+                step = steps.send(await cold_reads.run(step))
+    except StopIteration as stop:
+        return None if stop.value is None else int(stop.value.offset)
+    except TimeoutError:
+        raise ClusterError(ErrorCode.request_timed_out, f"{partition.tp}: the search by time takes too long") from None
 
 
 def _batches(read: ReadResult) -> Iterator[tuple[memoryview, BatchHeader]]:

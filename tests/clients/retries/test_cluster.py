@@ -7,6 +7,8 @@ from threading import Event
 import pytest
 from confluent_kafka import Producer
 
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Resource
 from quorumlog.clients.retries.cluster import KafkaCluster
 from quorumlog.clients.retries.records import Output, Spot
 from quorumlog.clients.retries.worker import GroupOffset, Unready
@@ -55,3 +57,38 @@ def test_a_record_for_a_missing_topic_is_refused(cluster: KafkaCluster) -> None:
         lambda: cluster.commit(outputs, {Spot(*LANE, 0): GroupOffset(0)}), timeout_s=45, pause_s=0, retry_on=Unready
     )
     assert "UNKNOWN_TOPIC" in str(refused.reason)
+
+
+def test_only_the_committed_records_of_a_retry_topic_are_deleted(servers: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = {"bootstrap.servers": servers}
+    place = TopicPartition("mailing.orders.retry.1", 0)
+    with Admin(servers) as admin, closing(KafkaCluster("mailing", ["orders"], 1, settings, Event())) as cluster:
+        assert admin.configs.describe(Resource.topic(place.topic))["retention.ms"].source == "topic"
+        assert admin.configs.of_topic(place.topic)["retention.ms"] == "-1"
+        producer = Producer(settings)
+        for _ in range(5):
+            producer.produce(place.topic, b"due")
+        assert producer.flush(30) == 0
+
+        def commit(offset: int) -> None:
+            positions = {Spot(*LANE, 1): GroupOffset(offset)}
+            wait_until(lambda: cluster.commit([], positions) is None, timeout_s=45, pause_s=0, retry_on=Unready)
+
+        commit(2)
+        assert admin.topics.watermarks([place])[place].start == 0
+        wait_until(lambda: cluster.open([LANE]), timeout_s=45, pause_s=0, retry_on=Unready)
+        assert admin.topics.watermarks([place])[place].start == 2
+        monkeypatch.setattr("quorumlog.clients.retries.cluster.DELETION_PAUSE_S", 0)
+        commit(4)
+        assert admin.topics.watermarks([place])[place].start == 4
+
+
+def test_a_handler_removes_the_limit_of_an_old_retry_topic_once(servers: str) -> None:
+    name = "shipping.orders.retry.1"
+    with Admin(servers) as admin:
+        admin.topics.create(name, partitions=1, configs={"retention.ms": "604800000"})
+        KafkaCluster("shipping", ["orders"], 1, {"bootstrap.servers": servers}, Event()).close()
+        assert admin.configs.of_topic(name)["retention.ms"] == "-1"
+        admin.configs.alter(Resource.topic(name), {"retention.ms": "604800000"})
+        KafkaCluster("shipping", ["orders"], 1, {"bootstrap.servers": servers}, Event()).close()
+        assert admin.configs.of_topic(name)["retention.ms"] == "604800000"

@@ -114,11 +114,6 @@ def test_a_record_that_cannot_be_read_or_sent_is_the_fault_of_its_handler() -> N
         record.send("invoices", {"total": 1})  # type: ignore[arg-type]
 
 
-def test_a_delay_must_end_before_the_retry_topic_deletes_the_record() -> None:
-    with pytest.raises(ValueError, match="at most 6 days"):
-        retries.Handler(GROUP, delays=["1h", "7d"])
-
-
 def test_a_stop_before_the_start_is_not_lost(world: RetrySimulation) -> None:
     """A `stop` before `run`, as from an early SIGTERM, ends that run immediately, and the next `run` works normally."""
     billing, handled = retries.Handler(GROUP), list[int]()

@@ -3,6 +3,8 @@
 import random
 from dataclasses import dataclass, replace
 
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
+
 from .compaction_plan import draw_compaction_settings
 from .group_plan import GroupOp, _draw_lives
 from .plan import BEGIN_S, COMPRESSIONS, Op, TopicPlan
@@ -69,7 +71,11 @@ def draw_shares(rng: random.Random, nodes: int, lasts_s: float, more_topics: tup
         for member in range(rng.randint(2, 3))
         for op in _draw_lives(rng, group, member, lasts_s)
     ]
-    return SharesPlan(topic, rng.choice(COMPRESSIONS), groups, tuple(sends), tuple(sorted(ops, key=lambda op: op.at)))
+    compression = rng.choice(COMPRESSIONS)
+    if len(groups) == 1 and not configs and rng.random() < 0.5:  # as in a queue, the group has the name of its topic
+        topic = replace(topic, configs={FINISHED_RETENTION: rng.choice(("0", "300", "2000"))})
+        groups = (replace(groups[0], name=JOBS),)
+    return SharesPlan(topic, compression, groups, tuple(sends), tuple(sorted(ops, key=lambda op: op.at)))
 
 
 def _draw_group(rng: random.Random, name: str, topics: tuple[str, ...]) -> ShareGroupPlan:

@@ -82,6 +82,9 @@ class DeliveryHistory:
         return [acknowledgment for acknowledgment in self.acknowledgments if acknowledgment.kind in kinds]
 
 
+Fates = Mapping[tuple[Key, int], DeliveryHistory]
+
+
 class ShareBook:
     """Collects the deliveries and acknowledgments of one share group's clients, and checks them."""
 
@@ -133,6 +136,8 @@ class ShareBook:
             self._check_holders(fate, key)
             self._check_dead_letters(fate, logs[key].records.get(offset), is_compacted=offset in logs[key].compacted)
         for key, log in logs.items():
+            if key[0] == self.group:
+                self._check_deleted(key, log, fates, of_replays)
             if key[0] in self.topics:
                 due = {at: record for at, record in log.records.items() if not self._hides(log, at) and at not in log.compacted}
                 of_records = [
@@ -143,6 +148,17 @@ class ShareBook:
                 _check_finished(of_records)
                 if self._settings["share.ordering"] == "key":
                     _check_order(of_records)
+
+    def _check_deleted(self, key: Key, log: Log, fates: Fates, of_replays: Fates) -> None:
+        """Check that each job below the log start of a queue was accepted or copied into a letter, also after a replay."""
+        for offset in range(log.start_offset):
+            replay = self.replays.get((key, offset))
+            for known in (fates, of_replays) if replay is not None and replay.is_confirmed else (fates,):
+                fate = known.get((key, offset), DeliveryHistory(self._name(key, offset)))
+                is_copied = any(_context(letter)["copied"] == "true" for letter in fate.letters)
+                if not (fate.sent(ACCEPT) or is_copied or log.has_lost(offset)):
+                    deliveries = [str(delivery) for delivery in fate.deliveries]
+                    raise Violation("unfinished-stays", f"{fate.name} is deleted, after {deliveries}")
 
     def check_deliveries(self) -> None:
         """Check locks, delivery counts, and that finished records are not redelivered. The group may still be working."""
@@ -273,7 +289,9 @@ def check_share_groups(books: list[ShareBook], sight: ClusterObservation, model:
     for book in checked:
         book.check_against_logs(logs, dead_letters)
     deliveries = sum(len(book.deliveries) for book in checked)
-    return f"{len(checked)} of {len(books)} share groups are checked: {deliveries} deliveries, {len(dead_letters)} letters"
+    deleted = sum(log.start_offset for key, log in logs.items() if any(key[0] == book.group for book in checked))
+    counts = f"{deliveries} deliveries, {len(dead_letters)} letters, {deleted} finished jobs deleted"
+    return f"{len(checked)} of {len(books)} share groups are checked: {counts}"
 
 
 def _check_finished(of_records: list[tuple[Record, DeliveryHistory]]) -> None:
@@ -312,6 +330,7 @@ class Log:
     def __init__(self, partition: Partition, model: ClusterModel) -> None:
         self.records: dict[int, Record] = {}
         self.aborted: set[int] = set()
+        self.start_offset = partition.log_start_offset
         self.has_lost = model.ledgers[partition.topic_id, partition.tp.partition].has_lost
         in_transactions: defaultdict[int, list[int]] = defaultdict(list)
         for batch, header in _batches(partition):

@@ -4,6 +4,7 @@ from .mutant import Mutant, edit
 
 SHARE = "quorumlog.node.features.shares.share_partition:SharePartition"
 DELIVERIES = "quorumlog.coordinators.deliveries.deliveries:DeliveryState"
+FINISHED = "quorumlog.node.features.shares.finished_jobs"
 CORE = "quorumlog.coordinators.deliveries"
 
 SHARES: tuple[Mutant, ...] = (
@@ -12,6 +13,14 @@ SHARES: tuple[Mutant, ...] = (
         breaks="A response to a member waits until the state that it saw is stored.",
         needs="A leader that fails, or is cut off, just after a response.",
         edits=(edit(f"{SHARE}.wait_stored", ("if version <= self._storing.stored_version:", "if version >= 0:")),),
+        seeds=20,
+        judge="shares",
+    ),
+    Mutant(
+        name="deletes-delivered-jobs",
+        breaks="A queue deletes only the jobs before its oldest unfinished one.",
+        needs="An old job that is locked, backs off, or waits for its dead-letter record.",
+        edits=(edit(f"{FINISHED}:_first_unfinished", ("min(stored_start, deliveries.start_offset)", "deliveries.end_offset")),),
         seeds=20,
         judge="shares",
     ),

@@ -1,5 +1,6 @@
 """The routes that list dead-letter records by cause, show them, and replay them."""
 
+import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Generator
@@ -33,6 +34,7 @@ from quorumlog.admin.records.letters import (
 from quorumlog.admin.records.positions import EARLIEST, spans
 from quorumlog.admin.records.replay import Replay
 from quorumlog.admin.records.routing import COUNT_MAX, Router, to_group, to_source
+from quorumlog.admin.records.settled_letters import delete_settled
 from quorumlog.web.console.viewers import Viewer
 
 from .common import LINES, Body, Int64, Number, Viewing, changes_nothing, streamed
@@ -305,6 +307,8 @@ def _in_steps(
                     yield LettersReplayed(share, count, False)
                     last_s = time.monotonic()
         count += step(replay, pending)
+        if warning := delete_settled(viewer.admin, request.topic):
+            logging.getLogger(__name__).warning(warning)
         check(count)
         yield LettersReplayed(1, count, True)
 

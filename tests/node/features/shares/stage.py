@@ -18,9 +18,10 @@ LETTERS = {"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqu
 
 
 class QueueHarness:
-    """A test client that produces to the topic `jobs` and administers the share group `workers` through one node."""
+    """A test client that produces to the topic `jobs` and administers a share group through one node."""
 
-    def __init__(self, stage):
+    def __init__(self, stage, group="workers"):
+        self.group = group
         self.stage, self.node = stage, stage.node
         self.client = Client("10.0.0.1", "PLAINTEXT")
 
@@ -63,7 +64,7 @@ class QueueHarness:
     async def offsets(self):
         """Return the share group's start offset and lag for each partition."""
         await asyncio.sleep(0.1)
-        response = await self.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 1, {"groups": [{"group_id": "workers", "topics": None}]})
+        response = await self.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 1, {"groups": [{"group_id": self.group, "topics": None}]})
         return [
             (partition["start_offset"], partition["lag"])
             for topic in response["groups"][0]["topics"]
@@ -72,7 +73,7 @@ class QueueHarness:
 
     async def reset(self, offset):
         topics = [{"topic_name": "jobs", "partitions": [{"partition_index": 0, "start_offset": offset}]}]
-        return (await self.ask(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, {"group_id": "workers", "topics": topics}))["error_code"]
+        return (await self.ask(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, {"group_id": self.group, "topics": topics}))["error_code"]
 
     def fail_over(self):
         """Imitate a leader failover by discarding the node's in-memory share partitions."""
@@ -88,7 +89,7 @@ class Member:
         self.partitions = [0]
 
     async def heartbeat(self, epoch):
-        body = {"group_id": "workers", "member_id": self.name, "member_epoch": epoch, "subscribed_topic_names": ["jobs"]}
+        body = {"group_id": self.queue.group, "member_id": self.name, "member_epoch": epoch, "subscribed_topic_names": ["jobs"]}
         return await self.queue.ask(ApiKey.SHARE_GROUP_HEARTBEAT, 1, body)
 
     async def request(self, key, acknowledgments=(), details=None, **fields):
@@ -104,7 +105,7 @@ class Member:
             {"partition_index": partition, "acknowledgement_batches": [] if index else batches}
             for index, partition in enumerate(self.partitions)
         ]
-        body = {"group_id": "workers", "member_id": self.name, "share_session_epoch": self.epoch}
+        body = {"group_id": self.queue.group, "member_id": self.name, "share_session_epoch": self.epoch}
         body["topics"] = [{"topic_id": self.queue.topic_id, "partitions": partitions}]
         if key == ApiKey.SHARE_FETCH:
             body |= {"max_wait_ms": 100, "min_bytes": 1, "max_bytes": 1 << 24, "max_records": 500}

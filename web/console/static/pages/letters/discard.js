@@ -19,7 +19,7 @@ export function DiscardLetters({ selection, disabled, onStart, ...button }) {
   return html`
     <${Action} ...${button} title="Discard dead-letter records" confirm="Discard" disabled=${useJob(name)?.isRunning || disabled}
       ...${{ preview, shown, run }} done="Discarding has begun">
-      A discarded record is no longer listed or replayed. It stays in its topic until retention deletes it.
+      A discarded record is no longer listed or replayed. It stays in its topic for now.
     <//>
   `;
 }
