@@ -609,8 +609,15 @@ class BusyWorkers(TypedDict):
     of_tenants: NotRequired[dict[str, int]]  # both numbers for the queues of tenants alone, if they have such workers
 
 
+class AbandonedQueue(TypedDict):
+    """A queue whose oldest unfinished job is more than a week old."""
+
+    name: str
+
+
 BUSY_WORKERS = ReportName[BusyWorkers]("quorumlog.share.workers")  # of a broker
 LOSSES = ReportName[list[ShareLossReport]]("quorumlog.share.losses")  # of a broker, for the groups that it coordinates
+ABANDONED_QUEUES = ReportName[list[AbandonedQueue]]("quorumlog.share.abandoned")  # of a broker, likewise
 DELIVERIES = ReportName[list[DeliveriesReport]]("quorumlog.share.deliveries")
 UNFINISHED = ReportName[dict[str, int | None]](
     "quorumlog.share.unfinished"

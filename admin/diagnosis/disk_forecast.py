@@ -17,6 +17,7 @@ class Log:
     retention_ms: int = UNLIMITED
     retention_bytes: int = UNLIMITED
     is_compacted: bool = False  # and not deleted by age or size
+    finished_ms: int = UNLIMITED  # of a queue: it limits the log unless an older job is unfinished
     total_size: int | None = None  # includes the bytes in the object store; the limits are then the local ones
 
     @property
@@ -32,7 +33,9 @@ class Log:
         """The size in bytes at which retention stops the log's growth, or None if there is no limit or it is unknown."""
         if self.is_compacted:
             return None
-        by_age = self.per_day * self.retention_ms / 1000 / DAY_S if self.retention_ms >= 0 and self.per_day is not None else None
+        keeps_up = (self.oldest_s or 0) <= self.finished_ms / 1000 + DAY_S
+        ages_ms = [age_ms for age_ms in (self.retention_ms, self.finished_ms if keeps_up else UNLIMITED) if age_ms >= 0]
+        by_age = self.per_day * min(ages_ms) / 1000 / DAY_S if ages_ms and self.per_day is not None else None
         by_size = float(self.retention_bytes) if self.retention_bytes >= 0 else None
         limits = [bound for bound in (by_age, by_size) if bound is not None]
         return max(min(limits), 0.0) if limits else None
@@ -44,6 +47,10 @@ class Growth:
 
     per_day: float
     room: float | None
+
+    def within(self, days: float) -> float:
+        """Return the bytes that the log adds in this time."""
+        return self.per_day * days if self.room is None else min(self.per_day * days, self.room)
 
 
 def growth(logs: Sequence[Log]) -> list[Growth]:

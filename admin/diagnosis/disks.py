@@ -10,6 +10,7 @@ from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import partly
 from quorumlog.admin.logs import Directory
 from quorumlog.admin.tiers import ENABLE, TopicTiers, read_tiers, store_failures
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.metadata.features.tiering import AS_TOTAL, local_retention_ms
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -64,22 +65,30 @@ class Usage:
 def read_usage(admin: Admin) -> Usage:
     """Read the disk usage of each node and of the largest topics, and forecast its growth. Raises AdminError."""
     disks = [directory for directory in admin.logs.directories() if not directory.error]
-    totals = Counter[str]()
-    sizes = dict[TopicPartition, int]()
-    for disk in disks:
-        for partition, log in disk.logs.items():
-            totals[partition.topic] += log.size
-            sizes[partition] = max(log.size, sizes.get(partition, 0))
-    largest = sorted(totals, key=lambda name: (-totals[name], name))[:TOPICS_MAX]
-    logs, tiers = _logs(admin, largest, sizes)
+    totals = largest_first(disks)
+    largest = list(totals)[:TOPICS_MAX]
+    logs, tiers = read_logs(admin, largest, disks)
     topics = [_topic(name, totals[name], disks, logs, tiers.get(name, {})) for name in largest]
     return Usage([_node(directory, logs) for directory in disks], topics)
 
 
-def _logs(
-    admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int]
+def largest_first(disks: Sequence[Directory]) -> dict[str, int]:
+    """Return the bytes that each topic has on these disks, in descending order."""
+    totals = Counter[str]()
+    for disk in disks:
+        for partition, log in disk.logs.items():
+            totals[partition.topic] += log.size
+    return {name: totals[name] for name in sorted(totals, key=lambda name: (-totals[name], name))}
+
+
+def read_logs(
+    admin: Admin, names: Sequence[str], disks: Sequence[Directory]
 ) -> tuple[dict[TopicPartition, Log], dict[str, dict[int, TierReport]]]:
     """Return the size, age and retention limits of each partition of these topics, and the tiers of the tiered topics."""
+    sizes = dict[TopicPartition, int]()
+    for disk in disks:
+        for partition, log in disk.logs.items():
+            sizes[partition] = max(log.size, sizes.get(partition, 0))
     topics = admin.metadata(names).topics
     described, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
     if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
@@ -97,6 +106,7 @@ def _logs(
             retention_ms=_local_ms(settings[tp.topic]),
             retention_bytes=_local_bytes(settings[tp.topic]),
             is_compacted="delete" not in settings[tp.topic]["cleanup.policy"],
+            finished_ms=int(settings[tp.topic].get(FINISHED_RETENTION, -1)),
             total_size=tier.total_bytes if (tier := tiers.get(tp.topic, {}).get(tp.partition)) else None,
         )
         for tp, size in sizes.items()

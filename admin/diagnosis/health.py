@@ -89,9 +89,11 @@ def check_health(admin: Admin, nodes_min: int = 0) -> Health:
     At least `nodes_min` nodes must be up. A cluster that does not respond is reported as unhealthy; AdminError is not raised.
     """
     try:
-        return health_of(admin, read_state(admin), nodes_min)
+        state = read_state(admin)
+        health = health_of(admin, state, nodes_min)
     except AdminError as error:
         return Health(healthy=False, reasons=[str(error)])
+    return replace(health, warnings=[*health.warnings, *_growth(admin, state)])
 
 
 def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
@@ -263,6 +265,12 @@ def _failing_subscriptions(admin: Admin, state: State) -> list[str]:
     from .subscriptions import subscription_warnings  # `cluster status` starts faster without it
 
     return subscription_warnings(admin, state)
+
+
+def _growth(admin: Admin, state: State) -> list[str]:
+    from .filling import growth_warnings  # `cluster status` starts faster without it
+
+    return growth_warnings(admin, state)
 
 
 def _hung_workers(admin: Admin, state: State) -> list[str]:

@@ -114,6 +114,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses records: its disk is almost full"
           runbook_url: docs/runbook.md#disklow
+      - alert: DiskFillsInAWeek
+        expr: predict_linear(quorumlog_disk_free_bytes[1d], 7 * 86400) < 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} will be full within a week, if it fills as fast as in the last day"
+          description: >-
+            Topics that grow:{{ range printf "topk(5, delta(quorumlog_topic_size_bytes{job='%s', instance='%s'}[1d]) > 0)"
+            $labels.job $labels.instance | query }} {{ .Labels.topic }}{{ end }}
+          runbook_url: docs/runbook.md#diskfillsinaweek
       - alert: DiskFillsUp
         expr: quorumlog_disk_free_bytes / quorumlog_disk_size_bytes < 0.5 and predict_linear(quorumlog_disk_free_bytes[6h], 86400) < 0
         for: 30m

@@ -18,7 +18,7 @@ tests:
       - {series: 'quorumlog_partitions_differing{instance="node-1:9292"}', values: "0x60"}
       - {series: 'quorumlog_logs_diverged{instance="node-1:9292"}', values: "0x60"}
       - {series: 'quorumlog_disk_low{instance="node-1:9292"}', values: "0x60"}
-      - {series: 'quorumlog_disk_free_bytes{instance="node-1:9292"}', values: "8000000-1000x60"}
+      - {series: 'quorumlog_disk_free_bytes{instance="node-1:9292"}', values: "8000000-100x60"}
       - {series: 'quorumlog_disk_size_bytes{instance="node-1:9292"}', values: "10000000x60"}
       - {series: 'quorumlog_starved{instance="node-1:9292"}', values: "0x60"}
       - {series: 'quorumlog_certificate_expiry_seconds{instance="node-1:9292", use="clients"}', values: "9000000x60"}
@@ -142,6 +142,23 @@ tests:
       - {series: 'quorumlog_disk_low{instance="node-1:9292"}', values: "1x1"}
     promql_expr_test:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="DiskLow"}', value: 1}]}
+  - name: DiskFillsInAWeek
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_disk_free_bytes{job="quorumlog", instance="node-1:9292"}', values: "8000000-1000x180"}
+      - {series: 'quorumlog_topic_size_bytes{job="quorumlog", instance="node-1:9292", topic="clicks"}', values: "0+900x180"}
+      - {series: 'quorumlog_topic_size_bytes{job="quorumlog", instance="node-1:9292", topic="orders"}', values: "0+100x180"}
+      - {series: 'quorumlog_topic_size_bytes{job="quorumlog", instance="node-1:9292", topic="steady"}', values: "999999x180"}
+      - {series: 'quorumlog_topic_size_bytes{job="quorumlog", instance="node-2:9292", topic="elsewhere"}', values: "0+9x180"}
+    alert_rule_test:
+      - alertname: DiskFillsInAWeek
+        eval_time: 180m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorumlog, instance: "node-1:9292"}
+            exp_annotations:
+              summary: "the disk of node-1:9292 will be full within a week, if it fills as fast as in the last day"
+              description: "Topics that grow: clicks orders"
+              runbook_url: docs/runbook.md#diskfillsinaweek
   - name: DiskFillsUp
     interval: 1m
     input_series:

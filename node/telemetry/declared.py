@@ -88,6 +88,7 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             kafka="LeaderElectionRateAndTimeMs",
         ),
         counter("replication.received", "Bytes of records from leaders", BYTES, kafka="ReplicationBytesInPerSec"),
+        gauge("topic.size", "Bytes of the replicas of a topic on this node", BYTES, labels=("topic",), kafka="Size"),
         gauge("partition.log_end_offset", "The next offset of the log", labels=PARTITION, kafka="LogEndOffset"),
         gauge("partition.high_watermark", "The offset below which records are committed", labels=PARTITION),
         gauge("partition.log_start_offset", "The first offset that can be read", labels=PARTITION, kafka="LogStartOffset"),

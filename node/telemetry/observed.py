@@ -149,6 +149,12 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
         roles = Counter(partition.role for partition in list(replicas.by_id.values()))
         return {role.value: roles[role] for role in ReplicaRole}
 
+    def topic_sizes() -> Mapping[str, int]:
+        sizes = Counter[str]()
+        for partition in list(replicas.by_id.values()):
+            sizes[partition.tp.topic] += partition.size
+        return sizes
+
     def of_each(offset: Callable[[Partition], int]) -> Observe:
         return lambda: [Observation(offset(partition), labels_of(partition.tp)) for partition in list(replicas.by_id.values())]
 
@@ -168,6 +174,7 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
         "isr.expands": single(lambda: decisions.isr_expands),
         "leader.elections": single(lambda: decisions.elections),
         "replication.received": single(lambda: replicas.received_bytes),
+        "topic.size": by_label("topic", topic_sizes),
         "partition.log_end_offset": of_each(lambda partition: partition.log_end_offset),
         "partition.high_watermark": of_each(lambda partition: partition.high_watermark),
         "partition.log_start_offset": of_each(lambda partition: partition.log_start_offset),

@@ -88,6 +88,20 @@ def test_a_shorter_retention_makes_room(follow, small_cluster):
 
 
 @pytest.mark.needs("mounts")
+def test_a_retention_ends_the_growth_a_week_early(follow, small_cluster):
+    with follow("DiskFillsInAWeek", small_cluster) as operator:
+        small_cluster.create_topic("orders", partitions=1)
+        with repeating(lambda: commit(small_cluster, "orders", LARGE_VALUE), pause_s=0.5):
+            operator.sees_alert()
+            operator.run("quorumlog disk usage", shows="orders")
+            operator.run("quorumlog cluster health")
+
+        operator.do("configs", "alter", "topic", "orders", "--set", "retention.ms=2s", "--yes")
+        operator.sees_no_alert()
+        operator.sees_recovery()
+
+
+@pytest.mark.needs("mounts")
 def test_a_shorter_retention_ends_the_growth(follow, small_cluster):
     with follow("DiskFillsUp", small_cluster) as operator:
         small_cluster.create_topic("orders", partitions=1)

@@ -28,7 +28,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError
-from quorumlog.wire.reports import LAGS, LOSSES, UNFINISHED, GroupLag, ShareLossReport
+from quorumlog.wire.reports import ABANDONED_QUEUES, LAGS, LOSSES, UNFINISHED, AbandonedQueue, GroupLag, ShareLossReport
 
 from ...coordination.replies import read_only_operation
 from ...leading.reports import Reporter, ReportRequest
@@ -42,6 +42,7 @@ PARTITIONS_MAX = 20_000
 ITEM_PARTITIONS_MAX = 500  # with the next limit, an item of a report fits into one value
 ITEM_NAME_MAX = 1_000
 REPORT_PAUSE_S = 0.5  # between two measurements for reports
+ABANDONED_S = 7 * 86_400  # the age of a queue's oldest unfinished job
 LABELS = ("group", "topic")
 
 
@@ -138,6 +139,7 @@ class Lag(NodeFeature):
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(LOSSES, ResourceKind.BROKER, self._report_losses),
+            Reporter(ABANDONED_QUEUES, ResourceKind.BROKER, self._report_abandoned),
             Reporter(UNFINISHED, ResourceKind.GROUP, self._report_unfinished),
             Reporter(LAGS, ResourceKind.BROKER, self._report_all_lags),
             Reporter(LAGS, ResourceKind.GROUP, self._report_lags),
@@ -179,11 +181,13 @@ class Lag(NodeFeature):
         )
         if isinstance(outcome, ClusterError):
             raise outcome
-        lags = [
-            TopicLag(reader)
-            for reader in _within_limits(outcome["readers"])
-            if _may_see(question, ResourceType.TOPIC, reader.topic.name)
-        ]
+        return await self._lags_of_some(
+            reader for reader in _within_limits(outcome["readers"]) if _may_see(question, ResourceType.TOPIC, reader.topic.name)
+        )
+
+    async def _lags_of_some(self, readers: Iterable[TopicConsumption]) -> list[TopicLag]:
+        """Measure the lag of these readers, without changing what is known about the others."""
+        lags = [TopicLag(reader) for reader in readers]
         remainders = await self._remainders.count_after(
             (cursor for lag in lags for cursor in lag.cursors), counts=True, is_partial=True
         )
@@ -195,6 +199,12 @@ class Lag(NodeFeature):
         """Report the offsets that were deleted before their share groups finished them, by group and topic."""
         await self._lags_of(_within_limits(reader for reader in self._readers() if reader.is_share), counts=False)
         return [loss for loss in self._losses.values() if _may_see_both(question, loss.group, loss.topic)]
+
+    async def _report_abandoned(self, question: ReportRequest) -> list[AbandonedQueue]:
+        """Report the queues of this coordinator whose oldest unfinished job is older than `ABANDONED_S`."""
+        queues = _within_limits(reader for reader in self._readers() if reader.is_share and reader.group_id == reader.topic.name)
+        lags = await self._lags_of_some(queue for queue in queues if _may_see_both(question, queue.group_id, queue.topic.name))
+        return [{"name": lag.group_id} for lag in lags if lag.records and (lag.seconds or 0) > ABANDONED_S]
 
     def observers(self) -> dict[str, Observe]:
         def of_lags(value_of: Callable[[TopicLag], float | None]) -> Observe:
