@@ -14,6 +14,7 @@ from quorumlog.metadata.features.compaction import COMPACTION_REQUEST
 from quorumlog.metadata.growth import GROWTH
 
 from . import targets
+from .ages import age_limit_ms, why_too_old
 from .gapless import TopicReading, stable_spans
 from .positions import EARLIEST, Goal, Span
 from .renumbering import Numbering, Translate, with_translated_notes
@@ -145,6 +146,12 @@ def _prepared(
         limit = planned.age_limit
         if limit and planned.deletes_by_age and _has_older(admin, source, wanted, limit.ms):
             raise limit.refusal(target, "copy only the newer ones with --from")
+        final_settings = {**planned.effective, **planned.settings, "message.timestamp.type": "CreateTime"}  # while it is copied
+        if (limit_ms := age_limit_ms(final_settings)) is not None and _has_older(admin, source, wanted, limit_ms):
+            raise InvalidInput(
+                f"the new topic {target!r} would get retention.ms={limit_ms}, and delete the oldest records at once: "
+                "create it first with a longer retention, or copy only the newer records with --from"
+            )
         if refusal := growth and targets.growth_refusal(to_admin, planned):
             planned.notes.append(refusal)
         with targets.created(to_admin, planned, observer.notify):
@@ -157,4 +164,7 @@ def _prepared(
             "records could not keep their partitions"
         )
     else:
+        limit_ms = age_limit_ms(if_permitted(lambda: to_admin.configs.of_topic(target)) or {})
+        if limit_ms is not None and _has_older(admin, source, wanted, limit_ms):
+            raise InvalidInput(f"{why_too_old(target, limit_ms)}, or copy only the newer records with --from")
         yield

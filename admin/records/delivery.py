@@ -13,6 +13,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.host.waiting import attempts
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 
+from .ages import is_too_old, why_too_old
 from .lines import Record
 
 NOTICE_S = 5.0
@@ -31,12 +32,17 @@ class Receipt(NamedTuple):
     offset: int | None
 
 
+class TooOld(Exception):
+    """A record was not sent, because the topic's retention would delete it at once."""
+
+
 class Delivery:
     """Sends records through one producer, and counts how many are acknowledged or fail.
 
     Call `finish` at the end, also after an exception. A thread polls for responses, so that a failure is reported even while the
     caller waits for input. `notify` gets a line about the first record that fails, and one every few seconds while no waiting
-    record gets a response. `explain` returns the reason for such a wait, if it is known.
+    record gets a response. `explain` returns the reason for such a wait, if it is known. `age_limit` returns the topic's
+    `age_limit_ms`, and is called for each record with a timestamp.
     """
 
     def __init__(
@@ -47,6 +53,7 @@ class Delivery:
         notify: Callable[[str], None],
         explain: Callable[[], str | None],
         on_stored: Callable[[Receipt], None] | None = None,
+        age_limit: Callable[[], int | None] = lambda: None,
         notice_s: float = NOTICE_S,
     ) -> None:
         self._producer = producer
@@ -55,6 +62,7 @@ class Delivery:
         self._crash: Exception | None = None  # of a callback in the thread
         self._notify = notify
         self._explain = explain
+        self._age_limit = age_limit
         self._notice_s = notice_s
         self._quiet_since = time.monotonic()
         self._noticed_at = self._quiet_since
@@ -77,11 +85,14 @@ class Delivery:
     def send(self, record: Record, partition: int, line: int | None = None, origin: str = "") -> None:
         """Pass one record to the producer, and wait while its queue is full.
 
-        Raises BufferError if the record exceeds an empty queue.
+        Raises BufferError if the record exceeds an empty queue, and TooOld.
 
         `origin` names the input that has the line.
         """
         self.check()
+        limit_ms = self._age_limit() if record.timestamp_ms else None
+        if limit_ms is not None and is_too_old(record.timestamp_ms or 0, limit_ms):
+            raise TooOld(why_too_old(self._topic, limit_ms))
         while True:
             was_empty = not self.waiting
             try:

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from itertools import chain
 from typing import Any
 
@@ -17,7 +18,8 @@ from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, ID_BYTES_MAX
 
 from . import clients
-from .delivery import Delivery, Receipt
+from .ages import age_limit_ms
+from .delivery import Delivery, Receipt, TooOld
 from .lines import LineError, Record
 from .partitioners import PARTITIONERS, Partitioner
 from .placement import Placement
@@ -155,10 +157,16 @@ def prepare(
     if not is_placed and any(record.key for record in first):
         placement.study_topic(admin, for_tombstones=any(record.value is None for record in first))
     size_max = _size_max(admin, sending.topic) if topic is not None else None
+    age_limit = cache(lambda: age_limit_ms(_default_settings(admin) if topic is None else _topic_settings(admin, sending.topic)))
     settings = _settings(admin, sending, placement) | {"batch.size": clients.batch_size(size_max)}
     producer = clients.producer(admin.servers, settings, {"delivery.report.only.error": False})
     delivery = Delivery(
-        producer, sending.topic, notify=notify, explain=lambda: _hindrance(admin, sending.topic), on_stored=on_stored
+        producer,
+        sending.topic,
+        notify=notify,
+        explain=lambda: _hindrance(admin, sending.topic),
+        on_stored=on_stored,
+        age_limit=age_limit,
     )
     return delivery, placement.partitions if sending.partition is None else lambda _record: (sending.partition or 0,)
 
@@ -194,7 +202,7 @@ def _send(piece: Piece, record: Record, partition: int, delivery: Delivery) -> N
         delivery.send(record, partition, piece.line, piece.source)
     except KafkaException as error:
         raise InvalidInput(f"{piece.name} cannot be sent: {error.args[0].str()}") from error
-    except (BufferError, UnicodeError) as error:
+    except (BufferError, UnicodeError, TooOld) as error:
         raise InvalidInput(f"{piece.name} cannot be sent: {error}") from error
 
 
@@ -260,6 +268,13 @@ def _topic_settings(admin: Admin, topic: str) -> Mapping[str, str]:
     try:
         return admin.configs.of_topic(topic)
     except AdminError:  # the user may write without seeing the settings
+        return {}
+
+
+def _default_settings(admin: Admin) -> Mapping[str, str | None]:
+    try:
+        return admin.topics.default_settings()
+    except AdminError:  # the user may create only some topics
         return {}
 
 

@@ -5,10 +5,10 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from confluent_kafka import KafkaException, Message
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import AdminError
+from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.wording import counted
 
-from .delivery import Delivery
+from .delivery import Delivery, TooOld
 from .headers import headers_of
 from .lines import Record
 from .producing import INTERRUPTED_TIMEOUT_S, ChoosePartitions, Sending, failure_of, prepare
@@ -60,6 +60,8 @@ def _send(delivery: Delivery, place: ChoosePartitions, records: Iterable[Record]
         for record in records:
             for partition in place(record):
                 delivery.send(record, partition)
+    except TooOld as error:
+        raise InvalidInput(f"a record cannot be sent with its time after {counted(delivery.sent, 'other')}: {error}") from error
     except KafkaException as error:
         if not delivery.failed:  # otherwise the first failure says more
             raise AdminError(f"a record cannot be sent after {counted(delivery.sent, 'other')}: {error.args[0].str()}") from error

@@ -11,6 +11,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
+from quorumlog.admin.records.ages import age_limit_ms, is_too_old, why_too_old
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.records.gapless import BLOCK_BYTES, BLOCK_RECORDS, TopicReading
 from quorumlog.admin.records.history import NO_EPOCH
@@ -190,12 +191,15 @@ class WayBack:
         """Append the wanted records of a topic to the target, and save the progress."""
         name = plan.source.name
         size_max = self._target_size_max(name)
+        limit_ms = age_limit_ms(self._to_admin.configs.of_topic(name))
         reading = TopicReading(self._admin, name, plan.wanted, self._observer.notify)
         record_ends: dict[int, int] = {}
         with self._observer.progress(name, plan.offsets) as advance:
             for blocks in _rounds(reading.blocks()):
                 check_stop()
                 self._require_no_deletions(plan, reading)
+                if limit_ms is not None and any(is_too_old(block.times_ms[0], limit_ms) for block in blocks):
+                    raise AdminError(f"at the target, {why_too_old(name, limit_ms)}; then repeat the command")
                 self._send_round(plan, blocks, size_max)
                 record_ends |= {block.partition: block.offsets[-1] + 1 for block in blocks}
                 self._copied[name] += sum(map(len, blocks))

@@ -10,6 +10,7 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
+from quorumlog.admin.records.ages import age_limit_ms, is_too_old, why_too_old
 from quorumlog.admin.records.clients import create_without_age_limit, sentence
 from quorumlog.connect.librdkafka import SILENT
 from quorumlog.connect.outbox.relay import Published, Row
@@ -63,6 +64,7 @@ class OutboxPublisher:
         self._is_stopping = is_stopping
         self._producers: dict[bool, Producer] = {}  # by whether they are gapless
         self._known_topics: set[str] = set()
+        self._age_limits: dict[str, int | None] = {}  # by topic
         self._batch_bytes = BATCH_BYTES_MAX
 
     def publish(self, rows: Sequence[Row]) -> Published:
@@ -85,6 +87,8 @@ class OutboxPublisher:
             for topic in sorted({row.topic for row in rows} - self._known_topics):
                 if problem := self._check_topic(topic):
                     return Published((), problem, refused_topic=topic)
+            if refusal := self._refuse_too_old(rows):
+                return refusal
             # Nothing is behind a single row. A producer that is not idempotent starts at once, and survives a refusal.
             producer = self._producer(is_gapless=len(rows) > 1)
         except KafkaException as error:
@@ -96,6 +100,15 @@ class OutboxPublisher:
         if result.problem and not (result.is_refused and len(rows) == 1):
             self.close()
         return result
+
+    def _refuse_too_old(self, rows: Sequence[Row]) -> Published | None:
+        """Return a refusal if a topic's retention would delete one of the rows at once. The relay then holds that row."""
+        for row in rows:
+            limit_ms = self._age_limits.get(row.topic)
+            if limit_ms is not None and is_too_old(row.timestamp_ms, limit_ms):
+                self._known_topics.discard(row.topic)  # the next attempt reads the settings again
+                return Published((), f"row {row.seq}: {why_too_old(row.topic, limit_ms)}", is_refused=True)
+        return None
 
     def close(self) -> None:
         for producer in self._producers.values():
@@ -136,6 +149,7 @@ class OutboxPublisher:
         if batch_bytes < self._batch_bytes:  # the topic would refuse a larger batch, even one of small records
             self._batch_bytes = batch_bytes
             self._producers.clear()
+        self._age_limits[topic] = age_limit_ms({name: entry.value for name, entry in configs.items()})
         self._known_topics.add(topic)
         return None
 

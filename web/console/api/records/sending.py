@@ -94,7 +94,8 @@ class Counted:
 class ReplayRequest(Ranged):
     """A request to copy matching records to the topic `target`.
 
-    The records get the current time, unless `keeps_times` is set: retention may delete records with old times at once.
+    The records get the current time, unless `keeps_times` is set. The replay then stops at a record that the target's retention
+    would delete at once.
     """
 
     target: Name
