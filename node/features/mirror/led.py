@@ -127,7 +127,7 @@ class LedCopy(PartitionTask):
         # An end offset of the source, and the time of its fetch, which becomes `complete_at` once that offset is committed.
         self._goal: tuple[Offset, float] | None = None
         may_have_deletions = partition.is_compacted and partition.log_end_offset > 0
-        may_have_commits = partition.log.producers or partition.has_delayed_records or may_have_deletions
+        may_have_commits = partition.known_producers() or partition.has_delayed_records or may_have_deletions
         unknown_commits = [CopiedCommit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []
         self._unseen: list[CopiedCommit] = []  # stands for markers that the source had removed before they could be copied
         self._commits = deque(unknown_commits, COMMITS_MAX)
@@ -412,8 +412,9 @@ class LedCopy(PartitionTask):
             commits.insert(0, commits[0]._replace(producer_id=-1))
         commits += (commit for commit in self._unseen if commit.copied_at >= since)
         yield from (reports.TransactionPart(commit.producer_id, *partition.tp, commit.offset, False) for commit in commits)
-        for producer_id, start in sorted(partition.log.producers.transactions.first_offsets.items()):
-            yield reports.TransactionPart(producer_id, *partition.tp, start, True)
+        for producer_id, _ in partition.known_producers():
+            if (start := partition.transaction_start(producer_id)) is not None:
+                yield reports.TransactionPart(producer_id, *partition.tp, start, True)
 
     def _state(self) -> tuple[str, str | None]:
         """Return the state of the copy (starting, copying, failing or stopped), and the reason for a failure or a stop."""

@@ -56,7 +56,7 @@ async def test_an_idle_producer_is_forgotten(cluster: VirtualTimeCluster) -> Non
     await write(cluster, producer_id=5, producer_epoch=0, base_sequence=0)
     for time_ms, count in (86_400_000 - 60_000, 1), (60_000, 0):
         await skip(cluster, time_ms)
-        assert [len(machine.partition("t").log.producers) for machine in cluster.values()] == [count, count]
+        assert [len(machine.partition("t").known_producers()) for machine in cluster.values()] == [count, count]
 
 
 @on_nodes(2)

@@ -14,7 +14,7 @@ from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.partitions.stage import Host, flush_round
 
-from .test_dedup import DEDUP, ROOMS, host_with_room, in_log, put, remembered
+from .stage import DEDUP, ROOMS, host_with_room, in_log, put, remembered
 
 JOB = Record(0, 1000, b"k", b"v", (("event-id", b"1"), ("task", b"mail")))
 SCOPE = "quorumlog-event-scope"

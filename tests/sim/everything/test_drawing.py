@@ -25,6 +25,5 @@ def test_each_declared_feature_is_simulated_or_explicitly_excluded() -> None:
         declared.SUBSCRIPTIONS,
         declared.CANCELLATIONS_BY_KEY,  # a growth switches it on
         declared.STREAMS_GROUPS,  # no setting of a topic; the workloads of groups, growth and compaction have them
-        declared.CONTENT_COMPARISON,  # the second topic has it with its deduplication
     )
     assert {one.name for one in declared.FEATURES} - SETTINGS.keys() == {one.name for one in others}
