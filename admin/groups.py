@@ -4,20 +4,24 @@ import struct
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
+from itertools import batched
 from typing import NamedTuple
 
+from quorumlog.wire.actions import DELETE_IDLE_GROUPS, IDLE_MS_MIN, LIST_IDLE_GROUPS, IdleGroup
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
-from .errors import AdminError, NotFound, Refused, check_all, checked, error_in, partly
+from .actions import perform
+from .errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, check_all, checked, error_in, partly
 from .metadata import by_place, read_metadata, with_fields
+from .observer import SILENT, Observer
 from .shares import SHARE
 from .suggest import unknown
 from .transport import Node, Transport
 from .wording import counted
 
-__all__ = ["Commit", "Group", "Groups", "Listing", "Member"]
+__all__ = ["Commit", "Group", "Groups", "IdleGroup", "Listing", "Member"]
 
 CONSUMERS = ("consumer", "")  # types of protocol; a group that only has offsets has none
 STATES = {"PreparingRebalance": "preparing_rebalancing", "CompletingRebalance": "completing_rebalancing"}  # as in librdkafka
@@ -26,6 +30,8 @@ NOT_OF_NEW_PROTOCOL = (ErrorCode.group_id_not_found, ErrorCode.unsupported_versi
 WITH_NAMES = range(2, 10)  # versions about offsets; later ones have ids of topics
 NO_GENERATION = -1
 STREAMS = "streams"
+GROUPS_IN_REQUEST_MAX = 500
+DELETED_AT_ONCE_MAX = 2_000  # between two reports of progress
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,20 +94,25 @@ class Groups:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
-    def all(self) -> dict[str, Listing]:
-        """List the consumer, share and streams groups that the user may describe, sorted by id. All brokers must respond."""
+    def all(self, *, of_type: str | None = None) -> dict[str, Listing]:
+        """List the consumer, share and streams groups that the user may describe, sorted by id. All brokers must respond.
+
+        `of_type` selects the groups with this `Listing.type`.
+        """
+        body = {"types_filter": [] if of_type is None else [of_type]}
 
         def attempt() -> list[Struct]:
             nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
-            return [entry for node in nodes for entry in checked(self._transport.send(ApiKey.LIST_GROUPS, {}, node=node)).groups]
+            return [
+                entry for node in nodes for entry in checked(self._transport.send(ApiKey.LIST_GROUPS, body, node=node)).groups
+            ]
 
-        return {
-            entry.group_id: Listing(
-                entry.group_id, _normalize(getattr(entry, "group_type", "")), _normalize(getattr(entry, "group_state", ""))
-            )
+        listings = [
+            Listing(entry.group_id, _normalize(getattr(entry, "group_type", "")), _normalize(getattr(entry, "group_state", "")))
             for entry in sorted(self._transport.persist(attempt), key=lambda entry: entry.group_id)
             if entry.protocol_type in (*CONSUMERS, SHARE, STREAMS)
-        }
+        ]
+        return {listing.id: listing for listing in listings if of_type in (None, listing.type)}  # old servers do not filter
 
     def find(self, group: str) -> Group | None:
         """Return the description of a group, or None if there is no such group."""
@@ -133,7 +144,7 @@ class Groups:
                     outcomes.update(describe(node, rest))
             return outcomes
 
-        return self._transport.scatter(groups, send, self._transport.coordinators)
+        return self._transport.scatter(groups, _in_batches(send), self._transport.coordinators)
 
     def _describe_with(
         self, api: ApiKey, convert: Callable[[Struct, Node], Group], node: Node, ids: list[str]
@@ -183,7 +194,7 @@ class Groups:
                 result.group_id: _commits(result, result.group_id) for result in fetch({"groups": list(wanted.values())}).groups
             }
 
-        return self._transport.scatter(groups, send, self._transport.coordinators)
+        return self._transport.scatter(groups, _in_batches(send), self._transport.coordinators)
 
     def commit(self, group: str, offsets: Mapping[TopicPartition, int | Commit]) -> None:
         """Set offsets of a group that has no members. A group that does not exist is created."""
@@ -217,6 +228,56 @@ class Groups:
         if error is not None:
             raise self.not_found(group) if error.code is ErrorCode.group_id_not_found else error
 
+    def idle(self, idle_s: float) -> list[IdleGroup]:
+        """List the groups that have had neither a member nor a commit for `idle_s` seconds, and that the user may delete.
+
+        They are sorted by id. Share groups, and so queues and subscriptions, are never listed. The cluster must be quorumlog, and
+        all brokers must respond.
+        """
+        idle_ms = round(idle_s * 1000)
+        if idle_ms < IDLE_MS_MIN:
+            raise InvalidInput(f"the idle time is {idle_s:g} s, and must be at least {IDLE_MS_MIN / 1000:g} s")
+
+        def attempt() -> dict[str, IdleGroup]:
+            nodes = read_metadata(self._transport, ()).brokers
+            results = [perform(self._transport, LIST_IDLE_GROUPS, idle_ms, node=node) for node in nodes]
+            shards = set(range(max((result.shard_count for result in results), default=0)))
+            if missing := shards.difference(*(result.shards for result in results)):
+                raise Refused(ErrorCode.coordinator_not_available, f"__consumer_offsets-{min(missing)} has no coordinator")
+            return {group.group: group for result in results for group in result.groups}
+
+        return [group for _, group in sorted(self._transport.persist(attempt).items())]
+
+    def delete_idle(self, groups: Iterable[IdleGroup], observer: Observer = SILENT) -> dict[str, bool]:
+        """Delete groups that `idle` has returned, with their offsets, and return for each id whether the group is gone.
+
+        A group stays if it has had a member or a commit since it was listed. Its coordinator checks that as it deletes.
+        """
+        by_id = {group.group: group for group in groups}
+
+        def send(node: Node, ids: list[str]) -> dict[str, bool | AdminError]:
+            codes = perform(self._transport, DELETE_IDLE_GROUPS, [by_id[group] for group in ids], node=node)
+            return {group: _is_gone(group, code) for group, code in codes.items()}
+
+        results: dict[str, bool] = {}
+        errors: dict[str, AdminError] = {}
+        with observer.progress("deleting idle groups", len(by_id)) as advance:
+            for ids in batched(by_id, DELETED_AT_ONCE_MAX, strict=False):
+                if stalled := next((error for error in errors.values() if not error.is_not_permitted), None):
+                    errors |= dict.fromkeys(ids, stalled)  # each further batch could wait for the whole timeout
+                    continue
+                try:
+                    results |= self._transport.scatter(ids, _in_batches(send), self._transport.coordinators)
+                except PartialFailure as failure:
+                    results |= failure.results
+                    errors |= failure.errors
+                except AdminError as error:
+                    errors |= dict.fromkeys(ids, error)
+                advance(len(ids))
+        if errors:
+            raise PartialFailure(results, errors)
+        return results
+
     def delete_offsets(self, group: str, places: Iterable[TopicPartition]) -> None:
         """Delete a group's committed offsets of these partitions. No member of the group may be reading their topics."""
         topics = with_fields(places, lambda _: {})
@@ -226,6 +287,25 @@ class Groups:
             return checked(response, f"group {group!r}")
 
         check_all(_errors(self._transport.at_coordinator(group, attempt)))
+
+
+def _in_batches[Value](send: Callable[[Node, list[str]], Mapping[str, Value]]) -> Callable[[Node, list[str]], dict[str, Value]]:
+    """Wrap a function that sends a request about groups, so that no request names more than GROUPS_IN_REQUEST_MAX."""
+
+    def send_all(node: Node, ids: list[str]) -> dict[str, Value]:
+        outcomes: dict[str, Value] = {}
+        for batch in batched(ids, GROUPS_IN_REQUEST_MAX, strict=False):
+            outcomes |= send(node, list(batch))
+        return outcomes
+
+    return send_all
+
+
+def _is_gone(group: str, code: int) -> bool | Refused:
+    """Return whether an idle group is gone after its deletion has ended with this code, or the error if that is not known."""
+    if code in (ErrorCode.none, ErrorCode.group_id_not_found):
+        return True
+    return False if code == ErrorCode.non_empty_group else Refused(code, subject=f"group {group!r}")
 
 
 def _normalize(text: str) -> str:

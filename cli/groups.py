@@ -8,13 +8,15 @@ import click
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.diagnosis.groups import describe_group, summaries
+from quorumlog.admin.errors import partly
+from quorumlog.admin.groups import IdleGroup
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.records.positions import Goal, goal
 from quorumlog.admin.resets import explain_clamping, logs_to_reset, offsets_of, places_to_reset, plan_reset, set_offsets
 from quorumlog.admin.rewinds import UselessReset, explain_projection, require_own_offsets, require_single_replay
 from quorumlog.admin.shares import SHARE
-from quorumlog.admin.units import age
-from quorumlog.admin.wording import counted, with_hyphen
+from quorumlog.admin.units import age, duration_ms
+from quorumlog.admin.wording import counted, join_limited, with_hyphen
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import GroupArgument, topic_names
@@ -23,6 +25,7 @@ from quorumlog.cli.options import (
     admin_option,
     click_type_from,
     confirm,
+    confirm_action,
     confirm_removal,
     parse_topic_partitions,
     removal_options,
@@ -30,7 +33,7 @@ from quorumlog.cli.options import (
     will_ask,
 )
 from quorumlog.cli.output import output_option, print_data, print_rows, say, watch_option
-from quorumlog.cli.progress import notify
+from quorumlog.cli.progress import TERMINAL, notify
 
 SHOWN_MAX = 20
 EXPLAINED_COLUMNS = ("member", "client", "host", "partitions", "lag", "waiting", "last_commit")
@@ -209,19 +212,79 @@ def reset(
 
 
 @groups.command()
-@click.argument("names", cls=GroupArgument, nargs=-1, required=True, metavar="GROUP...")
+@click.argument("names", cls=GroupArgument, nargs=-1, metavar="[GROUP]...")
+@click.option(
+    "--idle",
+    "idle_ms",
+    type=click_type_from(duration_ms),
+    metavar="AGE",
+    help="Instead of GROUP, all groups that have had no member and no commit for this time, such as 90d. Share groups stay.",
+)
 @removal_options
 @admin_option
-def delete(names: tuple[str, ...], dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Delete groups and their committed offsets. The groups must not have members. Example: quorumlog groups delete billing"""
+@output_option
+def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+    """Delete groups and their committed offsets. The groups must not have members.
+
+    With --idle, a group stays if a member joins it, or if it commits, while the command runs.
+
+    \b
+    quorumlog groups delete billing
+    quorumlog groups delete --idle 90d --dry-run     # shows the groups ...
+    quorumlog groups delete --idle 90d --yes         # ... and deletes them
+    """
+    if bool(names) == (idle_ms is not None):
+        raise click.UsageError("give either GROUP... or --idle AGE")
+    if idle_ms is not None:
+        _delete_idle(admin, idle_ms / 1000, dry_run=dry_run, yes=yes, output=output)
+        return
     for name in names:
         admin.groups.describe(name)
     warn_of_dependents(admin, groups=names)
     what = f"the committed offsets of {', '.join(names)}"
-    if confirm_removal(what, dry_run=dry_run, yes=yes, check=lambda: [admin.groups.require_idle(name) for name in names]):
-        for name in dict.fromkeys(names):
-            admin.groups.delete(name)
+
+    def check() -> None:
+        for name in names:
+            admin.groups.require_idle(name)
+
+    is_confirmed = confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output)
+    for name in dict.fromkeys(names) if is_confirmed else ():
+        admin.groups.delete(name)
+        if output == "table":
             say(f"deleted {name}")
+    if output != "table":
+        print_data(output, [{"group": name, "deleted": is_confirmed} for name in dict.fromkeys(names)])
+
+
+def _delete_idle(admin: Admin, idle_s: float, *, dry_run: bool, yes: bool, output: str) -> None:
+    """Delete the groups that have been idle for this time, and print the result. Raises the error of groups that have failed."""
+    idle = admin.groups.idle(idle_s)
+    if idle and output == "table" and (dry_run or will_ask(yes=yes)):
+        _show_idle(idle, len(idle) if dry_run else SHOWN_MAX)
+    action = f"delete {counted(len(idle), 'idle group')} with the committed offsets"
+    is_confirmed = bool(idle) and confirm_action(action, dry_run=dry_run, yes=yes, output=output)
+    gone, errors = partly(lambda: admin.groups.delete_idle(idle if is_confirmed else (), TERMINAL))
+    if output != "table":
+        rows = [{"group": one.group, "idle_since_ms": one.idle_since_ms, "deleted": gone.get(one.group, False)} for one in idle]
+        print_data(output, rows)
+    elif is_confirmed:
+        say(f"deleted {counted(sum(gone.values()), 'group')}")
+    elif not idle:
+        say(f"no group has been idle for {age(idle_s)}")
+    if used := [group for group, is_gone in gone.items() if not is_gone]:
+        notify(f"kept, because they were used meanwhile: {join_limited(used)}")
+    if errors:
+        raise click.ClickException(f"{counted(len(errors), 'group')} may not be deleted yet: {next(iter(errors.values()))}")
+
+
+def _show_idle(idle: list[IdleGroup], count: int) -> None:
+    """Print up to `count` idle groups as a table. Those that were used last come first, because they are most likely needed."""
+    now_s = time.time()
+    latest = sorted(idle, key=lambda one: -one.idle_since_ms)[:count]
+    rows = [{"group": one.group, "idle": age(now_s - one.idle_since_ms / 1000)} for one in latest]
+    print_rows(rows, "table", columns=("group", "idle"))
+    if len(idle) > count:
+        say(f"... and {len(idle) - count:,} more; --dry-run shows all")
 
 
 @groups.command("delete-offsets")

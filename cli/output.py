@@ -17,6 +17,7 @@ from quorumlog.cli.seconds import Seconds
 if TYPE_CHECKING:
     from rich.table import Table
 
+FOLDED_ROWS_MAX = 2_000  # a longer table is not fitted to the terminal, which would take minutes
 PIPE_WIDTH = 10_000
 CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 CONTROLS_IN_JSON = re.compile(r"[\x7f-\x9f]")  # json escapes the others
@@ -137,7 +138,8 @@ def print_rows(rows: Sequence[Mapping[str, Any]], output: str, columns: Sequence
         return
     is_terminal = sys.stdout.isatty()
     lines = plain_table(rows, columns)
-    if lines and (sys.stdout.encoding or "utf-8").lower().startswith("utf") and len(lines[0]) <= _width():
+    is_unicode = (sys.stdout.encoding or "utf-8").lower().startswith("utf")
+    if lines and is_unicode and (len(lines[0]) <= _width() or len(rows) > FOLDED_ROWS_MAX):
         click.echo("\n".join([click.style(lines[0], bold=True) if is_terminal else lines[0], *lines[1:]]))
         return
     from rich.console import Console  # it takes longer to import than most commands take to run

@@ -59,6 +59,7 @@ from .controller.voter_streams import QuorumLink
 from .coordination.cuts import TransactionCuts
 from .coordination.final_ends import final_ends_reporter
 from .coordination.groups import GroupCoordinator
+from .coordination.idle_groups import IdleGroupActions
 from .coordination.markers import MarkerSender, MarkerWriter
 from .coordination.snapshots import ShardSnapshots
 from .coordination.transactions import TransactionCoordinator
@@ -531,7 +532,11 @@ class Node:
                 final_ends_reporter(self.leading, transactions, self._is_fresh),
                 *self.features.reporters(),
             ],
-            performers=[cuts.performer(), *self.features.performers()],
+            performers=[
+                cuts.performer(),
+                *IdleGroupActions(self._groups, self.leading).performers(),
+                *self.features.performers(),
+            ],
             topic_descriptions=TopicDescriptions(),
             client_metrics=ClientMetrics(),
             producer_ids=producer_ids,

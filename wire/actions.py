@@ -69,6 +69,25 @@ class TopicSize:
     partitions: int
 
 
+@dataclass(frozen=True, slots=True)
+class IdleGroup:
+    """A group without members. `idle_since_ms` is the Unix time of its last commit, or of its last member's leave if later."""
+
+    group: str
+    idle_since_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class IdleGroups:
+    """The idle groups in one node's `shards`, which are among the `shard_count` partitions of `__consumer_offsets`."""
+
+    shard_count: int
+    shards: list[int]
+    groups: list[IdleGroup]
+
+
+IDLE_MS_MIN = 1_000  # a later commit then has a later time
+
 TAKE_CUT = Action[None, TransactionCut]("take-cut", None, TransactionCut, is_audited=False)
 FLUSH_TO_BUCKET = Action[UUID, FlushState | None]("flush", UUID, FlushState | None, is_audited=False)
 """A new id begins a flush of the node, and the same id continues it. The result is None without a bucket."""
@@ -77,5 +96,18 @@ UNPAIR = Action[str, None]("unpair", str, None)
 """The argument is the name of the standby's mirror."""
 TRUNCATE_TOPIC = Action[TopicEnds, None]("truncate-topic", TopicEnds, None)
 REPLACE_TOPIC = Action[TopicSize, None]("replace-topic", TopicSize, None)
+LIST_IDLE_GROUPS = Action[int, IdleGroups]("list-idle-groups", int, IdleGroups, is_audited=False)
+"""The argument is the least time in ms for which the groups have been idle."""
+DELETE_IDLE_GROUPS = Action[list[IdleGroup], dict[str, int]]("delete-idle-groups", list[IdleGroup], dict[str, int])
+"""The result has an error code for each group: NON_EMPTY_GROUP if it was used after its `idle_since_ms`."""
 
-ACTIONS: tuple[Action[Any, Any], ...] = (TAKE_CUT, FLUSH_TO_BUCKET, ANNOUNCE_STANDBY, UNPAIR, TRUNCATE_TOPIC, REPLACE_TOPIC)
+ACTIONS: tuple[Action[Any, Any], ...] = (
+    TAKE_CUT,
+    FLUSH_TO_BUCKET,
+    ANNOUNCE_STANDBY,
+    UNPAIR,
+    TRUNCATE_TOPIC,
+    REPLACE_TOPIC,
+    LIST_IDLE_GROUPS,
+    DELETE_IDLE_GROUPS,
+)

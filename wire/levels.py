@@ -30,6 +30,7 @@ class Levels:
 FIRST = 1  # of metadata that has no record of its level yet
 SUPPORTED = Levels(6, 7)
 FINISHED_RETENTION_LEVEL = 7  # from this level on, each controller accepts `quorumlog.finished.retention.ms` from a client
+OFFSET_TOPIC_IDS = 7  # from this level on, a committed offset is stored with the id of its topic
 LAST_RELEASE = "0.6"  # its newest level is `SUPPORTED.least`
 WAYS_TO_UPGRADE = (
     f"Either stop all nodes, and then start them with this version, or upgrade them one by one to version {LAST_RELEASE}, "

@@ -411,7 +411,7 @@ class Creation:
 
     def _share_starts(self) -> Commits:
         """Fetch the start offsets of all share groups."""
-        groups = [group.id for group in self._admin.groups.all().values() if group.type == SHARE]
+        groups = list(self._admin.groups.all(of_type=SHARE))
         starts = self._permitted_offsets(self._admin.shares.starts, groups)
         return {group: {partition: Commit(start.offset) for partition, start in starts[group].items()} for group in groups}
 

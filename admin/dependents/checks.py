@@ -231,7 +231,7 @@ class Checks:
         listed = if_permitted(lambda: self._admin.configs.resources(kind))
         if listed is not None:
             return [resource.name for resource in listed], True
-        return [listing.id for listing in self._admin.groups.all().values() if listing.type == SHARE], False
+        return list(self._admin.groups.all(of_type=SHARE)), False
 
     def _read_tenants(self) -> TenantIndex:
         try:

@@ -4,13 +4,14 @@
 """
 
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
+from itertools import batched
 from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import partly
-from quorumlog.admin.groups import STREAMS, Member
+from quorumlog.admin.groups import STREAMS, Group, Listing, Member
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.shares import SHARE, Start
@@ -22,6 +23,7 @@ from .lags import counted_lags
 __all__ = ["Description", "Owner", "PartitionLag", "Summary", "describe_group", "summaries"]
 
 FIRST_UNREAD_TIMEOUT_S = 3.0
+EMPTY_GROUPS_AT_ONCE = 5_000
 # One record of each partition is wanted. If retention has deleted it, the next one.
 ONE_RECORD = {"queued.min.messages": 1, "fetch.message.max.bytes": 1000, "fetch.wait.max.ms": 50}
 
@@ -115,16 +117,15 @@ def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
 
     With `with_time`, each result is a TimedSummary, which requires reading records.
     """
-    groups, logs = overview(admin)
     results: list[Summary] = []
-    for summary, partitions in groups:
+    for summary, partitions, logs in _lags_of_all(admin, None, in_offsets=False):
         if with_time:
             seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
             values: list[Any] = [*astuple(summary), None if seconds is None else round(seconds, 1)]
             results.append(TimedSummary(*values))
         else:
             results.append(summary)
-    return results
+    return sorted(results, key=lambda summary: summary.group)
 
 
 def overview(
@@ -134,8 +135,48 @@ def overview(
 
     Passing `topics` saves a request. With `in_offsets`, the nodes are not asked to count the lag in records.
     """
-    listed = admin.groups.all()
-    described = _permitted(lambda: admin.groups.find_each(listed))
+    results = []
+    starts: dict[TopicPartition, int] = {}
+    ends: dict[TopicPartition, int] = {}
+    last_logs = None
+    for summary, partitions, logs in _lags_of_all(admin, topics, in_offsets=in_offsets):
+        results.append((summary, partitions))
+        if logs is not last_logs:
+            starts |= logs.starts
+            ends |= logs.ends
+            last_logs = logs
+    return sorted(results, key=lambda result: result[0].group), Logs(starts, ends)
+
+
+def _lags_of_all(
+    admin: Admin, topics: Mapping[str, Topic] | None, *, in_offsets: bool
+) -> Iterator[tuple[Summary, list[PartitionLag], Logs]]:
+    """Yield every group's summary with its lag per partition, and the offsets of the logs from which that was computed.
+
+    Beyond the first EMPTY_GROUPS_AT_ONCE, groups without members are read in further batches. They are not described, and their
+    lag is in offsets: the nodes do not count for so many.
+    """
+    listed = admin.groups.all().values()
+    in_use = [listing for listing in listed if listing.state != "empty" or listing.type == SHARE]
+    empty = [listing for listing in listed if listing.state == "empty" and listing.type != SHARE]
+    first = [*in_use, *empty[:EMPTY_GROUPS_AT_ONCE]]
+    described = _permitted(lambda: admin.groups.find_each(listing.id for listing in first))
+    yield from _lags_of(admin, first, described, topics, in_offsets=in_offsets)
+    for batch in batched(empty[EMPTY_GROUPS_AT_ONCE:], EMPTY_GROUPS_AT_ONCE, strict=False):
+        yield from _lags_of(admin, batch, None, topics, in_offsets=True)
+
+
+def _lags_of(
+    admin: Admin,
+    listings: Iterable[Listing],
+    descriptions: Mapping[str, Group | None] | None,
+    topics: Mapping[str, Topic] | None,
+    *,
+    in_offsets: bool,
+) -> Iterator[tuple[Summary, list[PartitionLag], Logs]]:
+    """Yield what `_lags_of_all` does for some groups. `descriptions` is None if none of them has members."""
+    listed = {listing.id: listing for listing in listings}
+    described = descriptions or {}
     commits = _permitted(lambda: admin.groups.commits(listed))
     topics = admin.topics.all() if topics is None else topics
     owners = {group: details.owners if (details := described.get(group)) else {} for group in listed}
@@ -154,12 +195,14 @@ def overview(
     }
     lagging = {group: description.coordinator for group, description in described.items() if description and lag_of(rows[group])}
     counted = {} if in_offsets else counted_lags(admin, lagging)
-    results = []
     for group, listing in listed.items():
-        partitions = _in_records(_with_lags(rows[group], starts.get(group, {})), counted.get(group, {}))
-        members = len(details.members) if (details := described.get(group)) else None
-        results.append((Summary(group, listing.type, listing.state, members, lag_of(partitions)), partitions))
-    return results, logs
+        partitions = rows[group]
+        if descriptions is None:
+            members = 0 if group in commits else None
+        else:
+            partitions = _in_records(_with_lags(partitions, starts.get(group, {})), counted.get(group, {}))
+            members = len(details.members) if (details := described.get(group)) else None
+        yield Summary(group, listing.type, listing.state, members, lag_of(partitions)), partitions, logs
 
 
 def describe_group(admin: Admin, group: str) -> Description[Owner, PartitionLag]:

@@ -19,7 +19,7 @@ def worker_warnings(admin: Admin, state: State) -> list[str]:
     if state.complaint or state.summary.leaderless or any(node.state == "no answer" for node in state.summary.nodes):
         return []
     try:
-        settings = admin.shares.settings(listing.id for listing in admin.groups.all().values() if listing.type == SHARE)
+        settings = admin.shares.settings(admin.groups.all(of_type=SHARE))
         groups = [group for group in settings if is_queue(settings[group])]
         deliveries = in_parallel(admin.shares.deliveries, groups)
     except AdminError as error:

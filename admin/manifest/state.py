@@ -138,7 +138,7 @@ def _queue_groups(admin: Admin, names: Collection[str]) -> tuple[dict[str, dict[
     """
     listed = if_permitted(lambda: admin.configs.resources(Kind.GROUP))
     if listed is None:
-        candidates = {*names, *(listing.id for listing in admin.groups.all().values() if listing.type == SHARE)}
+        candidates = {*names, *admin.groups.all(of_type=SHARE)}
     else:
         candidates = {resource.name for resource in listed}
     described = _describe(admin, map(Resource.group, sorted(candidates)), tolerated=ErrorCode.group_authorization_failed)

@@ -54,7 +54,7 @@ class LetterGuard:
         similar = re.compile(rf"(^|[._-]){re.escape(self._stem)}($|[._-])")
         names = {name for name in topics_of_letters(admin) if similar.search(name)}
         with suppress(AdminError):  # the user may lack permissions on the groups
-            starts = admin.shares.starts([group.id for group in admin.groups.all().values() if group.type == SHARE])
+            starts = admin.shares.starts(admin.groups.all(of_type=SHARE))
             readers = [group for group, partitions in starts.items() if TopicPartition(self._topic, 0) in partitions]
             names |= {settings.get(DEAD_LETTER_TOPIC, "") for settings in admin.shares.settings(readers).values()}
         candidates = " or ".join(sorted(names - {"", self._topic}))

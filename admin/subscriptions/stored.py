@@ -109,7 +109,7 @@ def visible_subscriptions(admin: Admin) -> list[StoredSubscription]:
     """Return the subscriptions that the user may describe, in the order of their names."""
     names = if_permitted(lambda: subscription_names(admin))
     if names is None:
-        names = [listing.id for listing in admin.groups.all().values() if listing.type == SHARE]
+        names = list(admin.groups.all(of_type=SHARE))
     subscriptions, errors = read_subscriptions(admin, names)
     if failed := [error for error in errors.values() if not error.is_not_permitted]:
         raise failed[0]

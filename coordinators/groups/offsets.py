@@ -1,51 +1,38 @@
 """The committed offsets of groups: how far each group has read each partition.
 
-Offsets outlive the members of their group. They are removed on request, or with their topic. They expire only if
-`offsets.retention.minutes` is set (KIP-211). A group that has neither members nor offsets is deleted.
+Offsets outlive the members of their group. They are removed on request, with their topic (`offset_topics.py`), or by a retention
+that somebody has set (`offset_retention.py`). An offset belongs to the id of its topic, and no later topic of that name has it.
 """
 
-from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from dataclasses import dataclass
-from struct import Struct
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.levels import OFFSET_TOPIC_IDS
 
 from ..results import Body, GroupRequest, TransactionalWriter, Waiter
-from ..timers import Key
 from .classic.consumer_protocol import PROTOCOL_TYPE
 from .classic.group import ClassicGroup, ClassicState
 from .classic.timers import begin_session
+from .consumer.group import ConsumerGroup
 from .context import AnyGroup, Context
+from .offset_table import ROW, OffsetTable, PackedOffsets, StoredTopic
 from .pending_offsets import GroupPartition, PendingOffsets
-from .records import CommittedOffset, OffsetCommit
+from .records import CommittedOffset, OffsetCommit, split_offset
 from .share.group import SHARE, ShareGroup
 from .streams.group import StreamsGroup
 
-RETENTION: Key = ("offsets", "retention")
-EXPIRED_MAX = 2_000  # a retention step ends after deleting this many offsets, so that requests are served in between
-CHECKED_MAX = 50_000  # it also ends after checking this many
-PUT_OFF_S = 1.0
-BETWEEN_STEPS_S = 0.02
 COPIED = -2  # the stored leader epoch of an offset that a mirror has written; clients get -1
 GIVEN = -3  # the same for the offset 0 that the coordinator commits in a new partition; see children.py
-GIVEN_KEPT_S = 3_600.0  # members that read a topic for this long without a commit lose its GIVEN offsets
 RENEWED_AFTER_MS = 3_600_000  # if offsets expire, an unchanged copied offset is written again after this time
 GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
 TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
 TXN_TOPIC_IDS_VERSION = 6  # the same for TxnOffsetCommit, which then also has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
 
-# The record value of an offset without metadata: version 3, offset, leader epoch, length of the metadata, commit timestamp.
-# Such offsets stay in memory as these bytes: a million cost 113 to 137 MB instead of 184, and the garbage collector skips them.
-STORED = Struct(">hqihq")
-STORED_HEAD, STORED_EMPTY = b"\0\3", b"\0\0"
-
-Stored = CommittedOffset | bytes
-Partitions = dict[int, Stored]
-
-
+Partitions = dict[int, CommittedOffset]
 AnyCommit = GroupRequest[requests.OffsetCommit | requests.TxnOffsetCommit]
 WantedTopic = requests.OffsetFetchTopic | requests.OffsetFetchGroupTopic
 
@@ -69,17 +56,36 @@ class CopiedOffset(NamedTuple):
     metadata: str
 
 
+class PendingOffset(NamedTuple):
+    """An offset of an open transaction, with the id of its topic as in `StoredTopic`."""
+
+    committed: CommittedOffset
+    topic_id: UUID | None
+
+
+class _Place(NamedTuple):
+    """Where the fast path of loading puts a group's offsets in one topic, if their values have this form (`split_offset`)."""
+
+    packed: PackedOffsets
+    topic: StoredTopic
+    form: bytes
+
+
 class CommittedOffsets:
-    """The committed offsets of all groups in a shard, with the operations that commit, fetch, delete and expire them."""
+    """The committed offsets of all groups in a shard, with the operations that commit, fetch and delete them."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._committed: dict[str, dict[str, Partitions]] = {}  # group, topic, partition
-        self._pending: PendingOffsets[Stored] = PendingOffsets()
-        self._transactional: set[str] = set()  # the groups in `_committed` that have committed in a transaction
-        self._places: dict[bytes, Partitions] = {}  # while loading: entries of `_committed`, by record key without the partition
-        self._unchecked: deque[str] = deque()  # groups that the current retention round has not checked yet
-        self._reading_since: dict[str, dict[str, float]] = {}  # by group and topic; see `_unused_starts`
+        self.table = OffsetTable()
+        self.pending: PendingOffsets[PendingOffset] = PendingOffsets()
+        self._transactional: set[str] = set()  # the groups in `table` that have committed in a transaction
+        self._places: dict[bytes, _Place] = {}  # while loading: by record key without the partition
+
+    @property
+    def retention_ms(self) -> int | None:
+        """The time after which offsets expire, or None if they never do."""
+        minutes = self._context.config_of("").offsets_retention_minutes
+        return None if minutes < 0 else minutes * 60_000
 
     # --- records
 
@@ -88,18 +94,24 @@ class CommittedOffsets:
 
         The fast path takes offsets without metadata, for a group and topic that `cache_key_prefix` has seen.
         """
-        if value is None or len(value) != STORED.size or value[:2] != STORED_HEAD or value[14:16] != STORED_EMPTY:
+        place = self._places.get(key[:-4])
+        if place is None or value is None or self.pending or (parts := split_offset(value)) is None:
             return False
-        partitions = self._places.get(key[:-4])
-        if partitions is None or self._pending:
+        row, form = parts
+        if form != place.form:
             return False
-        partitions[int.from_bytes(key[-4:], "big", signed=True)] = value
+        place.packed.put(place.topic, int.from_bytes(key[-4:], "big", signed=True), row, "", ROW.unpack(row)[2])
         return True
 
-    def cache_key_prefix(self, key: bytes, record: OffsetCommit) -> None:
-        """Let `load` take the fast path for later offsets of this record's group and topic."""
-        if record.committed is not None:
-            self._places[key[:-4]] = self._committed[record.group_id][record.topic]
+    def cache_key_prefix(self, key: bytes, value: bytes | None, record: OffsetCommit) -> None:
+        """Let `load` take the fast path for later offsets of this replayed record's group and topic.
+
+        That is not possible while the table has several topics of this name, because an offset replaces those in the others.
+        """
+        topics = self.table.topics_named(record.topic)
+        if len(topics) == 1 and value is not None and (parts := split_offset(value)) is not None:
+            (topic,) = topics
+            self._places[key[:-4]] = _Place(self.table.packed(record.group_id), topic, parts[1])
 
     def clear_key_cache(self) -> None:
         """Clear the cache of `load`, after a record that may have removed a group or its topics."""
@@ -110,9 +122,9 @@ class CommittedOffsets:
         if record.committed is None:
             self._forget(record)
             return
-        if self._pending:
-            self._pending.supersede(_group_partition(record))
-        self._put(record.group_id, record.topic, record.partition, _stored(record.committed))
+        if self.pending:
+            self.pending.supersede(_group_partition(record))
+        self._put(_group_partition(record), record.committed, record.committed.topic_id or self._id_of(record.topic))
 
     def replay_pending(self, producer_id: int, record: OffsetCommit) -> None:
         """Apply an offset that a producer has committed in a transaction. It stays pending until the transaction ends."""
@@ -120,25 +132,26 @@ class CommittedOffsets:
         if record.committed is None:
             self._forget(record)
             return
-        self._pending.add(producer_id, _group_partition(record), _stored(record.committed))
+        pending = PendingOffset(record.committed, record.committed.topic_id or self._id_of(record.topic))
+        self.pending.add(producer_id, _group_partition(record), pending)
         self._note_group(record.group_id)
 
     def end_transaction(self, producer_id: int, *, is_commit: bool) -> None:
         """Commit or discard the pending offsets of a producer whose transaction has ended."""
         self._places.clear()
-        for group_partition, stored in self._pending.end(producer_id, is_commit=is_commit):
-            self._put(group_partition.group_id, group_partition.topic, group_partition.partition, stored)
+        for group_partition, pending in self.pending.end(producer_id, is_commit=is_commit):
+            self._put(group_partition, pending.committed, pending.topic_id)
             self._transactional.add(group_partition.group_id)
 
-    def _put(self, group_id: str, topic: str, partition: int, stored: Stored) -> None:
-        topics = self._committed.get(group_id)
-        if topics is None:
-            topics = self._committed[group_id] = {}
-        partitions = topics.get(topic)
-        if partitions is None:
-            partitions = topics[topic] = {}
-        partitions[partition] = stored
-        self._note_group(group_id)
+    def _put(self, group_partition: GroupPartition, committed: CommittedOffset, topic_id: UUID | None) -> None:
+        self._note_group(group_partition.group_id)
+        group_id = self._context.groups[group_partition.group_id].group_id  # one string for both tables
+        if self._places and any(
+            (topic.topic_id, topic.is_id_logged) != (topic_id, committed.topic_id is not None)
+            for topic in self.table.topics_named(group_partition.topic)
+        ):
+            self._places.clear()
+        self.table.put(group_id, group_partition.topic, group_partition.partition, committed, topic_id)
 
     def _note_group(self, group_id: str) -> None:
         """Create an empty classic group for an offset whose group does not exist."""
@@ -148,24 +161,21 @@ class CommittedOffsets:
 
     def _forget(self, record: OffsetCommit) -> None:
         self._places.clear()
-        if self._pending:
-            self._pending.forget(_group_partition(record))
-        topics = self._committed.get(record.group_id, {})
-        partitions = topics.get(record.topic, {})
-        partitions.pop(record.partition, None)
-        if not partitions:
-            topics.pop(record.topic, None)
-        if not topics:
-            self._committed.pop(record.group_id, None)
+        if self.pending:
+            self.pending.forget(_group_partition(record))
+        self.table.remove(record.group_id, record.topic, record.partition)
+        if record.group_id not in self.table.group_ids:
             self._transactional.discard(record.group_id)
 
-    def on_loaded(self, now: float) -> None:
-        """Start the retention timer, and drop the offsets of topics that were deleted while the shard had no coordinator."""
-        self._places.clear()
-        topic_names = {topic for topics in self._committed.values() for topic in topics}
-        topic_names |= {pending.topic for pending in self._pending.partitions()}
-        self.drop_topics(sorted(topic for topic in topic_names if topic not in self._context.image.topics))
-        self._context.timers.set(RETENTION, now + self._check_interval_s())
+    def _id_of(self, name: str) -> UUID | None:
+        """Return the id of the topic that has this name in the shard's image, or None if there is none."""
+        topic = self._context.image.topics.get(name)
+        return None if topic is None else topic.topic_id
+
+    def _new_offset(self, topic: str, offset: int, leader_epoch: int, metadata: str, wall_ms: int) -> CommittedOffset:
+        """Return an offset to log for an existing topic, with the topic's id if the cluster's level allows that."""
+        topic_id = self._id_of(topic) if self._context.image.level >= OFFSET_TOPIC_IDS else None
+        return CommittedOffset(offset, leader_epoch, metadata, wall_ms, topic_id)
 
     # --- committing
 
@@ -188,13 +198,13 @@ class CommittedOffsets:
         says whether the group now has these offsets.
         """
         group = self._context.groups.get(group_id)
-        committed = self._committed.get(group_id, {})
-        expires = self._retention_ms() is not None
+        expires = self.retention_ms is not None
         for topic, partition, offset, metadata in () if isinstance(group, ShareGroup) else offsets:
-            if group is None or group.is_empty or not _is_subscribed(group, topic):
-                stored = committed.get(topic, {}).get(partition)
-                copied = CommittedOffset(offset, COPIED, metadata, wall_ms)
-                if stored is None or _replaces(copied, _committed(stored), expires=expires):
+            is_read_here = group is not None and not group.is_empty and is_subscribed(group, topic)
+            if topic in self._context.image.topics and not is_read_here:
+                stored = self._get(group_id, topic, partition)
+                copied = self._new_offset(topic, offset, COPIED, metadata, wall_ms)
+                if stored is None or _replaces(copied, stored, expires=expires):
                     self._context.buffer.log(OffsetCommit(group_id, topic, partition, copied))
         is_equal = all((self.position(group_id, copied.topic, copied.partition) or 0) == copied.offset for copied in offsets)
         self._context.buffer.reply(waiter, {"is_equal": is_equal})
@@ -210,13 +220,30 @@ class CommittedOffsets:
             metadata = item.committed_metadata or ""
             if code is ErrorCode.none and _utf16_length(metadata) > config.offset_metadata_max_bytes:
                 code = ErrorCode.offset_metadata_too_large
+            if code is ErrorCode.none and self._reads_predecessor(request, topic):
+                code = ErrorCode.unknown_topic_or_partition
             if code is ErrorCode.none:
-                committed = CommittedOffset(item.committed_offset, item.committed_leader_epoch, metadata, wall_ms)
+                committed = self._new_offset(topic, item.committed_offset, item.committed_leader_epoch, metadata, wall_ms)
                 log(OffsetCommit(message.group_id, topic, item.partition_index, committed))
             return {"partition_index": item.partition_index, "error_code": code}
 
         topics = [self._handle_topic(topic, one, has_id=_has_topic_ids(request)) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"topics": topics})
+
+    def _reads_predecessor(self, request: AnyCommit, topic: str) -> bool:
+        """Return whether a commit that names a topic comes from a member that may still read a deleted topic of that name.
+
+        Such a member commits its last offsets when it gives the partitions up. Only groups of KIP-848 know which ids it has.
+        """
+        group = self._context.groups.get(request.message.group_id)
+        member = group.members.get(request.message.member_id) if isinstance(group, ConsumerGroup) else None
+        if member is None:
+            return False
+        topic_id = self._id_of(topic)
+        position = member.position
+        if topic_id in position.assigned or topic_id in position.revoking:
+            return False
+        return any(held not in self._context.image.topic_names for held in (*position.assigned, *position.revoking))
 
     def _transactional_refusal(self, request: GroupRequest[requests.TxnOffsetCommit]) -> ErrorCode:
         """Return the error code for all offsets of a TxnOffsetCommit, or `none` if they may be committed."""
@@ -285,12 +312,11 @@ class CommittedOffsets:
         group = self._context.groups.get(message.group_id)
         if group is not None:
             group.check_fetch(member_id=message.member_id, member_epoch=message.member_epoch)
-        committed = self._committed.get(message.group_id, {}) if group is not None else {}
-        unstable = frozenset(self._pending.partitions(message.group_id) if requires_stable else ())
+        unstable = frozenset(self.pending.partitions(message.group_id) if requires_stable else ())
         if message.topics is None:
-            topics = list(self._all_of(message.group_id, committed, unstable, request.version >= TOPIC_IDS_VERSION))
+            topics = list(self._all_of(message.group_id, unstable, request.version >= TOPIC_IDS_VERSION))
         else:
-            topics = [self._fetched(message.group_id, committed, topic, unstable, request.version) for topic in message.topics]
+            topics = [self._fetched(message.group_id, topic, unstable, request.version) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"group_id": message.group_id, "topics": topics})
 
     def position(self, group_id: str, topic: str, partition: int) -> int | None:
@@ -299,62 +325,70 @@ class CommittedOffsets:
         A negative offset counts as none, because some clients commit -1. An offset from `init_offset` counts only if the group
         has commits of its own in the topic.
         """
-        partitions = self._committed.get(group_id, {}).get(topic, {})
-        stored = partitions.get(partition)
-        if stored is None or (committed := _committed(stored)).offset < 0:
+        committed = self._get(group_id, topic, partition)
+        if committed is None or committed.offset < 0:
             return None
-        return committed.offset if committed.leader_epoch != GIVEN or _has_own_commit(partitions) else None
+        if committed.leader_epoch == GIVEN and not has_own_commit(self._in_topic(group_id, topic)):
+            return None
+        return committed.offset
+
+    def of_group(self, group_id: str) -> dict[str, Partitions]:
+        """Return a group's committed offsets in the topics that exist, by topic and partition."""
+        committed: dict[str, Partitions] = {}
+        for topic in self._existing(self.table.topics_of(group_id)):
+            committed.setdefault(topic.name, {}).update(self.table.in_topic(group_id, topic))
+        return committed
 
     def in_topics(self, topics: Container[str]) -> dict[GroupPartition, int]:
         """Return the committed offsets of all groups in these topics."""
+        wanted = set(self._existing(topic for topic in self.table.topics if topic.name in topics))
         return {
-            GroupPartition(group_id, topic, partition): offset
-            for group_id, by_topic in self._committed.items()
-            for topic, partitions in by_topic.items()
-            if topic in topics
-            for partition, stored in partitions.items()
-            if (offset := _committed(stored).offset) >= 0
+            GroupPartition(group_id, topic.name, partition): committed.offset
+            for group_id in (self.table.group_ids if wanted else ())
+            for topic in self.table.topics_of(group_id)
+            if topic in wanted
+            for partition, committed in self.table.in_topic(group_id, topic)
+            if committed.offset >= 0
         }
 
     def of_transactional_groups(self) -> Iterator[tuple[str, CopiedOffset]]:
         """Yield each committed offset of the groups that have committed in a transaction, with the id of its group."""
         for group_id in sorted(self._transactional):
-            for topic, partitions in self._committed[group_id].items():
-                for partition, stored in partitions.items():
-                    committed = _committed(stored)
+            for topic, partitions in sorted(self.of_group(group_id).items()):
+                for partition, committed in sorted(partitions.items()):
                     if committed.offset >= 0:
                         yield group_id, CopiedOffset(topic, partition, committed.offset, committed.metadata)
 
-    def topics_of(self, group_id: str) -> Iterable[str]:
+    def topics_of(self, group_id: str) -> Collection[str]:
         """Return the topics in which a group has committed offsets."""
-        return self._committed.get(group_id, ())
+        return dict.fromkeys(topic.name for topic in self._existing(self.table.topics_of(group_id)))
 
-    def has_topic(self, group_id: str, topic: str) -> bool:
-        return topic in self._committed.get(group_id, ())
+    def _get(self, group_id: str, topic: str, partition: int) -> CommittedOffset | None:
+        topic_id = self._id_of(topic)
+        return None if topic_id is None else self.table.get(group_id, topic, topic_id, partition)
 
-    def _all_of(
-        self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[GroupPartition], with_ids: bool
-    ) -> Iterator[Body]:
+    def _in_topic(self, group_id: str, name: str) -> Iterator[CommittedOffset]:
+        for topic in self._existing(self.table.topics_named(name)):
+            for _, committed in self.table.in_topic(group_id, topic):
+                yield committed
+
+    def _existing(self, topics: Iterable[StoredTopic]) -> list[StoredTopic]:
+        """Return those of the table's topics that are not deleted."""
+        return [topic for topic in topics if topic.topic_id is not None and topic.topic_id == self._id_of(topic.name)]
+
+    def _all_of(self, group_id: str, unstable: frozenset[GroupPartition], with_ids: bool) -> Iterator[Body]:
         """Yield the OffsetFetch entry for each topic in which a group has committed offsets."""
-        for name in sorted(committed):
-            topic = self._context.image.topics.get(name)
+        for name, committed in sorted(self.of_group(group_id).items()):
             partitions = [
                 _offset_body(index, offset, is_unstable=GroupPartition(group_id, name, index) in unstable)
-                for index, offset in sorted(committed[name].items())
+                for index, offset in sorted(committed.items())
             ]
             if not with_ids:
                 yield {"name": name, "partitions": partitions}
-            elif topic is not None:  # a deleted topic has no id for the response
-                yield {"topic_id": topic.topic_id, "partitions": partitions}
+            else:
+                yield {"topic_id": self._id_of(name), "partitions": partitions}
 
-    def _fetched(
-        self,
-        group_id: str,
-        committed: dict[str, Partitions],
-        topic: WantedTopic,
-        unstable: frozenset[GroupPartition],
-        version: int,
-    ) -> Body:
+    def _fetched(self, group_id: str, topic: WantedTopic, unstable: frozenset[GroupPartition], version: int) -> Body:
         """Return the OffsetFetch entry for one requested topic.
 
         An unknown topic name has no offsets, which is not an error. An unknown topic id is one.
@@ -363,9 +397,8 @@ class CommittedOffsets:
         if name is None:
             unknown = {"error_code": ErrorCode.unknown_topic_id}
             return _topic_body(topic, "", [_offset_body(index, None) | unknown for index in topic.partition_indexes])
-        partitions = committed.get(name, {})
         entries = [
-            _offset_body(index, partitions.get(index), is_unstable=GroupPartition(group_id, name, index) in unstable)
+            _offset_body(index, self._get(group_id, name, index), is_unstable=GroupPartition(group_id, name, index) in unstable)
             for index in topic.partition_indexes
         ]
         return _topic_body(topic, name, entries)
@@ -378,7 +411,7 @@ class CommittedOffsets:
         Raises GROUP_ID_NOT_FOUND, or NON_EMPTY_GROUP if the members are not consumers, so that their topics are unknown.
         """
         message = request.message
-        group = self._existing(message.group_id)
+        group = self._group(message.group_id)
         if group.type_name == SHARE:
             raise ClusterError(ErrorCode.group_id_not_found, f"group {message.group_id} is a share group")
         if not group.is_empty and group.type_name == "classic" and group.protocol_type != PROTOCOL_TYPE:
@@ -389,7 +422,7 @@ class CommittedOffsets:
 
         def one(topic: str, item: requests.OffsetDeleteTopicPartition) -> Body:
             """Delete the offset of one partition unless the group subscribes to its topic, and return its response entry."""
-            code = ErrorCode.group_subscribed_to_topic if _is_subscribed(group, topic) else ErrorCode.none
+            code = ErrorCode.group_subscribed_to_topic if is_subscribed(group, topic) else ErrorCode.none
             if code is ErrorCode.none and self._has_offset(GroupPartition(message.group_id, topic, item.partition_index)):
                 self._context.buffer.log(OffsetCommit(message.group_id, topic, item.partition_index, None))
             return {"partition_index": item.partition_index, "error_code": code}
@@ -397,144 +430,38 @@ class CommittedOffsets:
         topics = [self._handle_topic(topic, one, has_id=False) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"error_code": ErrorCode.none, "topics": topics})
 
-    def delete_group(self, group_id: str, waiter: Waiter) -> None:
+    def delete_group(self, group_id: str) -> None:
         """Delete an empty group with all its offsets. Raises GROUP_ID_NOT_FOUND or NON_EMPTY_GROUP."""
-        group = self._existing(group_id)
+        group = self._group(group_id)
         if not group.is_empty:
             raise ClusterError(ErrorCode.non_empty_group, f"group {group_id} is {group.state_name}, not empty")
         for group_partition in self._partitions_of(group_id):
             self._context.buffer.log(OffsetCommit(*group_partition, None))
-        self._delete_empty(group)
-        self._context.buffer.reply(waiter, {"group_id": group_id, "error_code": ErrorCode.none})
+        for record in group.tombstones():
+            self._context.buffer.log(record)
 
     def _has_offset(self, group_partition: GroupPartition) -> bool:
         """Return whether a group has a committed or pending offset in a partition."""
-        return (
-            group_partition.partition in self._committed.get(group_partition.group_id, {}).get(group_partition.topic, {})
-            or group_partition in self._pending
-        )
+        return self._get(*group_partition) is not None or group_partition in self.pending
 
     def _partitions_of(self, group_id: str) -> list[GroupPartition]:
-        """Return the partitions in which a group has a committed or pending offset."""
-        topics = self._committed.get(group_id, {})
-        committed = [
-            GroupPartition(group_id, topic, partition) for topic, partitions in topics.items() for partition in partitions
-        ]
-        return list(dict.fromkeys([*committed, *self._pending.partitions(group_id)]))
+        """Return the partitions in which a group has a committed or pending offset, also those of deleted topics."""
+        committed = [GroupPartition(group_id, stored.topic.name, stored.partition) for stored in self.table.of_group(group_id)]
+        return list(dict.fromkeys([*committed, *self.pending.partitions(group_id)]))
 
-    def _existing(self, group_id: str) -> AnyGroup:
+    def _group(self, group_id: str) -> AnyGroup:
         group = self._context.groups.get(group_id)
         if group is None:
             raise ClusterError(ErrorCode.group_id_not_found, f"there is no group {group_id!r}")
         return group
 
-    def _delete_empty(self, group: AnyGroup) -> None:
-        self._reading_since.pop(group.group_id, None)
-        for record in group.tombstones():
-            self._context.buffer.log(record)
-
-    # --- the cluster and time
+    # --- new partitions
 
     def init_offset(self, group_id: str, topic: str, partition: int) -> None:
         """Commit offset 0 for a group in a new partition, unless the group already has an offset there."""
         if not self._has_offset(GroupPartition(group_id, topic, partition)):
-            given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms)
+            given = self._new_offset(topic, 0, GIVEN, "", self._context.image.time_ms)
             self._context.buffer.log(OffsetCommit(group_id, topic, partition, given))
-
-    def drop_topics(self, topics: Collection[str]) -> None:
-        """Delete the committed and pending offsets of all groups in these topics."""
-        deleted = [
-            (group_id, topic, partition)
-            for topic in topics
-            for group_id, committed in self._committed.items()
-            for partition in committed.get(topic, ())
-        ]
-        deleted += [pending for pending in self._pending.partitions() if pending.topic in topics]
-        for group_id, topic, partition in dict.fromkeys(deleted):
-            self._context.buffer.log(OffsetCommit(group_id, topic, partition, None))
-
-    def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """Run one step of offset retention, and schedule the next.
-
-        The steps are bounded, because many offsets that expire together would otherwise delay all requests.
-        """
-        assert key == RETENTION, key
-        if not self._unchecked:
-            self._unchecked.extend(sorted(self._context.groups))
-        checked = expired = 0
-        while self._unchecked and expired < EXPIRED_MAX and checked < CHECKED_MAX:
-            group = self._context.groups.get(self._unchecked.popleft())
-            if group is not None and group.type_name != SHARE:  # a share group's positions never expire, as in Kafka
-                checked += 1 + sum(map(len, self._committed.get(group.group_id, {}).values()))
-                expired += self._expire(group, now, wall_ms)
-        self._context.timers.set(RETENTION, now + (BETWEEN_STEPS_S if self._unchecked else self._check_interval_s()))
-
-    def put_off_retention(self, key: Key, now: float, wall_ms: int) -> None:
-        """Set the timer of offset retention again instead of running it, because the node's clock is unconfirmed."""
-        self._context.timers.set(key, now + PUT_OFF_S)
-
-    def _expire(self, group: AnyGroup, now: float, wall_ms: int) -> int:
-        """Delete a group's expired offsets, and the group itself if nothing is left of it. Return the number of offsets."""
-        if isinstance(group, StreamsGroup):
-            for start in group.start_of_retention(wall_ms):
-                self._context.buffer.log(start)
-        expired = [
-            group_partition
-            for group_partition in [*self._past_retention(group, wall_ms), *self._unused_starts(group, now)]
-            if group_partition not in self._pending
-        ]
-        for group_partition in expired:
-            self._context.buffer.log(OffsetCommit(*group_partition, None))
-        if group.is_empty and group.group_id not in self._committed and not self._pending.has_group(group.group_id):
-            self._delete_empty(group)
-        return len(expired)
-
-    def _past_retention(self, group: AnyGroup, wall_ms: int) -> list[GroupPartition]:
-        """Return the partitions in which a group's offsets are older than `offsets.retention.minutes`, if that is set."""
-        retention_ms = self._retention_ms()
-        retention_start = _retention_start(group)
-        if retention_ms is None or retention_start is None:
-            return []
-        return [
-            GroupPartition(group.group_id, topic, partition)
-            for topic, partitions in self._committed.get(group.group_id, {}).items()
-            if not _is_subscribed(group, topic)
-            for partition, stored in partitions.items()
-            if wall_ms - retention_start(_committed(stored)) >= retention_ms
-        ]
-
-    def _unused_starts(self, group: AnyGroup, now: float) -> list[GroupPartition]:
-        """Return the partitions with GIVEN offsets in the topics that members have read for GIVEN_KEPT_S without a commit.
-
-        Such a group keeps no place in the topic, and would read the new partitions from 0 at each start. The time counts only
-        while the group has members and no partition is withheld from it, so the members have got these offsets.
-        """
-        context = self._context
-        committed = self._committed.get(group.group_id, {})
-        before = self._reading_since.pop(group.group_id, {})
-        reading_since = {
-            topic: before.get(topic, now)
-            for topic, partitions in committed.items()
-            if _is_subscribed(group, topic)
-            and not _has_own_commit(partitions)
-            and not context.holds.withheld(context.image, group.group_id, group.members, topic, now)
-        }
-        if reading_since:
-            self._reading_since[group.group_id] = reading_since
-        return [
-            GroupPartition(group.group_id, topic, partition)
-            for topic, since in reading_since.items()
-            if now - since >= GIVEN_KEPT_S
-            for partition in committed[topic]
-        ]
-
-    def _retention_ms(self) -> int | None:
-        """Return the time after which offsets expire, or None if they never do."""
-        minutes = self._context.config_of("").offsets_retention_minutes
-        return None if minutes < 0 else minutes * 60_000
-
-    def _check_interval_s(self) -> float:
-        return self._context.config_of("").offsets_retention_check_interval_ms / 1000
 
     # --- topics of requests
 
@@ -570,9 +497,9 @@ def _has_topic_ids(request: AnyCommit) -> bool:
     return request.version >= (TXN_TOPIC_IDS_VERSION if is_transactional else TOPIC_IDS_VERSION)
 
 
-def _has_own_commit(partitions: Partitions) -> bool:
+def has_own_commit(offsets: Iterable[CommittedOffset]) -> bool:
     """Return whether any of these offsets is a real commit, and not a start offset that the coordinator has given."""
-    return any(_committed(stored).leader_epoch != GIVEN for stored in partitions.values())
+    return any(committed.leader_epoch != GIVEN for committed in offsets)
 
 
 def _replaces(copied: CommittedOffset, stored: CommittedOffset, *, expires: bool) -> bool:
@@ -596,33 +523,17 @@ def _error_body(item: Any, code: ErrorCode) -> Body:
     return {"partition_index": item.partition_index, "error_code": code}
 
 
-def _stored(committed: CommittedOffset) -> Stored:
-    """Return the in-memory form of an offset: packed bytes, unless it has metadata."""
-    if committed.metadata:
-        return committed
-    return STORED.pack(3, committed.offset, committed.leader_epoch, 0, committed.commit_timestamp_ms)
-
-
-def _committed(stored: Stored) -> CommittedOffset:
-    """Unpack the in-memory form of an offset."""
-    if isinstance(stored, CommittedOffset):
-        return stored
-    _, offset, leader_epoch, _, commit_timestamp_ms = STORED.unpack(stored)
-    return CommittedOffset(offset, leader_epoch, "", commit_timestamp_ms)
-
-
 def _group_partition(record: OffsetCommit) -> GroupPartition:
     return GroupPartition(record.group_id, record.topic, record.partition)
 
 
-def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = False) -> Body:
+def _offset_body(partition: int, offset: CommittedOffset | None, *, is_unstable: bool = False) -> Body:
     """Return the OffsetFetch entry for one partition.
 
     If a transaction may still change the offset (`is_unstable`), the entry has an error instead, and the client must retry.
     """
     fields: tuple[int, int, str] = (-1, -1, "")
-    if stored is not None and not is_unstable:
-        offset = _committed(stored)
+    if offset is not None and not is_unstable:
         fields = (offset.offset, -1 if offset.leader_epoch in (COPIED, GIVEN) else offset.leader_epoch, offset.metadata)
     return {
         "partition_index": partition,
@@ -638,27 +549,9 @@ def _utf16_length(text: str) -> int:
     return len(text) + sum(char > "\uffff" for char in text) if not text.isascii() else len(text)
 
 
-def _is_subscribed(group: AnyGroup, topic: str) -> bool:
+def is_subscribed(group: AnyGroup, topic: str) -> bool:
     """Return whether the group's members subscribe to a topic. Consumers with unknown subscriptions are assumed to."""
     topics = group.subscribed_topics()
     if topics is None:
         return group.protocol_type == PROTOCOL_TYPE
     return topic in topics
-
-
-def _retention_start(group: AnyGroup) -> Callable[[CommittedOffset], int] | None:
-    """Return a function that gives the time, in ms, from which an offset's retention period runs (KIP-211).
-
-    Return None while the group's offsets must not expire.
-    """
-    if isinstance(group, StreamsGroup):  # Streams commits no quiet partition, and a short stop must not lose its offset
-        return lambda offset: max(offset.commit_timestamp_ms, group.metadata.empty_since_ms)
-    # A consumer group does not log when it became empty: its offsets expire by the time of their commits, as in Kafka.
-    if not isinstance(group, ClassicGroup) or not group.has_protocol:
-        return lambda offset: offset.commit_timestamp_ms
-    if group.is_empty:
-        since_ms = group.empty_since_ms()
-        return lambda offset: offset.commit_timestamp_ms if since_ms is None else since_ms
-    if group.state_name == ClassicState.STABLE and group.subscribed_topics() is not None:
-        return lambda offset: offset.commit_timestamp_ms
-    return None

@@ -43,6 +43,15 @@ class PendingOffsets[StoredT]:
         partitions = {pending: None for producer_id in producers for pending in self._by_producer[producer_id]}
         return [pending for pending in partitions if group_id in (None, pending.group_id)]
 
+    def items(self) -> list[tuple[GroupPartition, StoredT]]:
+        """Return the offsets that take effect if their transactions commit, each with its partition."""
+        return [
+            (partition, stored)
+            for offsets in self._by_producer.values()
+            for partition, (_, stored) in offsets.items()
+            if stored is not None
+        ]
+
     def add(self, producer_id: int, partition: GroupPartition, stored: StoredT) -> None:
         self._order += 1
         self._by_producer.setdefault(producer_id, {})[partition] = (self._order, stored)

@@ -5,25 +5,26 @@ All numbers are big-endian. `text` is an int16 length and UTF-8, `bytes` an int3
     key    OffsetCommit    int16 type 0 or 1 | text group | text topic | int32 partition
            GroupMetadata   int16 type 2 | text group
     value  OffsetCommit    int16 version | int64 offset | v3+ int32 leader epoch | text metadata | int64 committed at
-                           | v1 int64 expires at | v4 tags
+                           | v1 int64 expires at | v4 tags: 0 uuid topic id
            GroupMetadata   int16 version | text protocol type | int32 generation | ?text protocol | ?text leader
                            | v2+ int64 in this state since | int32 members of:
                            text member id | v3+ ?text instance id | text client id | text client host
                            | v1+ int32 rebalance timeout | int32 session timeout | bytes subscription | bytes assignment | v4 tags
                            | v4 tags
 
-Version 4 of both values has varints for lengths, and tags, which are skipped. Like Kafka, this module writes key type 1 and value
-version 3, which older brokers can read (KIP-915). The expiry time in version 1 is ignored.
+Version 4 of both values has varints for lengths, and tags. Like Kafka, this module writes key type 1 and value version 3, but
+version 4 for an offset with the id of its topic. Other tags, and the expiry time in version 1, are ignored.
 """
 
 import struct
 from dataclasses import dataclass
 from struct import Struct
+from uuid import UUID
 
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.wire.cursor import INT16, INT32, INT64, Cursor, DecodeError, not_null
-from quorumlog.wire.encoding import nullable_text
-from quorumlog.wire.ids import LeaderEpoch
+from quorumlog.wire.encoding import nullable_text, tagged_fields, text
+from quorumlog.wire.ids import NO_TOPIC_ID, LeaderEpoch
 from quorumlog.wire.values import Value
 
 
@@ -35,6 +36,7 @@ class CommittedOffset:
     leader_epoch: LeaderEpoch  # -1 if the consumer sent none
     metadata: str
     commit_timestamp_ms: int
+    topic_id: UUID | None = None  # None below level 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +87,8 @@ FLEXIBLE_VERSION = 4
 
 TWO_INT16 = Struct(">hh")
 OFFSET_V3 = Struct(">hqih")  # version, offset, leader epoch, length of the metadata
+OFFSET_V4 = Struct(">hqi")  # version, offset, leader epoch
+TOPIC_ID_TAG = 0
 
 
 def encode_key(record: OffsetCommit | GroupMetadata) -> bytes:
@@ -117,6 +121,13 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> OffsetCommit | Gro
 
 
 def _encode_offset(committed: CommittedOffset) -> bytes:
+    if committed.topic_id is not None:
+        return b"%b%b%b%b" % (
+            OFFSET_V4.pack(FLEXIBLE_VERSION, committed.offset, committed.leader_epoch),
+            text(committed.metadata, flexible=True),
+            INT64.pack(committed.commit_timestamp_ms),
+            tagged_fields([(TOPIC_ID_TAG, committed.topic_id.bytes)]),
+        )
     metadata = committed.metadata.encode()
     head = OFFSET_V3.pack(3, committed.offset, committed.leader_epoch, len(metadata))
     return head + metadata + INT64.pack(committed.commit_timestamp_ms)
@@ -145,18 +156,36 @@ def _decode_offset(value: bytes) -> CommittedOffset:
 
 
 def _decode_other_offset(value: bytes) -> CommittedOffset:
-    """Decode an offset value of any version but the usual 3."""
+    """Decode an offset value of any version but 3."""
     cursor, version = _open_value(value, "offset")
     flexible = version >= FLEXIBLE_VERSION
-    committed = CommittedOffset(
-        offset=cursor.int64("offset"),
-        leader_epoch=cursor.int32("leader epoch") if version >= 3 else -1,
-        metadata=cursor.required_text(flexible=flexible, name="metadata"),
-        commit_timestamp_ms=cursor.int64("commit timestamp"),
-    )
+    offset = cursor.int64("offset")
+    leader_epoch = cursor.int32("leader epoch") if version >= 3 else -1
+    metadata = cursor.required_text(flexible=flexible, name="metadata")
+    commit_timestamp_ms = cursor.int64("commit timestamp")
     if version == 1:
         cursor.int64("expire timestamp")
-    return _finish(cursor, flexible, committed)
+    topic_id = NO_TOPIC_ID
+    for tag in cursor.tags() if flexible else ():
+        if tag == TOPIC_ID_TAG:
+            topic_id = cursor.uuid("topic id")
+        else:
+            cursor.position = cursor.end
+    cursor.finish()
+    return CommittedOffset(offset, leader_epoch, metadata, commit_timestamp_ms, None if topic_id == NO_TOPIC_ID else topic_id)
+
+
+def split_offset(value: bytes) -> tuple[bytes, bytes] | None:
+    """Split an offset value without metadata into its numbers and its form, without decoding it. Return None for other values.
+
+    The numbers are the offset, the leader epoch and the time, as in the value. The form is the rest, with the id of the topic:
+    if two values have the same form and one is valid, the other is too.
+    """
+    if value[:2] == b"\0\4" and value[14:15] == b"\1" and len(value) > 23:
+        return value[2:14] + value[15:23], value[23:]
+    if value[:2] == b"\0\3" and value[14:16] == b"\0\0" and len(value) == 24:
+        return value[2:14] + value[16:], b""
+    return None
 
 
 # --- groups
@@ -192,8 +221,8 @@ def _encode_member(member: MemberMetadata) -> list[bytes]:
     ]
 
 
-def _text(text: str | None) -> bytes:
-    return nullable_text(text, flexible=False)
+def _text(value: str | None) -> bytes:
+    return nullable_text(value, flexible=False)
 
 
 def _decode_group_metadata(key: bytes, value: bytes | None) -> GroupMetadata:
@@ -214,7 +243,10 @@ def _decode_group(value: bytes) -> GroupState:
         current_state_timestamp_ms=cursor.int64("current state timestamp") if version >= 2 else -1,
         members=_decode_members(cursor, version),
     )
-    return _finish(cursor, flexible, state)
+    if flexible:
+        cursor.skip_tags()
+    cursor.finish()
+    return state
 
 
 def _decode_members(cursor: Cursor, version: int) -> tuple[MemberMetadata, ...]:
@@ -257,11 +289,3 @@ def _open_value(value: bytes, name: str) -> tuple[Cursor, int]:
     if not 0 <= version <= VALUE_VERSION_MAX:
         raise CorruptRecord(f"{name} of version {version}: this node reads versions 0 to {VALUE_VERSION_MAX}")
     return cursor, version
-
-
-def _finish[Decoded](cursor: Cursor, flexible: bool, decoded: Decoded) -> Decoded:
-    """Skip the trailing tags, check that the value has no further bytes, and return `decoded`."""
-    if flexible:
-        cursor.skip_tags()
-    cursor.finish()
-    return decoded

@@ -14,25 +14,29 @@ a ClusterError before it has changed anything.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from operator import attrgetter
 from uuid import UUID
 
 from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.metadata.image import Image
 from quorumlog.proto import shares_pb2
 from quorumlog.wire import requests
+from quorumlog.wire.actions import IdleGroup
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicIdPartition, TopicPartition
 
 from ..operation_buffer import OperationBuffer, decides
 from ..results import Body, GroupRequest, TransactionalWriter, Waiter
 from . import pending_offsets
-from .children import ChildPartitions
+from .children import CHILDREN, ChildPartitions
 from .classic.groups import ClassicGroups
 from .codec import CorruptRecord, Record, decode_record, encode_record
 from .consumer.group import ConsumerGroup
 from .consumer.groups import ConsumerGroups
 from .context import Context
 from .holds import PartitionGate
+from .offset_retention import RETENTION, OffsetRetention
+from .offset_topics import TOPICS, OffsetTopics
 from .offsets import CommittedOffsets, CopiedOffset, WantedGroup
 from .readers import TopicConsumption, readers_of
 from .records import GroupMetadata, OffsetCommit
@@ -52,13 +56,17 @@ OFFERED_RECORDS_MAX = 4
 class GroupShard:
     """The state machine for the groups and committed offsets in one partition of `__consumer_offsets`.
 
-    It exists while this node leads the partition. `now` is monotonic time in seconds, and `wall_ms` is ms since 1970.
+    It exists while this node leads the partition. `now` is monotonic time in seconds, and `wall_ms` is ms since 1970. A replayed
+    offset without a topic id belongs to the topic that has its name in the first `image`.
     """
 
     def __init__(self, image: Image, *, config_of: Callable[[str], GroupConfig], new_uuid: Callable[[], UUID]) -> None:
         self.buffer = OperationBuffer(encode_record, self._replay, self._replay_pending)
         self._context = context = Context(image, config_of, new_uuid, self.buffer, holds=PartitionGate(self._position))
         self._offsets = CommittedOffsets(context)
+        self._retention = OffsetRetention(context, self._offsets)
+        self._topics = OffsetTopics(context, self._offsets)
+        self._followed_image = image  # the last one whose changes are logged
         self._children = ChildPartitions(context, self._offsets)
         self._classic = ClassicGroups(context)
         self._consumer = ConsumerGroups(context, self._classic)
@@ -77,7 +85,7 @@ class GroupShard:
             return
         self._replay(record)
         if isinstance(record, OffsetCommit):
-            self._offsets.cache_key_prefix(key, record)
+            self._offsets.cache_key_prefix(key, value, record)
         else:
             self._offsets.clear_key_cache()
 
@@ -97,13 +105,15 @@ class GroupShard:
 
         Every member gets a full session timeout.
         """
-        self._context.image = image
+        self._context.image = self._followed_image = image
+        self._offsets.clear_key_cache()
         self._classic.on_loaded(now, wall_ms)
         self._consumer.on_loaded(now)
         self._share.on_loaded(now)
         self._streams.on_loaded(now)
-        self._offsets.on_loaded(now)
-        self._children.init_new_partitions(None)
+        self._topics.on_loaded(now)
+        self._retention.on_loaded(now)
+        self._children.init_new_partitions(None, now)
         self._positions.on_loaded(now)
 
     def _replay(self, record: Record) -> None:
@@ -293,7 +303,32 @@ class GroupShard:
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
         """Handle DeleteGroups for one group, and delete its offsets with it."""
         self._positions.check_no_pending_dead_letters(group_id)
-        self._offsets.delete_group(group_id, waiter)
+        self._offsets.delete_group(group_id)
+        self.buffer.reply(waiter, {"group_id": group_id, "error_code": ErrorCode.none})
+
+    def idle_groups(self) -> list[IdleGroup]:
+        """Return the groups that are idle, each with the time since which it is. See `OffsetRetention.idle_since_ms`."""
+        return [
+            IdleGroup(group_id, since_ms)
+            for group_id, group in self._context.groups.items()
+            if (since_ms := self._retention.idle_since_ms(group)) is not None
+        ]
+
+    @decides
+    def delete_idle_groups(self, groups: Iterable[IdleGroup], waiter: Waiter) -> None:
+        """Delete each of these groups unless it was used after its time, and reply with an error code for each in `codes`."""
+        codes = {}
+        for idle in groups:
+            group = self._context.groups.get(idle.group)
+            since_ms = None if group is None else self._retention.idle_since_ms(group)
+            if group is None:
+                codes[idle.group] = ErrorCode.group_id_not_found
+            elif since_ms is None or since_ms > idle.idle_since_ms:
+                codes[idle.group] = ErrorCode.non_empty_group
+            else:
+                self._offsets.delete_group(idle.group)
+                codes[idle.group] = ErrorCode.none
+        self.buffer.reply(waiter, {"codes": codes})
 
     def describe(self, group_id: str) -> Body:
         """Return the DescribeGroups entry for a classic group."""
@@ -303,8 +338,9 @@ class GroupShard:
         """Return the ConsumerGroupDescribe entry for a consumer group."""
         return self._consumer.describe(group_id)
 
-    def groups(self) -> list[Body]:
-        """Return the ListGroups (v5) entries for all groups of this shard."""
+    def groups(self, types: Collection[str] = ()) -> list[Body]:
+        """Return the ListGroups (v5) entries for the groups of these types, or for all groups of this shard."""
+        wanted = [group for group in self._context.groups.values() if not types or group.type_name in types]
         return [
             {
                 "group_id": group.group_id,
@@ -312,12 +348,20 @@ class GroupShard:
                 "group_state": group.state_name,
                 "group_type": group.type_name,
             }
-            for _, group in sorted(self._context.groups.items())
+            for group in sorted(wanted, key=attrgetter("group_id"))
         ]
 
     def readers(self) -> list[TopicConsumption]:
-        """Return a `TopicConsumption` for each group of this shard and each topic that it reads, for measuring lag."""
-        return [reader for group_id in self._context.groups for reader in self.readers_of(group_id)]
+        """Return a `TopicConsumption` for each share group and each group with members, and each topic that it reads."""
+        in_use = [group_id for group_id, group in self._context.groups.items() if group.type_name == SHARE or not group.is_empty]
+        return [reader for group_id in in_use for reader in self.readers_of(group_id)]
+
+    def stopped_readers(self) -> list[tuple[int, str]]:
+        """Return the time of the last commit, and the id, of each group that has offsets and no members."""
+        groups = self._context.groups
+        table = self._offsets.table
+        stopped = [group_id for group_id in table.group_ids if group_id in groups and groups[group_id].is_empty]
+        return [(table.committed_ms(group_id), group_id) for group_id in stopped]
 
     def readers_of(self, group_id: str) -> list[TopicConsumption]:
         """Return a `TopicConsumption` for each topic that a group reads, for measuring lag."""
@@ -332,12 +376,20 @@ class GroupShard:
         `deleted` names these topics, which may already exist again. A consumer group notices new topics at the next heartbeat of
         any member.
         """
-        old_image, self._context.image = self._context.image, image
+        old_image = self._followed_image
+        self._context.image = self._followed_image = image
+        self._topics.on_image(old_image, deleted, now)
         if deleted:
-            self._offsets.drop_topics(deleted)
             self._positions.drop_deleted_topics()
-        if self._children.init_new_partitions(old_image):
+        if self._children.init_new_partitions(old_image, now):
             self._classic.on_growth(now)
+
+    def look_at(self, image: Image) -> None:
+        """Use a new image for reads while nothing can be logged, so that no offset of a deleted topic is returned.
+
+        `on_image` must follow before the next operation that logs.
+        """
+        self._context.image = image
 
     def postpone(self, seconds: float) -> None:
         """Delay all timers after a time in which no request could be served, so that no member is removed because of it."""
@@ -353,9 +405,9 @@ class GroupShard:
 
         Without `may_expire`, offset retention is put off. If many timers have expired, some stay due for the next call.
         """
-        handlers = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
-        if not may_expire:
-            handlers["offsets"] = self._offsets.put_off_retention
+        handlers = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, TOPICS: self._topics.on_timer}
+        handlers[CHILDREN] = self._children.on_timer
+        handlers[RETENTION] = self._retention.on_timer if may_expire else self._retention.put_off
         handlers |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer, STREAMS: self._streams.on_timer}
         for key in self._context.timers.pop_some_expired(now):
             handlers[str(key[0])](key, now, wall_ms)

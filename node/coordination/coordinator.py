@@ -137,7 +137,7 @@ class Coordinator[LedT: LedShard[Any]](ABC):
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """Notify the shards if topics, their settings, or the cluster's fence have changed."""
         has_changed = image.topics is not old.topics or image.topic_configs is not old.topic_configs
-        if self._led and (has_changed or image.standbys is not old.standbys):
+        if self._led and (has_changed or image.standbys is not old.standbys or image.level != old.level):
             deleted = _deleted_topics(old, image, records)
             for led in self.led_shards():
                 led.on_image(image, deleted)

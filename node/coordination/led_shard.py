@@ -102,13 +102,15 @@ class LedShard[ShardT: Shard](PartitionTask):
         self._make_shard = make_shard
         self._load_later = load_later
         self._perform = perform
+        # The last image whose changes the shard has logged. A shard is replayed with it, so that it notices the later ones.
+        self._logged_image = self._cluster.image
+        self._is_behind = False  # it has not logged the changes of a later image
+        self._deleted_topics: dict[str, None] = {}  # by these changes
         self._shard = self._new_shard()
         self._life = 0  # counts the dropped shards, so that a load notices if its shard was dropped
         self._replies = Replies(commit_timeout_s)
         self._effects: deque[tuple[int, Any]] = deque()  # each with the offset below which everything must be committed first
         self._inherited_effects = 0  # so many of these come from the load
-        self._deleted_topics: dict[str, None] = {}  # whose offsets are still to be dropped, also after a reload
-        self._first_image_index = self._cluster.image.index  # deletions up to this image concern the previous coordinator
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = float("inf")
         self._refused_since: float | None = None  # when the first request, or deadline, found that nothing can be logged
@@ -129,7 +131,7 @@ class LedShard[ShardT: Shard](PartitionTask):
         return self._shard
 
     def _new_shard(self) -> ShardT:
-        shard = self._make_shard(self._cluster.image)
+        shard = self._make_shard(self._logged_image)
         shard.limit_records(record_bytes_max(self.partition.batch_bytes_max))
         return shard
 
@@ -160,10 +162,9 @@ class LedShard[ShardT: Shard](PartitionTask):
         if self._life != life:
             return
         self.state = ShardState.SERVING
-        self._apply(self._shard.on_loaded(self._cluster.image, self._clock.now(), self._leading.agreed_clock.stamp_ms()))
+        image = self._cluster.image
+        self._apply_for(image, self._shard.on_loaded(image, self._clock.now(), self._leading.agreed_clock.stamp_ms()))
         self._inherited_effects = len(self._effects)
-        if self._deleted_topics:  # the image does not show a deletion if the topic exists again
-            self.on_image(self._cluster.image, ())
         took_s = self._clock.now() - started
         level = logging.INFO if took_s >= LONG_LOAD_S else logging.DEBUG
         logger.log(level, "%s: loaded its log up to offset %d in %.2f s", self.partition.tp, end, took_s)
@@ -211,6 +212,7 @@ class LedShard[ShardT: Shard](PartitionTask):
         self._check_serves()
         if logs:
             self._check_writable()
+            self._catch_up()
         waiter, answer = self._replies.wait()
         try:
             result = operation(self._shard, waiter)
@@ -224,6 +226,12 @@ class LedShard[ShardT: Shard](PartitionTask):
             if all(reply.waiter != waiter for reply in result.replies):
                 self._limit_wait(answer)
         return answer
+
+    def _catch_up(self) -> None:
+        """Pass the image to a shard that could not log its changes. Raises ClusterError if the shard is dropped by that."""
+        if self._is_behind:
+            self.on_image(self._cluster.image, ())
+            self._check_serves()
 
     def _refuse(self, waiter: Waiter, error: ClusterError) -> None:
         """Reply with an error once the log is committed up to its present end, because a refusal can depend on those records.
@@ -342,18 +350,28 @@ class LedShard[ShardT: Shard](PartitionTask):
 
     def on_image(self, image: Image, deleted: Collection[str]) -> None:
         """Pass a new image and the deleted topics to the shard. If nothing can be logged now, try again later."""
-        if image.index > self._first_image_index:
-            self._deleted_topics |= dict.fromkeys(deleted)
+        self._is_behind = True
+        self._deleted_topics |= dict.fromkeys(deleted)
         if self.state is not ShardState.SERVING:
             return  # it is loaded with the newest image
         if self._can_log():
-            life = self._life
             self._shard.limit_records(record_bytes_max(self.partition.batch_bytes_max))
-            self._apply(self._shard.on_image(image, self._clock.now(), deleted=list(self._deleted_topics)))
-            if self._life == life:  # otherwise the append has failed
-                self._deleted_topics = {}
+            self._apply_for(image, self._shard.on_image(image, self._clock.now(), deleted=list(self._deleted_topics)))
         else:
-            self._set_timer(self._clock.now() + RETRY_S)
+            self.on_image_deferred(image)
+            self._set_timer(min(self._timer_at, self._clock.now() + RETRY_S))
+
+    def on_image_deferred(self, image: Image) -> None:
+        """Handle an image whose changes the shard cannot log yet. Does nothing by default."""
+
+    def _apply_for(self, image: Image, result: ShardResult) -> None:
+        """Apply what the shard has decided for a new image, and note that it is up to date unless the append fails."""
+        life = self._life
+        self._apply(result)
+        if self._life == life:
+            self._logged_image = image
+            self._is_behind = False
+            self._deleted_topics = {}
 
     def close(self) -> None:
         """Drop the shard, because this node has lost the leadership of the partition."""
@@ -420,7 +438,7 @@ class LedShard[ShardT: Shard](PartitionTask):
         self._replies.expire(
             now, ClusterError(ErrorCode.coordinator_not_available, f"{self.partition.tp}: not committed in time")
         )
-        if self._deleted_topics:
+        if self._is_behind:
             self.on_image(self._cluster.image, ())
         if self._shard.next_deadline() > now:
             self._arm()

@@ -20,7 +20,7 @@ async def handle_list_groups(services: CoordinatorServices, call: Call[requests.
     try:
         outcomes = [
             await answer
-            for answer in services.groups.submit_to_all(read_only_operation(lambda shard: {"groups": shard.groups()}))
+            for answer in services.groups.submit_to_all(read_only_operation(lambda shard: {"groups": shard.groups(types)}))
         ]
     except ClusterError as error:
         return {"error_code": error.code}
@@ -30,24 +30,21 @@ async def handle_list_groups(services: CoordinatorServices, call: Call[requests.
             groups += outcome["groups"]
         elif outcome.code is not ErrorCode.not_coordinator:  # a shard that has moved is listed by its new coordinator
             return {"error_code": outcome.code}
-    return {
-        "error_code": ErrorCode.none,
-        "groups": [group for group in _visible(services, call, groups) if _is_wanted(group, states, types)],
-    }
+    wanted = [group for group in groups if not states or group["group_state"].lower() in states]
+    return {"error_code": ErrorCode.none, "groups": await _visible(services, call, wanted)}
 
 
-def _visible(
+async def _visible(
     services: CoordinatorServices, call: Call[requests.ListGroups], groups: list[responses.ListGroupsGroup]
 ) -> list[responses.ListGroupsGroup]:
     """Return the groups that the client may describe: all of them, if it may describe the cluster."""
     if may_describe(services, call, ResourceType.CLUSTER, CLUSTER_NAME):
         return groups
-    return [group for group in groups if may_describe(services, call, ResourceType.GROUP, group["group_id"])]
-
-
-def _is_wanted(group: responses.ListGroupsGroup, states: set[str], types: set[str]) -> bool:
-    """Return whether a group matches the filters for states and types. An empty filter matches every group."""
-    return (not states or group["group_state"].lower() in states) and (not types or group["group_type"].lower() in types)
+    return [
+        group
+        async for group in services.large_requests.iterate_with_pauses(groups)
+        if may_describe(services, call, ResourceType.GROUP, group["group_id"])
+    ]
 
 
 API = Api(

@@ -31,7 +31,8 @@ async def _perform(services: Services, call: Call[requests.PerformAction]) -> ob
     performer = next((candidate for candidate in services.performers if candidate.action.name == name), None)
     if performer is None:
         raise ClusterError(ErrorCode.unsupported_version, f"this node has no action {name[:100]!r}")
-    services.authorizer.require(call.client, performer.permission, ResourceType.CLUSTER)
+    if performer.permission is not None:
+        services.authorizer.require(call.client, performer.permission, ResourceType.CLUSTER)
     if len(call.message.argument) > ARGUMENT_BYTES_MAX:
         raise ClusterError(ErrorCode.invalid_request, f"the argument of {name} has more than {ARGUMENT_BYTES_MAX} bytes")
     try:

@@ -20,9 +20,15 @@ class Performer:
     """The definition of how a node performs one action: the permission on the cluster that it needs, and its function."""
 
     def __init__[Argument, Result](
-        self, action: Action[Argument, Result], permission: Operation, perform: Callable[[Caller, Argument], Awaitable[Result]]
+        self,
+        action: Action[Argument, Result],
+        permission: Operation | None,
+        perform: Callable[[Caller, Argument], Awaitable[Result]],
     ) -> None:
-        """Bind an action to the function `perform`, which may raise ClusterError."""
+        """Bind an action to the function `perform`, which may raise ClusterError.
+
+        If `permission` is None, `perform` checks all permissions itself.
+        """
         self.action: Action[Any, Any] = action
         self.permission = permission
         self.perform: Callable[[Caller, Any], Awaitable[Any]] = perform

@@ -89,7 +89,7 @@ class GroupRecords:
         """Return the group records for the new cluster, the ids of its groups, and the ids of those that had read beyond `ends`.
 
         Offsets and share positions are limited to `ends`. Members are left out, so that no consumer waits for their timeouts.
-        Offsets count as committed at `wall_ms`, or else they might expire.
+        Offsets count as committed at `wall_ms`, or else they might expire. Those of a namesake of a topic are left out.
         """
         records = []
         groups = set()
@@ -101,7 +101,7 @@ class GroupRecords:
                 continue
             match record := decode_record(key, value):
                 case OffsetCommit(committed=CommittedOffset() as committed):
-                    if (end := ends.get((record.topic, record.partition))) is None:
+                    if (end := ends.get((committed.topic_id or record.topic, record.partition))) is None:
                         continue
                     committed = replace(committed, commit_timestamp_ms=wall_ms)
                     if committed.offset > end:

@@ -11,7 +11,6 @@ import pytest
 
 from quorumlog.coordinators.groups.classic.group import ClassicGroup, ClassicState
 from quorumlog.coordinators.groups.consumer.group import NOT_LOGGED, ConsumerGroup
-from quorumlog.coordinators.groups.offsets import _committed
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import GroupRequest, LogRecord, ShardResult, TransactionalWriter
 from quorumlog.metadata.configs.group import GroupConfig
@@ -286,10 +285,9 @@ def is_rebalancing(group: object) -> bool:
 def logged(shard: GroupShard) -> dict[tuple[str, str], object]:
     """Return the offsets and group state of the shard that a replay of its log must reproduce."""
     state: dict[tuple[str, str], object] = {}
-    for group_id, topics in shard._offsets._committed.items():
-        state["offsets", group_id] = {
-            topic: {number: _committed(stored) for number, stored in partitions.items()} for topic, partitions in topics.items()
-        }
+    table = shard._offsets.table
+    for group_id in table.group_ids:
+        state["offsets", group_id] = {(one.topic.name, one.partition): one.committed for one in table.of_group(group_id)}
     for group_id, group in shard._context.groups.items():
         if isinstance(group, ConsumerGroup):
             state["group", group_id] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}

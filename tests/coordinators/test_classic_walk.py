@@ -177,7 +177,7 @@ def check_counts(group: ClassicGroup) -> None:
     members = group.members
     assert group.joined_count == sum(member.join_waiter is not None for member in members.values())
     assert group.static_members == {member.instance_id: key for key, member in members.items() if member.instance_id is not None}
-    assert group.pending_syncs <= members.keys()
+    assert group.pending_syncs.keys() <= members.keys()
     assert not group.pending_joins & members.keys()
     assert (group.leader in members) == bool(members)
     if members:

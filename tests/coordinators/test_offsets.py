@@ -237,7 +237,7 @@ def test_the_retention_time_of_an_old_client_is_ignored(retention_minutes: int) 
 
 
 def test_many_offsets_expire_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorumlog.coordinators.groups.offsets.EXPIRED_MAX", 3)
+    monkeypatch.setattr("quorumlog.coordinators.groups.offset_retention.EXPIRED_MAX", 3)
     desk = OffsetsHarness(offsets_retention_minutes=10, offsets_retention_check_interval_ms=MINUTE_MS)
     for number in range(5):
         desk.commit({"t": {0: 1, 1: 1}}, group=f"g{number}")
@@ -302,3 +302,18 @@ def test_a_stopped_group_keeps_the_start_of_a_new_partition():
     desk.pass_time(30 * DAY_S)
     stay(desk, desk.join("t", session_timeout_ms=30 * MINUTE_MS), minutes=50)
     assert desk.fetch(None) == {("t", 3): (0, -1, "")}
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_many_stopped_groups_get_the_start_of_a_new_partition_in_steps(fails_over, monkeypatch):
+    monkeypatch.setattr("quorumlog.coordinators.groups.children.EMPTY_GROUPS_AT_ONCE_MAX", 2)
+    desk = OffsetsHarness()
+    for group in "abcde":
+        desk.commit({"t": {0: 7}}, group=group)
+    desk.log.clear()
+    grow(desk, "3>6")
+    assert len(desk.log) == 2
+    if fails_over:
+        desk.reload()
+    desk.pass_time(1)
+    assert [(record.group_id, record.partition) for record in desk.log] == [(group, 3) for group in "abcde"]

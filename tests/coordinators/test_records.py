@@ -1,6 +1,7 @@
 """Tests of encoding and decoding offset and classic group records: Kafka's layout, every version, and corruption."""
 
 import struct
+from uuid import UUID
 
 import pytest
 from hypothesis import given, settings
@@ -34,7 +35,13 @@ KAFKA_OFFSET = bytes.fromhex(
 TEXTS = st.text(max_size=20)
 INT32S = st.integers(-(2**31), 2**31 - 1)
 INT64S = st.integers(-(2**63), 2**63 - 1)
-COMMITS = st.builds(OffsetCommit, TEXTS, TEXTS, INT32S, st.none() | st.builds(CommittedOffset, INT64S, INT32S, TEXTS, INT64S))
+COMMITS = st.builds(
+    OffsetCommit,
+    TEXTS,
+    TEXTS,
+    INT32S,
+    st.none() | st.builds(CommittedOffset, INT64S, INT32S, TEXTS, INT64S, st.none() | st.uuids()),
+)
 MEMBERS = st.builds(
     MemberMetadata,
     member_id=TEXTS,
@@ -99,6 +106,11 @@ def test_an_offset_is_written_as_kafka_writes_it() -> None:
     record = encode_record(OffsetCommit("g1", "top", 7, CommittedOffset(9, 4, "note", STAMP)))
     assert record.key == OFFSET_KEY
     assert record.value == bytes.fromhex("0003 0000000000000009 00000004 0004 6e6f7465") + STAMP_BYTES
+
+
+def test_an_offset_with_a_topic_id_is_written_in_version_4_with_the_tag_0() -> None:
+    record = encode_record(OffsetCommit("g1", "top", 7, CommittedOffset(9, 4, "x", STAMP, UUID(int=5))))
+    assert record.value == bytes.fromhex("0004 0000000000000009 00000004 02 78") + STAMP_BYTES + b"\1\0\x10" + UUID(int=5).bytes
 
 
 @pytest.mark.parametrize(

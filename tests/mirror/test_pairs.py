@@ -13,7 +13,7 @@ from quorumlog.admin.actions import perform
 from quorumlog.admin.mirrors import reversal
 from quorumlog.admin.mirrors.status import TAIL_PREFIX, resource_of
 from quorumlog.admin.producing import produce_batch
-from quorumlog.wire.actions import ACTIONS, TAKE_CUT, TRUNCATE_TOPIC, Action, TopicEnds
+from quorumlog.wire.actions import ACTIONS, DELETE_IDLE_GROUPS, LIST_IDLE_GROUPS, TAKE_CUT, TRUNCATE_TOPIC, Action, TopicEnds
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record, build_batch
 from tests.mirror.operating import (
@@ -300,7 +300,7 @@ def test_an_action_needs_its_permission_and_a_valid_argument(start):
         with pytest.raises(Refused, match=code):
             perform(transport, action, argument)
     acl(cluster, "root", "all", "cluster")
-    for action in ACTIONS:
+    for action in set(ACTIONS) - {LIST_IDLE_GROUPS, DELETE_IDLE_GROUPS}:  # those need permissions on groups instead
         with pytest.raises(Refused, match="CLUSTER_AUTHORIZATION_FAILED"):
             perform(transport, action, None)
 

@@ -120,10 +120,10 @@ def heartbeat_for(members: list[Member], protocol: str, seconds: float) -> int:
 
 def cpu_seconds(cluster: LocalCluster) -> float:
     """Of all nodes, user and system."""
-    return sum(_cpu_of(cluster.pid(node.node_id)) for node in cluster.nodes)
+    return sum(cpu_of(cluster.pid(node.node_id)) for node in cluster.nodes)
 
 
-def _cpu_of(pid: int | None) -> float:
+def cpu_of(pid: int | None) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / TICKS_A_SECOND
 

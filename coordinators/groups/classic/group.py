@@ -19,6 +19,8 @@ from ..records import GroupMetadata, GroupState
 from .consumer_protocol import PROTOCOL_TYPE, subscribed_topics
 from .member import ClassicMember, Protocols
 
+NO_TOPICS = frozenset[str]()  # shared by all empty groups
+
 
 class ClassicState(StrEnum):
     """The phase of a classic group, with Kafka's names. Kafka's Dead is not among them."""
@@ -48,8 +50,9 @@ class ClassicGroup:
         self.state_since_ms = -1  # the time in the last record; -1: not known
         self.members: dict[str, ClassicMember] = {}  # in the order in which they joined
         self.static_members: dict[str, str] = {}  # member ids by instance id
-        self.pending_joins: set[str] = set()  # member ids given out with MEMBER_ID_REQUIRED, and not used yet (KIP-394)
-        self.pending_syncs: set[str] = set()  # members of this generation that have not requested their assignment
+        # Dictionaries, because an empty set has three times their size, and most groups may be idle.
+        self.pending_joins: dict[str, None] = {}  # member ids given out with MEMBER_ID_REQUIRED, and not used yet (KIP-394)
+        self.pending_syncs: dict[str, None] = {}  # members of this generation that have not requested their assignment
         self.is_initial = False  # this rebalance began in an empty group, so it waits for more members
         self.new_member_added = False  # since the initial delay began, or was last extended
         self.initial_delay_ms = 0  # the length of the current period of that wait
@@ -160,14 +163,14 @@ class ClassicGroup:
         self.members[member.member_id] = member
         if member.instance_id is not None:
             self.static_members[member.instance_id] = member.member_id
-        self.pending_joins.discard(member.member_id)
+        self.pending_joins.pop(member.member_id, None)
         self._count_supporters(member.protocols, +1)
         self.await_join(member, waiter)
 
     def remove(self, member_id: str) -> None:
         """Remove a member or a pending member id. The member's waiting requests must already have been answered."""
-        self.pending_joins.discard(member_id)
-        self.pending_syncs.discard(member_id)
+        self.pending_joins.pop(member_id, None)
+        self.pending_syncs.pop(member_id, None)
         member = self.members.pop(member_id, None)
         if member is None:
             return
@@ -254,7 +257,7 @@ class ClassicGroup:
         self.protocol = self.select_protocol()
         self._topics = self._read_topics()
         self.state = ClassicState.COMPLETING
-        self.pending_syncs = set(self.members)
+        self.pending_syncs = dict.fromkeys(self.members)
 
     # --- the record
 
@@ -300,7 +303,7 @@ class ClassicGroup:
         """Recompute the indexes and counters that depend on the members."""
         members = self.members.values()
         self.static_members = {member.instance_id: member.member_id for member in members if member.instance_id is not None}
-        self.pending_syncs &= self.members.keys()
+        self.pending_syncs = {member_id: None for member_id in self.pending_syncs if member_id in self.members}
         self.joined_count = sum(member.join_waiter is not None for member in members)
         self._supporters = Counter()
         for member in members:
@@ -329,4 +332,4 @@ class ClassicGroup:
             if member_topics is None:
                 return None
             topics |= member_topics
-        return frozenset(topics)
+        return frozenset(topics) or NO_TOPICS

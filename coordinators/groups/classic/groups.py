@@ -45,7 +45,7 @@ class ClassicGroups:
 
     def on_loaded(self, now: float, wall_ms: int) -> None:
         """Start all members' sessions after loading, and rebalance the groups that are too large or were just downgraded."""
-        for group in [group for _, group in sorted(self._context.groups.items()) if isinstance(group, ClassicGroup)]:
+        for group in self._with_members():
             self.begin_sessions(group, now)
             is_too_large = len(group.members) > self._context.config_of(group.group_id).group_max_size
             if is_too_large or group.may_lack_rebalance:
@@ -62,8 +62,8 @@ class ClassicGroups:
 
         The leader of a group may not notice the growth for minutes.
         """
-        for _, group in sorted(self._context.groups.items()):
-            if isinstance(group, ClassicGroup) and group.state is ClassicState.STABLE:
+        for group in self._with_members():
+            if group.state is ClassicState.STABLE:
                 self.rebalancer.withholding.watch_unassigned(group, now)
 
     # --- requests
@@ -135,6 +135,11 @@ class ClassicGroups:
             self.rebalancer.expire_session(group, member_id[0], times)
 
     # --- helpers
+
+    def _with_members(self) -> list[ClassicGroup]:
+        """Return the classic groups that have members, in the order of their ids."""
+        groups = [group for group in self._context.groups.values() if isinstance(group, ClassicGroup) and group.members]
+        return sorted(groups, key=lambda group: group.group_id)
 
     def _find(self, group_id: str) -> ClassicGroup | None:
         group = self._context.groups.get(group_id)

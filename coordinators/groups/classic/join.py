@@ -123,7 +123,7 @@ class Joins:
         """Reply MEMBER_ID_REQUIRED with a new member id, which stays pending for one session timeout (KIP-394)."""
         if len(self._context.timers) >= DEADLINES_MAX:
             raise ClusterError(ErrorCode.group_max_size_reached, "too many ids of members were given out and not used yet")
-        group.pending_joins.add(member_id)
+        group.pending_joins[member_id] = None
         until = times.now + request.message.session_timeout_ms / 1000
         self._context.timers.set(session_key(group.group_id, member_id), until)
         self._buffer.reply(request.waiter, join_error(ErrorCode.member_id_required, member_id))

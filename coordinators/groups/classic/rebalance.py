@@ -162,7 +162,7 @@ class Rebalancer:
 
     def on_synced(self, group: ClassicGroup, member: ClassicMember) -> None:
         """Record that a member has sent SyncGroup, and cancel the sync timer once all members have."""
-        group.pending_syncs.discard(member.member_id)
+        group.pending_syncs.pop(member.member_id, None)
         if not group.pending_syncs:
             self._timers.cancel(sync_key(group.group_id))
 

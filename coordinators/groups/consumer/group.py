@@ -62,6 +62,7 @@ class ConsumerGroup:
         self.group_id = group_id
         self.epoch = 1  # the group epoch
         self.metadata_hash = 0  # `hash_in` when the epoch began
+        self.empty_since_ms = 0  # when the retention of offsets first found it empty; 0 again in the next epoch
         self.target_epoch = 0  # at most `epoch`; if lower, the target assignment must be computed again
         self.members: dict[str, ConsumerMember] = {}
         self.static_members: dict[str, str] = {}  # member ids by instance id
@@ -166,6 +167,12 @@ class ConsumerGroup:
             ConsumerGroupMetadata(group_id, None),
         ]
 
+    def start_of_retention(self, wall_ms: int) -> list[ConsumerRecord]:
+        """Return the record that begins the retention period of the offsets, if the group has become empty."""
+        if self.members or self.empty_since_ms:
+            return []
+        return [ConsumerGroupMetadata(self.group_id, self.epoch, self.metadata_hash, wall_ms)]
+
     # --- records
 
     def replay(self, record: ConsumerRecord) -> None:
@@ -173,6 +180,7 @@ class ConsumerGroup:
         match record:
             case ConsumerGroupMetadata():
                 self.epoch, self.metadata_hash = record.epoch or 0, record.metadata_hash
+                self.empty_since_ms = record.empty_since_ms
             case PartitionMetadata():
                 self.has_partition_metadata = record.exists
             case GroupMember():
@@ -200,6 +208,8 @@ class ConsumerGroup:
             if member is not None:
                 self._own(member, MemberAssignment())
                 del self.members[member_id]
+            if not self.members:
+                self.visible = None  # an idle group must not keep a client in memory
             return
         if member is None:
             member = self.members[member_id] = ConsumerMember(member_id)

@@ -6,7 +6,7 @@ struct ends with its tags.
 
     key    every type              int16 type | text group | 5, 7, 8: text member id | 16: text regular expression
 
-    value  3  ConsumerGroup        int32 epoch | tags: 0 int64 hash of the topics read
+    value  3  ConsumerGroup        int32 epoch | tags: 0 int64 hash of the topics read, 16001 int64 empty since (only ours)
            4  PartitionMetadata    [] of (uuid topic id | text name | int32 partitions | [] of (int32 partition | [] text racks))
            5  GroupMember          ?text instance id | ?text rack | text client id | text client host | [] text topics
                                    | ?text regular expression | int32 rebalance timeout | ?text assignor
@@ -27,7 +27,7 @@ from uuid import UUID
 
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.wire.cursor import INT16, INT32, INT64, Cursor, DecodeError, not_null
-from quorumlog.wire.encoding import NO_TAGS, count, nullable_text, text, unsigned_varint
+from quorumlog.wire.encoding import NO_TAGS, count, nullable_text, tagged_fields, text, unsigned_varint
 from quorumlog.wire.values import Value
 
 Partitions = dict[UUID, tuple[int, ...]]
@@ -46,6 +46,7 @@ class ConsumerGroupMetadata(Value, frozen=True):
     group_id: str
     epoch: int | None
     metadata_hash: int = 0  # of the subscribed topics and their partition counts; signed
+    empty_since_ms: int = 0  # when the retention of offsets first found the group empty in this epoch
 
 
 class PartitionMetadata(Value, frozen=True):
@@ -162,6 +163,7 @@ KEY_TYPES: dict[type, int] = {
 TWO_INT16 = Struct(">hh")
 POSITION = Struct(">hiib")  # version, epoch, previous epoch, state
 VERSION = INT16.pack(0)
+HASH_TAG, EMPTY_SINCE_TAG = 0, 16_001
 
 
 def encode_key(record: ConsumerRecord) -> bytes:
@@ -179,7 +181,7 @@ def encode_key(record: ConsumerRecord) -> bytes:
 def encode_value(record: ConsumerRecord) -> bytes | None:
     match record:
         case ConsumerGroupMetadata():
-            return None if record.epoch is None else VERSION + INT32.pack(record.epoch) + _hash_tag(record.metadata_hash)
+            return None if record.epoch is None else VERSION + INT32.pack(record.epoch) + _group_tags(record)
         case PartitionMetadata():
             return VERSION + count(0, flexible=True) + NO_TAGS if record.exists else None
         case GroupMember():
@@ -215,8 +217,9 @@ def _tagged(value: bytes) -> bytes:
     return b"\1\0" + unsigned_varint(len(value)) + value
 
 
-def _hash_tag(metadata_hash: int) -> bytes:
-    return _tagged(INT64.pack(metadata_hash)) if metadata_hash else NO_TAGS
+def _group_tags(record: ConsumerGroupMetadata) -> bytes:
+    numbers = {HASH_TAG: record.metadata_hash, EMPTY_SINCE_TAG: record.empty_since_ms}
+    return tagged_fields([(tag, INT64.pack(number)) for tag, number in numbers.items() if number])
 
 
 def _encode_subscription(member: MemberSubscription) -> bytes:
@@ -331,9 +334,14 @@ def _decode_record(key_type: int, key: Cursor, value: Cursor | None) -> Consumer
 
 def _decode_group(group_id: str, value: Cursor) -> ConsumerGroupMetadata:
     epoch = value.int32("epoch")
-    metadata_hash = _read_tagged(value, lambda tagged: tagged.int64("metadata hash"), default=0)
+    numbers = {HASH_TAG: 0, EMPTY_SINCE_TAG: 0}
+    for tag in value.tags():
+        if tag in numbers:
+            numbers[tag] = value.int64(f"tagged field {tag}")
+        else:
+            value.position = value.end
     value.finish()
-    return ConsumerGroupMetadata(group_id, epoch, metadata_hash)
+    return ConsumerGroupMetadata(group_id, epoch, numbers[HASH_TAG], numbers[EMPTY_SINCE_TAG])
 
 
 def _decode_subscription(value: Cursor) -> MemberSubscription:

@@ -88,7 +88,7 @@ class GroupUpdates:
             self._log(ConsumerGroupMetadata(group.group_id, group.epoch + 1, metadata_hash))
             if group.has_partition_metadata:
                 self._log(PartitionMetadata(group.group_id, exists=False))
-        group.checked_topics = image.topics
+        group.checked_topics = image.topics if group.members else None  # an idle group must not keep an old image
 
     def assign(self, group: ConsumerGroup) -> None:
         """Compute and log the target assignment, unless the group already has a finished one for its epoch.

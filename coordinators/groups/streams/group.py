@@ -144,6 +144,10 @@ class StreamsGroup:
             StreamsGroupMetadata(self.group_id, None),
         ]
 
+    @property
+    def empty_since_ms(self) -> int:
+        return self.metadata.empty_since_ms
+
     def start_of_retention(self, wall_ms: int) -> list[StreamsRecord]:
         """Return the record that begins the retention period of the offsets, if the group has become empty."""
         if self.members or self.metadata.empty_since_ms:

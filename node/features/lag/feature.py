@@ -24,6 +24,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from quorumlog.coordinators.groups.readers import TopicConsumption
+from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.wire.acls import Operation, ResourceType
@@ -39,6 +40,7 @@ from .remainders import LagCounter
 
 READERS_MAX = 2_000
 PARTITIONS_MAX = 20_000
+IDLE_AFTER_MS = 7 * 86_400_000  # a group without members that has not committed for this long raises no alert if it is omitted
 ITEM_PARTITIONS_MAX = 500  # with the next limit, an item of a report fits into one value
 ITEM_NAME_MAX = 1_000
 REPORT_PAUSE_S = 0.5  # between two measurements for reports
@@ -63,7 +65,10 @@ class Lag(NodeFeature):
             "Partitions that are not included in a group's lag, because no leader has responded",
             labels=LABELS,
         ),
-        gauge("group.lag.omitted", "Pairs of a group and a topic that are not measured, because the node has too many"),
+        gauge(
+            "group.lag.omitted",
+            "Pairs of a group and a topic that the node has no room to measure, except groups that have been idle for a week",
+        ),
         gauge("share.lag", "Records that a share group has not finished", labels=("group", *PARTITION)),
         gauge("share.retention.used", "Age of the oldest unfinished record, as a fraction of `retention.ms`", labels=LABELS),
         gauge("share.deleted", "Offsets that were deleted before the group finished them, since its last reset", labels=LABELS),
@@ -86,21 +91,48 @@ class Lag(NodeFeature):
 
     async def measure(self) -> None:
         """Measure the lag of the groups that this node coordinates, up to the limits, and keep it for the observers."""
+        chosen, omitted = await self._choose()
+        self._lags = await self._lags_of(chosen, counts=True)
+        self._omitted = omitted
+
+    async def _choose(self) -> tuple[list[TopicConsumption], int]:
+        """Return the readers to measure, and the number of those that the limits leave out.
+
+        Groups without members get the room that the others leave, those with the latest commits first. Each one that is left out
+        counts once, unless it has not committed for IDLE_AFTER_MS.
+        """
         readers = self._readers()
         chosen = _within_limits(readers)
-        self._lags = await self._lags_of(chosen, counts=True)
-        self._omitted = len(readers) - len(chosen)
+        omitted = len(readers) - len(chosen)
+        recent_ms = self._clock.wall_ms() - IDLE_AFTER_MS
+        latest: list[tuple[int, str]] = []
+        for shard in self._shards():
+            stopped = shard.stopped_readers()
+            omitted += sum(committed_ms > recent_ms for committed_ms, _ in stopped)
+            latest = sorted([*latest, *stopped], reverse=True)[: READERS_MAX - len(chosen)]
+            await sleep(0)
+        partitions = _partition_count(chosen)
+        for committed_ms, group_id in latest:
+            with suppress(ClusterError):  # its shard has moved meanwhile
+                of_group = self._groups.require_led_shard(group_id).require_loaded().readers_of(group_id)
+                if len(chosen) + len(of_group) <= READERS_MAX and partitions + _partition_count(of_group) <= PARTITIONS_MAX:
+                    chosen += of_group
+                    partitions += _partition_count(of_group)
+                    omitted -= committed_ms > recent_ms
+            await sleep(0)
+        return chosen, omitted
 
     def _readers(self) -> list[TopicConsumption]:
-        """Return a `TopicConsumption` for each pair of a group that this node coordinates and a topic that it reads.
+        """Return a `TopicConsumption` for each topic that one of this node's share groups, or groups with members, reads."""
+        return [reader for shard in self._shards() for reader in shard.readers()]
 
-        A node that may have been deposed returns none, because its successor reports them.
-        """
-        readers = list[TopicConsumption]()
+    def _shards(self) -> list[GroupShard]:
+        """Return this node's loaded shards. A node that may have been deposed returns none, because its successor reports."""
+        shards = []
         for led_shard in self._groups.led_shards() if self._is_fresh() else ():
             with suppress(ClusterError):  # the shard is loading
-                readers += led_shard.require_loaded().readers()
-        return readers
+                shards.append(led_shard.require_loaded())
+        return shards
 
     async def _lags_of(self, readers: Iterable[TopicConsumption], *, counts: bool) -> list[TopicLag]:
         """Compute the lag of these readers from their leaders' responses, and update the known losses of share groups.
@@ -256,10 +288,14 @@ def _may_see(question: ReportRequest, kind: ResourceType, name: str) -> bool:
     return not question.authorizer.is_enforced or question.authorizer.allows(question.client, Operation.DESCRIBE, kind, name)
 
 
+def _partition_count(readers: Iterable[TopicConsumption]) -> int:
+    return sum(len(reader.topic.partitions) for reader in readers)
+
+
 def _within_limits(readers: Iterable[TopicConsumption]) -> list[TopicConsumption]:
     """Select the readers to measure, up to `READERS_MAX` readers and `PARTITIONS_MAX` partitions.
 
-    Share groups come first, and then groups with members: a flood of groups usually consists of abandoned ones.
+    Share groups come first, and of each kind those with members.
     """
     chosen = list[TopicConsumption]()
     partitions_left = PARTITIONS_MAX

@@ -384,7 +384,7 @@ def test_a_shard_that_failed_by_a_bug_is_loaded_anew() -> None:
         await stage.follow()
 
         def half_done(shard: GroupShard, waiter: Waiter) -> ShardResult:
-            shard._offsets.delete_group(GROUP, waiter)
+            shard._offsets.delete_group(GROUP)
             raise RuntimeError("a bug")
 
         with pytest.raises(RuntimeError, match="a bug"):
@@ -604,11 +604,26 @@ def test_offsets_of_a_deleted_topic_go_also_when_nothing_could_be_logged_at_that
         await stage.follow()
         stage.show(isr=(1,), same_epoch=True)
         stage.show(isr=(1,), same_epoch=True, topics=())
-        assert await fetched(stage) == 5
+        assert await fetched(stage) == -1
         stage.show(same_epoch=True, topics=())
         await asyncio.sleep(1)
         await stage.follow()
         assert await fetched(stage) == -1
+
+    run_scenario(scene)
+
+
+def test_a_commit_right_after_a_time_without_appends_belongs_to_the_new_topic() -> None:
+    async def scene(stage: GroupCoordinatorHarness) -> None:
+        stage.commit(5)
+        await stage.follow()
+        with patch.object(LedShard, "_can_log", return_value=False):
+            stage.show(same_epoch=True, topic_id=UUID(int=3))
+        assert await fetched(stage) == -1
+        stage.commit(1)
+        await asyncio.sleep(1)
+        await stage.follow()
+        assert await fetched(stage) == 1
 
     run_scenario(scene)
 
@@ -640,7 +655,7 @@ def test_offsets_of_a_topic_that_is_created_again_go_also_if_the_first_append_fa
 
 
 def test_a_new_coordinator_leaves_earlier_deletions_to_its_predecessor() -> None:
-    """A new coordinator keeps a topic's offsets if the image that elects it also shows the topic recreated.
+    """Below level 7, a new coordinator keeps a topic's offsets if the image that elects it also shows the topic recreated.
 
     The log may already have offsets of the new topic.
     """

@@ -131,8 +131,8 @@ def test_each_api_that_needs_the_permission_to_change_is_audited() -> None:
             assert api.audited is True or not any(one.operation in changing for one in api.permissions), api.name
 
 
-def test_each_action_is_audited_but_cuts_and_flushes() -> None:
-    """These two change no record and no rule, and are requested several times a second."""
+def test_each_action_is_audited_but_cuts_flushes_and_lists() -> None:
+    """These change no record and no rule. Cuts and flushes are requested several times a second."""
 
     async def main() -> None:
         stage = NodeHarness(authorization="none")
@@ -140,7 +140,7 @@ def test_each_action_is_audited_but_cuts_and_flushes() -> None:
         performers = stage.node.services.performers
         assert {performer.action for performer in performers} == set(ACTIONS)
         unaudited = {performer.action.name: performer.permission for performer in performers if not performer.action.is_audited}
-        assert unaudited == {"take-cut": Operation.DESCRIBE_CONFIGS, "flush": Operation.ALTER}
+        assert unaudited == {"take-cut": Operation.DESCRIBE_CONFIGS, "flush": Operation.ALTER, "list-idle-groups": None}
         await stage.node.stop()
 
     run(main())

@@ -276,3 +276,20 @@ async def test_records_in_the_object_store_have_an_age(cluster):
     await asyncio.sleep(60)
     assert machine.partition("jobs").local_start_offset == 3
     assert await scrape(machine, RECORDS, SECONDS) == [2, about(60)]
+
+
+def test_of_the_groups_without_members_the_latest_are_measured_and_old_ones_raise_no_alert(monkeypatch):
+    monkeypatch.setattr(feature, "READERS_MAX", 2)
+    monkeypatch.setattr(feature, "IDLE_AFTER_MS", 5_000)
+
+    @on_a_queue()
+    async def scenario(queue):
+        await queue.reset(0)
+        for group in "ac":
+            await commit(queue.stage, 0, group)
+        await asyncio.sleep(10)
+        await commit(queue.stage, 0, "b")
+        assert await scrape(queue, RECORDS, "group.lag.omitted", group="b") == [0, 0]
+        assert await scrape(queue, RECORDS, group="c") == [None]
+
+    scenario()

@@ -10,7 +10,6 @@ from typing import Any
 
 from quorumlog.coordinators.groups.classic.group import ClassicGroup, ClassicState
 from quorumlog.coordinators.groups.consumer.group import NOT_LOGGED, ConsumerGroup
-from quorumlog.coordinators.groups.offsets import _committed
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.groups.share.group import ShareGroup
 from quorumlog.coordinators.groups.streams.group import StreamsGroup
@@ -135,10 +134,9 @@ def check_replayed(place: str, led: LedGroups) -> None:
 def logged_state(shard: GroupShard) -> Mapping[str, object]:
     """Return the parts of a shard's state that its log determines, keyed by a descriptive name."""
     state: dict[str, object] = {}
-    for group_id, topics in shard._offsets._committed.items():
-        state[f"offsets of {group_id}"] = {
-            topic: {number: _committed(stored) for number, stored in partitions.items()} for topic, partitions in topics.items()
-        }
+    table = shard._offsets.table
+    for group_id in table.group_ids:
+        state[f"offsets of {group_id}"] = {(one.topic.name, one.partition): one.committed for one in table.of_group(group_id)}
     for group_id, group in shard._context.groups.items():
         if isinstance(group, ConsumerGroup):
             state[f"group {group_id}"] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}

@@ -105,10 +105,36 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.offsets:CommittedOffsets.load",
-                ('int.from_bytes(key[-4:], "big", signed=True)', "max(partitions)"),
+                ('int.from_bytes(key[-4:], "big", signed=True)', "place.packed.keys[-1] & 0xFFFF"),
             ),
         ),
         seeds=40,
         judge="groups",
+    ),
+    Mutant(
+        name="finds-the-topic-of-an-offset-by-name",
+        breaks="An offset belongs to the topic whose id is in its record.",
+        needs="A topic that is deleted and created again while the coordinator of a group is down.",
+        edits=(
+            edit(
+                "quorumlog.coordinators.groups.offsets:CommittedOffsets.replay",
+                ("record.committed.topic_id or self._id_of(record.topic)", "self._id_of(record.topic)"),
+            ),
+        ),
+        seeds=20,
+        judge="recreated-topics",
+    ),
+    Mutant(
+        name="drops-offsets-without-a-topic-id",
+        breaks="An offset of the last release stays valid, and gets the id of its topic.",
+        needs="A commit before the level rises.",
+        edits=(
+            edit(
+                "quorumlog.coordinators.groups.offset_topics:OffsetTopics._renew",
+                ("self._is_deleted(topic.name, topic.topic_id)", "True"),
+            ),
+        ),
+        seeds=10,
+        judge="recreated-topics",
     ),
 )

@@ -54,6 +54,13 @@ def schemas(seed: int) -> str | None:
     return _failure_of(RegistryWorld(draw_plan(seed)).run)
 
 
+def recreated_topics(seed: int) -> str | None:
+    """Simulate groups that commit in a topic which is created again and again, and return the failure or None."""
+    from tests.sim.scenarios.recreated_topics import world_of
+
+    return _failure_of(world_of(seed).run)
+
+
 def levels(seed: int) -> str | None:
     """Simulate a rolling upgrade, and return the failure or None."""
     from tests.sim.scenarios.levels import world_of
@@ -132,6 +139,7 @@ JUDGES: dict[str, Judge] = {
     "wiped-disks": wiped_disks,
     "balance": balance,
     "schemas": schemas,
+    "recreated-topics": recreated_topics,
     "levels": levels,
     "old-data": old_data,
     "requests": requests,

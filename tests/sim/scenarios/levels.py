@@ -13,10 +13,9 @@ CHANGES = 3
 TO_THE_NEWEST = 0.00001  # a chance of which the fifth digit is odd
 
 
-def plan_of(seed: int) -> Plan:
-    """Return a plan that upgrades each node in its first half, and requests changes of the format level at random times."""
-    plan = draw_plan(seed)
-    rng, nodes = random.Random(f"{seed} levels"), plan.options.nodes
+def with_upgrade(plan: Plan) -> Plan:
+    """Return a plan that also upgrades each node in its first half, and requests changes of the format level at random times."""
+    rng, nodes = random.Random(f"{plan.seed} levels"), plan.options.nodes
     half_s = (FAULTS_BEGIN_S + plan.heal_at_s) / 2
     restarts = [
         Fault(rng.uniform(FAULTS_BEGIN_S, half_s), NEW_VERSION, "any", 0.1, (node + 0.5) / nodes) for node in range(nodes)
@@ -31,7 +30,7 @@ def plan_of(seed: int) -> Plan:
 
 def world_of(seed: int) -> SimulatedCluster:
     """Return a simulation of a rolling upgrade from the level of the last release to the next one."""
-    world = SimulatedCluster(plan_of(seed))
+    world = SimulatedCluster(with_upgrade(draw_plan(seed)))
     for machine in world.machines.values():
         machine.levels = LAST_VERSION
     return world
