@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+from tests.clients import defaults
 from tests.clients.cache import LackingError
 from tests.clients.catalogue import CLIENTS, OLD_CLIENTS, ONLY_TAILING, PROGRAMS
 from tests.clients.driver import Client
@@ -34,6 +35,7 @@ MAIN_SCENARIOS = (
     "a leader is killed under a producer and consumers",
     "delayed records",
     "batches that compaction has emptied",
+    defaults.TITLE,
     "kafka-topics",
     "kafka-consumer-groups",
     "produces and consumes",
@@ -100,6 +102,7 @@ def main() -> int:
             cells += run_scenarios(programs, running, is_chosen, chosen.rounds)
             cells += missing_tool_cells + tool_cells.result()
         tailed += [] if chosen.secure else run_tails(running + tailing, peer, is_chosen)
+        tailed += defaults.run_defaults(running + tailing, is_chosen) if chosen.peer == "quorumlog" and not chosen.secure else []
         cells += run_faults(programs, running, benches, peer, is_chosen)
         bugs = peer.bugs()
     matrix = Matrix(peer.name, versions, cells + tailed)

@@ -47,6 +47,6 @@ CLIENTS: dict[str, Callable[[Access], Command]] = {
     "java": _java,
     "kafkajs": _kafkajs,
 }
-ONLY_TAILING = {name: _go(name) for name in ("franz-go", "sarama", "shopify-sarama", "kafka-go")}  # they take part only in tails/
+ONLY_TAILING = {name: _go(name) for name in ("franz-go", "sarama", "shopify-sarama", "kafka-go")}  # for tails/ and defaults.py
 OLD_CLIENTS = {"old-librdkafka": _old_librdkafka, "old-java": partial(_java, jars=OLD)}  # the oldest that are still common
 PROGRAMS = CLIENTS | ONLY_TAILING | OLD_CLIENTS

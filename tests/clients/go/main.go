@@ -1,4 +1,4 @@
-// Clients in Go, answering the JSON lines `tail` and `leave` (tests/clients/programs/__init__.py): clients LIBRARY
+// Clients in Go, answering the JSON lines `send`, `tail` and `leave` (tests/clients/programs/__init__.py): clients LIBRARY
 package main
 
 import (
@@ -23,20 +23,23 @@ type request struct {
 	ID, Partitions               int
 	Op, Member, Topic, Bootstrap string
 	Committed, Patient           bool
+	Values                       []string
 }
 
 // A library reads the first partitions from their beginning, until the context ends.
+// It sends values with its default settings, and returns those that were acknowledged.
 type library struct {
 	module string
 	tail   func(context.Context, request) error
+	send   func(request) []string
 }
 
 var libraries = map[string]library{
-	"franz-go": {"github.com/twmb/franz-go", tailWithFranz},
-	"sarama":   {"github.com/IBM/sarama", tailWithSarama},
+	"franz-go": {"github.com/twmb/franz-go", tailWithFranz, sendWithFranz},
+	"sarama":   {"github.com/IBM/sarama", tailWithSarama, sendWithSarama},
 	// These two fetch with versions below 11.
-	"shopify-sarama": {"github.com/Shopify/sarama", tailWithShopify},
-	"kafka-go":       {"github.com/segmentio/kafka-go", tailWithKafkaGo},
+	"shopify-sarama": {"github.com/Shopify/sarama", tailWithShopify, sendWithShopify},
+	"kafka-go":       {"github.com/segmentio/kafka-go", tailWithKafkaGo, nil},
 }
 
 var writing sync.Mutex
@@ -50,7 +53,14 @@ func main() {
 		if err := json.Unmarshal(lines.Bytes(), &ask); err != nil {
 			log.Fatal(err)
 		}
+		answer := object{"id": ask.ID, "result": nil}
 		switch ask.Op {
+		case "send":
+			if chosen.send == nil {
+				answer["unsupported"] = "its writer asks for no acknowledgment by default"
+			} else {
+				answer["result"] = chosen.send(ask)
+			}
 		case "tail":
 			ctx, leave := context.WithCancel(context.Background())
 			members[ask.Member] = leave
@@ -64,7 +74,7 @@ func main() {
 		default:
 			log.Fatalf("no operation %s", ask.Op)
 		}
-		say(object{"id": ask.ID, "result": nil})
+		say(answer)
 	}
 }
 
@@ -167,6 +177,52 @@ func tailWithKafkaGo(ctx context.Context, ask request) error {
 			sayRecord(ask, int(one.Partition), one.Offset, one.Value)
 		}
 	})
+}
+
+func sendWithFranz(ask request) []string {
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(ask.Bootstrap, ",")...))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	return acknowledged(ask, func(value string) error {
+		return client.ProduceSync(context.Background(), &kgo.Record{Topic: ask.Topic, Value: []byte(value)}).FirstErr()
+	})
+}
+
+func sendWithSarama(ask request) []string {
+	producer, err := sarama.NewSyncProducer(strings.Split(ask.Bootstrap, ","), nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer producer.Close()
+	return acknowledged(ask, func(value string) error {
+		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: ask.Topic, Value: sarama.StringEncoder(value)})
+		return err
+	})
+}
+
+func sendWithShopify(ask request) []string {
+	producer, err := shopify.NewSyncProducer(strings.Split(ask.Bootstrap, ","), nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer producer.Close()
+	return acknowledged(ask, func(value string) error {
+		_, _, err := producer.SendMessage(&shopify.ProducerMessage{Topic: ask.Topic, Value: shopify.StringEncoder(value)})
+		return err
+	})
+}
+
+// acknowledged sends the values one after the other, and returns those that had no error.
+func acknowledged(ask request, send func(string) error) []string {
+	values := []string{}
+	for _, value := range ask.Values {
+		if send(value) == nil {
+			values = append(values, value)
+		}
+	}
+	return values
 }
 
 // eachPartition reads the partitions side by side. The first error ends all readers, and is returned.

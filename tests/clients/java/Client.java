@@ -147,6 +147,7 @@ public final class Client {
     private Object perform(String op, JsonNode ask) throws Exception {
         switch (op) {
             case "produce": return produce(ask);
+            case "send": return sendWithDefaults(ask);
             case "flow": return flow(ask);
             case "read": return read(ask);
             case "offset": return offset(ask);
@@ -236,6 +237,22 @@ public final class Client {
             found.add(List.of((long) metadata.partition(), metadata.hasOffset() ? metadata.offset() : -1L));
         }
         return found;
+    }
+
+    private static List<String> sendWithDefaults(JsonNode ask) throws InterruptedException {
+        List<String> acknowledged = new ArrayList<>();
+        Map<String, Object> how = Map.of("bootstrap.servers", text(ask, "bootstrap"));
+        try (var producer = new KafkaProducer<>(how, new ByteArraySerializer(), new ByteArraySerializer())) {
+            for (JsonNode value : ask.get("values")) {
+                try {
+                    producer.send(new ProducerRecord<>(text(ask, "topic"), value.asText().getBytes(StandardCharsets.UTF_8))).get();
+                    acknowledged.add(value.asText());
+                } catch (ExecutionException refusal) {
+                    System.err.println(refusal);
+                }
+            }
+        }
+        return acknowledged;
     }
 
     private Object flow(JsonNode ask) throws Exception {

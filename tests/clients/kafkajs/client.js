@@ -250,6 +250,15 @@ const OPERATIONS = {
     const how = { acks: acks === undefined || acks === 'all' ? -1 : acks, compression: codec }
     return send(how.acks === -1 ? await idempotent() : await plain(), topic, records.map(messageOf), how)
   },
+  async send({ topic, bootstrap: addresses, values }) {
+    const producer = await connected(new Kafka({ brokers: addresses.split(','), logLevel: logLevel.NOTHING }).producer())
+    const acknowledged = []
+    for (const value of values) {
+      await producer.send({ topic, messages: [{ value }] }).then(() => acknowledged.push(value), console.error)
+    }
+    await producer.disconnect()
+    return acknowledged
+  },
   async flow({ topic, partitions, count, pause_ms: pause }) {
     const producer = await connected(kafka.producer({ idempotent: true, maxInFlightRequests: 1 }))
     const places = []

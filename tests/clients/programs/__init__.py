@@ -18,6 +18,7 @@ Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value
     op                   arguments                                                      result
     produce              topic records acks compression record_bytes_max                [[partition, offset]], -1 unknown
     flow                 topic partitions count pause_ms                                [[partition, offset]]
+    send                 topic bootstrap values                                         [value] that were acknowledged
     read                 topic partition steps=[[offset | "beginning" | "end", count]]  records of each step, by seeking
     offset               topic partition at="earliest" | "latest" | timestamp           offset, null if there is none
     join                 member group topics protocol assignor instance session_ms      null, and events from then on
@@ -51,10 +52,11 @@ Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value
     elect_leader         topic partition                                                null
 
 `tail` reads from the beginning through another address, with the library's defaults but for the isolation level. The member's
-name is its client id, and each error is an event. The Go program has only `tail` and `leave`; it reads one partition,
+name is its client id, and each error is an event. The Go program has only `send`, `tail` and `leave`; it reads one partition,
 or as many as `partitions` says. With that argument, Java reads them without a group.
 The `produce` and `tail` of Java and confluent-kafka, and the latter's `flow`, also take `settings`.
 With `patient`, sarama only logs errors.
+`send` is a new producer with the library's defaults, which sends these texts one after the other.
 `flow` is one producer with acks=all whose values are "0", "1" and so on; `commit` commits what the member was given so far.
 `transact` begins a transaction, unless an `end` of null has left one open; `offset` is null, or [group, topic, partition, offset]
 to be committed with it.

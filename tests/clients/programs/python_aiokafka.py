@@ -4,6 +4,7 @@ import asyncio
 import json
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import aiokafka
@@ -130,6 +131,18 @@ class AiokafkaProgram(Program):
             async with aiokafka.AIOKafkaConsumer(**self._where, **how) as consumer:
                 consumer.assign([aiokafka.TopicPartition(topic, partition)])
                 return [text_of((await asyncio.wait_for(consumer.getone(), TIMEOUT_S)).value) for _ in range(count)]
+
+        return asyncio.run(run())
+
+    def send(self, topic: str, bootstrap: str, values: list[str]) -> list[str]:
+        async def run() -> list[str]:
+            acknowledged = []
+            async with aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap) as producer:
+                for value in values:
+                    with suppress(aiokafka.errors.KafkaError):
+                        await producer.send_and_wait(topic, value.encode())
+                        acknowledged.append(value)
+            return acknowledged
 
         return asyncio.run(run())
 

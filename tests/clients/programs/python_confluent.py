@@ -160,6 +160,19 @@ class ConfluentProgram(Program):
     def read_committed(self, topic: str, partition: int, count: int) -> list[str | None]:
         return [text_of(message.value) for _, message in self.library.consume(topic, 0, count, partition)]  # its default
 
+    def send(self, topic: str, bootstrap: str, values: list[str]) -> list[str]:
+        acknowledged = []
+
+        def delivered(error: Any, message: Any) -> None:
+            if error is None:
+                acknowledged.append(message.value().decode())
+
+        producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap})
+        for value in values:
+            producer.produce(topic, value.encode(), on_delivery=delivered)
+            producer.flush(TIMEOUT_S)
+        return acknowledged
+
     def flow(self, topic: str, partitions: int, count: int, pause_ms: int, settings: Any = None) -> list[list[int]]:
         places: list[list[int]] = [[-1, -1] for _ in range(count)]
         if settings is None:

@@ -5,6 +5,7 @@ import json
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
 from typing import Any
 
 import kafka
@@ -119,6 +120,15 @@ class KafkaPythonProgram(Program):
             return [text_of(record.value) for record in itertools.islice(consumer, count)]
         finally:
             consumer.close()
+
+    def send(self, topic: str, bootstrap: str, values: list[str]) -> list[str]:
+        acknowledged = []
+        with closing(kafka.KafkaProducer(bootstrap_servers=bootstrap.split(","))) as producer:
+            for value in values:
+                with suppress(kafka.errors.KafkaError):
+                    producer.send(topic, value.encode()).get(TIMEOUT_S)
+                    acknowledged.append(value)
+        return acknowledged
 
     def flow(self, topic: str, partitions: int, count: int, pause_ms: int) -> list[list[int]]:
         producer = kafka.KafkaProducer(**self._where, acks="all", enable_idempotence=True)
