@@ -12,6 +12,8 @@ def represents(cell, value):
     match cell, value:
         case dict(), dict():
             filled = {name: item for name, item in cell.items() if item is not None and not name.startswith("_")}
+            if not value and filled == {"value": "{}"}:  # Parquet has no struct without fields
+                return True
             fields = {name: name.partition("_")[0] for name in filled}
             is_complete = set(fields.values()) == {name for name, item in value.items() if item is not None}
             return is_complete and all(represents(item, value[fields[name]]) for name, item in filled.items())

@@ -34,7 +34,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("java"), pytest.mark.timeout(900)]
 COMMAND = (sys.executable, "-m", "quorumlog.cli.main")
-CONFLICT = re.compile("ValidationException|CommitFailedException|does not exist: |Cannot commit")
+CONFLICT = re.compile("ValidationException|CommitFailedException|does not exist: |Cannot commit|TABLE_CHANGE_AFTER_ANALYSIS")
 
 
 @pytest.fixture(scope="module")
@@ -93,16 +93,16 @@ def wait_for_commits(scene, count):
     wait_until(lambda: scene.table().metadata.last_sequence_number >= goal, timeout_s=180, pause_s=0.2)
 
 
-def run_with_retries(spark, sql):
-    """Run a Spark statement, and retry it if it conflicts with the capture's merging of files."""
+def with_retries(run, sql):
+    """Run a Spark statement, and retry it if the capture has merged files or added a column meanwhile."""
     for _ in range(10):
         try:
-            return spark.run(sql)
+            return run(sql)
         except SparkError as error:
             print(error)
             if not CONFLICT.search(str(error)):
                 raise
-    return spark.run(sql)
+    return run(sql)
 
 
 def read_with_all_engines(spark, table):
@@ -129,9 +129,9 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
         sent.append(number)
 
     def delete(mode, rest):
-        run_with_retries(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.mode' = '{mode}')")
-        (end,) = spark.rows(f"SELECT max(n) AS n FROM {name} WHERE _kafka_partition = 0")[0].values()
-        run_with_retries(spark, f"DELETE FROM {name} WHERE n % 10 = {rest} AND n <= {end}")
+        with_retries(spark.run, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.mode' = '{mode}')")
+        (end,) = with_retries(spark.rows, f"SELECT max(n) AS n FROM {name} WHERE _kafka_partition = 0")[0].values()
+        with_retries(spark.run, f"DELETE FROM {name} WHERE n % 10 = {rest} AND n <= {end}")
         deleted.update(range(rest, end + 1, 10))
 
     url, name, sent, deleted = None, table_name(scene.topic), [], set()
@@ -147,16 +147,16 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
         delete("merge-on-read", 2)
         restart()
         wait_for_commits(scene, 14)
-        run_with_retries(spark, f"CALL system.rewrite_manifests('{name}')")
-        run_with_retries(spark, f"CALL system.rewrite_data_files(table => '{name}', options => map('rewrite-all', 'true'))")
+        with_retries(spark.run, f"CALL system.rewrite_manifests('{name}')")
+        with_retries(spark.run, f"CALL system.rewrite_data_files(table => '{name}', options => map('rewrite-all', 'true'))")
         before = scene.table().current_snapshot().snapshot_id
-        run_with_retries(spark, f"DELETE FROM {name}")
+        with_retries(spark.run, f"DELETE FROM {name}")
         wait_for_commits(scene, 2)
-        run_with_retries(spark, f"CALL system.rollback_to_snapshot('{name}', {before})")
+        with_retries(spark.run, f"CALL system.rollback_to_snapshot('{name}', {before})")
         restart()
         wait_for_commits(scene, 2)
-        run_with_retries(spark, f"CALL system.expire_snapshots('{name}', TIMESTAMP '2200-01-01 00:00:00', 3)")
-        run_with_retries(spark, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.granularity' = 'partition')")
+        with_retries(spark.run, f"CALL system.expire_snapshots('{name}', TIMESTAMP '2200-01-01 00:00:00', 3)")
+        with_retries(spark.run, f"ALTER TABLE {name} SET TBLPROPERTIES ('write.delete.granularity' = 'partition')")
         delete("merge-on-read", 3)
         wait_for_commits(scene, 14)
     send(len(sent))

@@ -175,7 +175,7 @@ def check(cluster, directory, language, seed):
     assert scene.rejected() == []
     for row, record in zip(stored_rows(scene), records, strict=True):
         value, message = decoders[record.value()[:5]](record.value()[5:])
-        assert represents(row, value) and row.get("_message") == message, (row, value)
+        assert represents(row, value) and row.get("_message") == message, f"{row} is not {value}"
         assert record.key() is None or represents(row.get("_key_fields") or {}, value), (row, value)
 
 
@@ -193,3 +193,8 @@ def test_each_row_matches_its_record_as_the_schema_evolves(cluster, tmp_path, la
 def test_each_row_matches_its_record_with_random_seeds(cluster, tmp_path, language):
     for seed in random.sample(range(10**9), 30):
         check(cluster, tmp_path, language, seed)
+
+
+@pytest.mark.nightly
+def test_a_schema_that_loses_all_its_fields(cluster, tmp_path):
+    check(cluster, tmp_path, Avro, 151410366)
