@@ -1,4 +1,4 @@
-"""Planted bugs in the removal of tombstones and markers, and in the return of a replica that has missed them."""
+"""Planted bugs in the removal of tombstones and markers, in the return of a replica that has missed them, and in expiry."""
 
 from .mutant import Edit, Mutant, edit
 
@@ -11,6 +11,22 @@ def _in_absences(name: str, breaks: str, needs: str, *edits: Edit, seeds: int) -
 
 
 ABSENCES: tuple[Mutant, ...] = (
+    Mutant(
+        "expires-records-by-default",
+        "Age deletes no record of a topic without a retention.",
+        "A year without clients.",
+        (edit("quorumlog.partitions.log.retention:kept_until_ms", ('float("inf")', "segment.newest_ms + 604_800_000")),),
+        seeds=4,
+        judge="years",
+    ),
+    Mutant(
+        "expires-offsets-by-default",
+        "The offsets of a group expire only if that is set.",
+        "A year in which a group has no member.",
+        (edit("quorumlog.coordinators.groups.offsets:CommittedOffsets.retention_ms", ("return None", "return 604_800_000")),),
+        seeds=4,
+        judge="years",
+    ),
     Mutant(
         "keeps-a-log-that-missed-deletions",
         "A replica that has missed purged tombstones copies the log again.",

@@ -61,6 +61,13 @@ def recreated_topics(seed: int) -> str | None:
     return _failure_of(world_of(seed).run)
 
 
+def years(seed: int) -> str | None:
+    """Simulate a run that ends with 400 days without clients, and return the failure or None."""
+    from tests.sim.scenarios.years import world_of
+
+    return _failure_of(world_of(seed).run)
+
+
 def levels(seed: int) -> str | None:
     """Simulate a rolling upgrade, and return the failure or None."""
     from tests.sim.scenarios.levels import world_of
@@ -140,6 +147,7 @@ JUDGES: dict[str, Judge] = {
     "balance": balance,
     "schemas": schemas,
     "recreated-topics": recreated_topics,
+    "years": years,
     "levels": levels,
     "old-data": old_data,
     "requests": requests,
