@@ -90,6 +90,7 @@ class Dedup:
             self.ids.restore_summary(summary)
         self._saved_to = self._index.end  # the ids of the records below this offset are in the chunks
         self._unsaved_count = 0
+        self._inherited_to = 0  # the ids below this offset come from an earlier process, another replica or a backup
         self._deleted_to = 0  # the chunks with keys up to this offset are deleted
 
     def load(self, offset: Offset, wall_ms: int) -> Pausable[None]:
@@ -108,8 +109,14 @@ class Dedup:
                 self._saved_to = piece.end_offset
                 self._keep_within_share()
                 yield
+        self._inherited_to = self.ids.end_offset
         self.ids.expire(wall_ms)
         self._report_size()
+
+    @property
+    def may_have_ids_alone(self) -> bool:
+        """Whether a version that did not hash the content may have learned some of the remembered ids."""
+        return self._inherited_to > self.ids.floor
 
     def lookup(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
         """Return the offset of each of these hashed ids that was seen within the window, from memory or from the store."""
@@ -179,6 +186,7 @@ class Dedup:
             self.forget_from(DiscardPoint(0, 0, 0), batch)
             self._store.write(batch)
             self._remember(ordered, wall_ms)
+            self._inherited_to = self.ids.end_offset
 
     def earlier_ids(self, start: Offset, end: Offset) -> EarlierEventIds | None:
         """Return the next event ids from `start` on, for a follower whose log begins at `end`. Return None if there are none."""
@@ -189,6 +197,7 @@ class Dedup:
         """Remember the leader's event ids of records before this empty log. Raises struct.error if they are malformed."""
         if pairs := Chunk.decode(earlier.encoded).between(self.ids.end_offset, OFFSET_MAX).pairs():
             self._remember(pairs, wall_ms)
+            self._inherited_to = self.ids.end_offset
 
     def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
         """Forget the event ids from `cut.replayed_from` on, in memory and in the store.

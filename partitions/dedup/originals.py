@@ -66,6 +66,8 @@ def find_originals(
         for identity, key in keyed.items():
             if key.content_hash in without_scope:
                 originals.setdefault(identity, without_scope[key.content_hash])
+    if not dedup.may_have_ids_alone:
+        return originals
     id_hashes = {
         identity: keyed[identity].id_hash if identity in keyed else hashed(record[1])
         for record, identity in zip(events.marked, events.ids, strict=True)
