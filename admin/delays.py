@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_CANCEL, ID_BYTES_MAX, OFFSET_ID
+from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_CANCEL, ID_BYTES_MAX, OFFSET_ID, REQUEST_HEADERS
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS, Waiting
 
@@ -53,6 +53,11 @@ class Cancellation:
 
     cancelled: list[DelayedRecord]
     too_late: list[DelayedRecord]
+
+
+def is_delay_header(name: str) -> bool:
+    """Return whether a header of this name asks for a delay or a cancellation."""
+    return name.lower() in REQUEST_HEADERS
 
 
 def delay_header(delay_s: float) -> tuple[str, bytes]:

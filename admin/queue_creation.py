@@ -101,8 +101,8 @@ class QueueCreation:
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
-        deduplication = _deduplication(tenant)
-        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **deduplication, **self._of_topic}
+        features = {**_deduplication(tenant), DELAY_ENABLE: True}
+        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **features, **self._of_topic}
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
 
         has_topic = self._exists(name, self._partitions or 1, of_jobs)
@@ -143,10 +143,10 @@ class QueueCreation:
     def _keep(self, resource: Resource, current: Mapping[str, str], requested: Values, *, switch: str) -> None:
         """Log a warning if an existing part differs from the request, because an operator may have changed it on purpose.
 
-        Only the setting `switch` is changed. Without it, the caller's jobs would run too early.
+        Only the setting `switch` is turned on. Without it, the caller's jobs would run too early.
         """
         differing = _differing(current, requested)
-        if switch in differing:
+        if switch in differing and requested[switch]:
             self._configs.alter(resource, {switch: differing.pop(switch)})
         if differing:
             differences = _differences(current, differing)
@@ -184,7 +184,8 @@ class QueueCreation:
         """Check that an existing topic can become the queue's. It must not be configured or read for another purpose."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
-        needed = {key: value for key, value in wanted.items() if key != WINDOW.name}
+        optional = {WINDOW.name, DELAY_ENABLE} - self._of_topic.keys()
+        needed = {key: value for key, value in wanted.items() if key not in optional}
         if _differing(values_of(settings), needed) and not self._has_other_readers():
             needed = {key: value for key, value in needed.items() if key in _stated(settings) - {FINISHED_RETENTION}}
             if values_of(settings)[RETENTION] == str(OLD_JOBS_MS) and RETENTION not in self._of_topic:

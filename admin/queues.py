@@ -101,7 +101,7 @@ class Queues:
         is_ordered: bool = False,
         partitions: int = 1,
         retention_ms: int | None = None,
-        has_delays: bool = False,
+        has_delays: bool | None = None,
         validate_only: bool = False,
     ) -> str:
         """Create the parts of a queue that are missing, and return the name of its dead-letter topic.
@@ -109,6 +109,8 @@ class Queues:
         By default, a job gets 10 attempts of 15 minutes, the first backoff is 2 s, a worker holds one job, and there is one
         partition. A job stays until it is finished and 14 days old. With `retention_ms`, each job is deleted at that age instead,
         even if it is unfinished. Dead-letter records have no limit. A tenant's limit applies to both topics.
+
+        A new queue has delays, unless `has_delays` is False.
 
         Workers and jobs may arrive first. An existing queue keeps its settings, and a warning is logged if they differ from the
         options; only `is_ordered` and `has_delays` are switched on. If the name is used for another purpose, nothing is created.
@@ -128,8 +130,7 @@ class Queues:
                 "share.ordering": "key" if is_ordered else None,
             }
         )
-        # A topic that states the setting for delays, even as false, counts as one in which records may still wait.
-        of_topic = _given({"retention.ms": retention_ms, DELAY_ENABLE: has_delays or None})
+        of_topic = _given({"retention.ms": retention_ms, DELAY_ENABLE: has_delays})
         count = None if partitions == 1 else partitions
         creation = QueueCreation(self._transport, name, of_group=of_group, of_topic=of_topic, partitions=count)
         return creation.run(validate_only=validate_only)

@@ -71,7 +71,7 @@ def queues() -> None:
     help="Jobs older than this are deleted, even if they are unfinished. By default, only finished jobs are, after 14d.",
     **DURATION,
 )
-@click.option("--delays", "has_delays", is_flag=True, help="Let the headers deliver-at and deliver-after-ms delay a job.")
+@click.option("--delays", "has_delays", is_flag=True, default=None, help="Give delays to an existing queue. A new one has them.")
 @admin_option
 @output_option
 def create(name: str, admin: Admin, output: str, **options: Any) -> None:

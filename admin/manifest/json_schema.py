@@ -80,7 +80,7 @@ def _queue() -> Schema:
         "jobs_per_worker": _count("How many jobs a worker holds at a time. Default: 1."),
         "ordered": _flag("Run a job only when the earlier ones with its key are finished."),
         "retention": {"description": retention, "anyOf": [{"type": "string", "pattern": DURATION}, {"const": -1}]},
-        "delays": _flag("Let the headers deliver-at and deliver-after-ms delay a job."),
+        "delays": _flag("Let the headers deliver-at and deliver-after-ms delay a job. Default: true."),
     }
     return _object(properties, may_be_empty=True)
 

@@ -32,7 +32,7 @@ class QueueOptions:
     jobs_per_worker: int = 1
     is_ordered: bool = False
     retention_ms: int | None = None
-    has_delays: bool = False
+    has_delays: bool = True
 
 
 @dataclass(frozen=True, slots=True)

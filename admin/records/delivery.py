@@ -11,14 +11,13 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from quorumlog.admin.wording import counted
 from quorumlog.host.waiting import attempts
-from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
+from quorumlog.wire.delays import REQUEST_HEADERS
 
 from .ages import is_too_old, why_too_old
 from .lines import Record
 
 NOTICE_S = 5.0
 POLL_S = 0.1
-DELAY_HEADERS = frozenset({DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL})
 
 
 class Receipt(NamedTuple):
@@ -112,7 +111,7 @@ class Delivery:
                 continue
             self.sent += 1
             if record.headers:
-                self.delay_headers |= DELAY_HEADERS.intersection(name.lower() for name, _ in record.headers)
+                self.delay_headers |= REQUEST_HEADERS.intersection(name.lower() for name, _ in record.headers)
             return
 
     def check(self) -> None:

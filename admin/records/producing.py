@@ -14,7 +14,7 @@ from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailabl
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.suggest import unknown
 from quorumlog.admin.wording import counted
-from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
+from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX, refuses_delays
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, ID_BYTES_MAX
 
 from . import clients
@@ -92,7 +92,6 @@ def send(
         notify(f"creating topic {sending.topic!r} with default settings, if the cluster allows that")
     delivery, place = prepare(admin, sending, topic, first, notify=notify, on_stored=on_stored)
     problem = send_all(_paced(items, sending.rate), place, delivery, notify)
-    _warn_of_ignored_delays(admin, sending.topic, delivery, notify)
     before = f"the {counted(delivery.sent, 'record before it was', 'records before it were')}" if delivery.sent else "nothing was"
     problems = [f"{problem}; {before} sent"] if problem else []
     if delivery.failed:
@@ -120,7 +119,6 @@ def send_one(admin: Admin, sending: Sending, record: Record, notify: Callable[[s
         raise InvalidInput(problem)
     if delivery.failed:
         raise failure_of(admin, sending.topic, delivery, "the record was not acknowledged")
-    _warn_of_ignored_delays(admin, sending.topic, delivery, notify)
     return receipts
 
 
@@ -283,14 +281,6 @@ def _size_max(admin: Admin, topic: str) -> int | None:
     return None if size is None else int(size)
 
 
-def _warn_of_ignored_delays(admin: Admin, topic: str, delivery: Delivery, notify: Callable[[str], None]) -> None:
-    if delivery.acknowledged and delivery.delay_headers and _topic_settings(admin, topic).get(DELAY_ENABLE) == "false":
-        notify(
-            f"topic {topic!r} ignores {' and '.join(sorted(delivery.delay_headers))}, so consumers get these records at once; "
-            f"to enable delays, run `quorumlog configs alter topic {topic} --set {DELAY_ENABLE}=true`"
-        )
-
-
 def _hindrance(admin: Admin, topic: str) -> str | None:
     """Return why the topic cannot take records, as far as the quorum and its replicas show it, or None."""
     if reason := clients.complaint(admin.servers):
@@ -321,7 +311,12 @@ def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
         settings = _topic_settings(admin, topic)
         if "compact" in settings.get("cleanup.policy", ""):
             reason = f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"
-        if delivery.delay_headers and settings.get(DELAY_ENABLE) != "false":
+        if delivery.delay_headers and refuses_delays(settings):
+            reason = (
+                f"topic {topic!r} has no delays, so it refuses {' and '.join(sorted(delivery.delay_headers))}; "
+                f"to enable them, run `quorumlog configs alter topic {topic} --set {DELAY_ENABLE}=true`"
+            )
+        elif delivery.delay_headers and settings.get(DELAY_ENABLE) != "false":
             reason += "".join(f"; {name} must be {DELAY_RULES[name]}" for name in sorted(delivery.delay_headers))
             reason += f"; a record can have one delay header, and a delay of at most {DELAY_MAX}"
     return reason

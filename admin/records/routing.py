@@ -11,6 +11,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.delays import is_delay_header
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted
 from quorumlog.admin.queue_creation import is_queue
 from quorumlog.admin.shares import SHARE
@@ -18,7 +19,6 @@ from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, copy_header
 from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
 from quorumlog.admin.wording import counted
 from quorumlog.metadata.features.shares import FINISHED_RETENTION
-from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record
 
@@ -171,13 +171,14 @@ class Router:
     def copy_of(self, letter: Letter) -> Target:
         """Return the topic and the headers for the copy of a dead-letter record.
 
-        The copy for a share group has no expiry or delay, and keeps its identity for the topic's push subscriptions.
+        No copy has a delay. That for a share group has no expiry, and keeps its identity for the topic's push subscriptions.
         """
-        topic, headers = self._target_of(letter)
+        topic, all_headers = self._target_of(letter)
+        headers = [header for header in all_headers if not is_delay_header(header[0])]
         if not letter.is_of_share_group:
             return topic, headers
         expiry = self._settings(letter.group).get("share.record.expiry.header") or None
-        kept = [header for header in headers if header[0] not in (expiry, DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL, COPY_OF)]
+        kept = [header for header in headers if header[0] not in (expiry, COPY_OF)]
         return topic, [*kept, *_identities(letter, kept, self._secrets(topic), self._origins)]
 
     def shows_aborted(self, letter: Letter) -> bool:

@@ -20,7 +20,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.setting import KAFKA_RETENTION_MS
 from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.metadata.features.deduplication import DEDUPLICATION
-from quorumlog.metadata.features.delays import DELAYS
+from quorumlog.metadata.features.delays import DELAYS, IGNORE_HEADERS
 from quorumlog.metadata.features.schemas import VALIDATION
 from quorumlog.metadata.growth import GROWTH
 from quorumlog.wire.codec import Struct
@@ -38,6 +38,7 @@ WHILE_COPYING = {
     "message.timestamp.type": "CreateTime",
     "message.timestamp.before.max.ms": ANY_TIME,
     "message.timestamp.after.max.ms": ANY_TIME,
+    IGNORE_HEADERS: "true",
     # Stated, because a tenant can have other defaults. A topic can have an event id twice, headers of delays from before they
     # were switched on, and records whose schemas are restored later.
     **{

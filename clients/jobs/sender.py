@@ -49,7 +49,7 @@ class Sender:
 
     def _check_delays(self, queue: str) -> None:
         if queue not in self._queues_with_delays and not self._admin.delays.are_enabled(queue):
-            raise InvalidInput(f"queue {queue!r} would run a delayed job at once; run `quorumlog queues create {queue} --delays`")
+            raise InvalidInput(f"queue {queue!r} has no delays; run `quorumlog queues create {queue} --delays`")
         self._queues_with_delays.add(queue)
 
     def close(self) -> None:

@@ -6,6 +6,7 @@ retries.group             the consumer group
 retries.attempts          how many times the record was handled
 retries.timestamp.ms      its own timestamp. Its new one is the time of the move, so that no old record expires at once.
 retries.due.ms            when it may be handled again
+retries.own.deliver-at    a delay header that its source has ignored, renamed because a retry topic would refuse it
 retries.part              2/4: the second of four records that together have the value of a dead letter that is too large
 
 All values are text. The names of the first two lines are those of Kafka Connect (KIP-298), so that tools for its dead letters can
@@ -18,6 +19,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from quorumlog.admin.delays import is_delay_header
+
 Header = tuple[str, bytes | None]
 
 CONNECT = "__connect.errors."
@@ -26,6 +29,7 @@ TOPIC, PARTITION, OFFSET = (f"{CONNECT}{name}" for name in ("topic", "partition"
 ERROR, MESSAGE, STACK = (f"{CONNECT}exception.{name}" for name in ("class.name", "message", "stacktrace"))
 GROUP, ATTEMPTS, TIMESTAMP, DUE = (f"{OWN}{name}" for name in ("group", "attempts", "timestamp.ms", "due.ms"))
 PART = f"{OWN}part"
+RENAMED = f"{OWN}own."
 PART_BYTES_MIN = 1024
 MESSAGE_MAX, STACK_MAX = 1_000, 8_000  # characters
 
@@ -149,7 +153,7 @@ def record_of(message: ConsumedRecord) -> Record:
         offset=header_number(header_texts, OFFSET, message.offset),
         key=message.key,
         value=message.value,
-        headers=without_retry_headers(message.headers),
+        headers=without_retry_headers([(name.removeprefix(RENAMED), value) for name, value in message.headers]),
         timestamp_ms=header_number(header_texts, TIMESTAMP, message.timestamp_ms),
         attempt=header_number(header_texts, ATTEMPTS, 0) + 1,
     )
@@ -175,8 +179,9 @@ def moving_headers(record: Record, *, group: str, attempts: int, due_ms: int, er
         **({DUE: due_ms} if due_ms else {}),
         **(_cause(error) if error else {}),
     }
+    own = without_retry_headers(record.headers)
     return (
-        *without_retry_headers(record.headers),
+        *((RENAMED + name if is_delay_header(name) else name, value) for name, value in own),
         *((name, str(value).encode(errors="replace")) for name, value in added.items()),
     )
 

@@ -64,6 +64,7 @@ class TopicConfig:
     quorumlog_compaction_request: int = 0
     quorumlog_dedup_window_ms: int = 0
     quorumlog_delay_enable: bool = False
+    quorumlog_delay_ignore_headers: bool = False
     quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000
     quorumlog_early_acks_enable: bool = False
     quorumlog_finished_retention_ms: int = -1

@@ -1,5 +1,7 @@
 """Declares delayed records: consumers get a record only when it is due."""
 
+from collections.abc import Mapping
+
 from ..configs.setting import flag_setting, int_setting, long_setting
 from .core import TOPICS
 from .declaration import Declaration, Switch
@@ -7,17 +9,24 @@ from .internal import INTERNAL
 from .state_kind import INCLUDED, CopyOutcome, Handling, StateKind, not_carried
 
 DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
+IGNORE_HEADERS = "quorumlog.delay.ignore.headers"
 CANCEL_BY_KEY = "quorumlog.delay.cancel.by.key"
 
 ENABLE = flag_setting(
     DELAY_ENABLE,
     False,
-    "Whether a record with the header deliver-at or deliver-after-ms is appended only when it is due. If it is set to "
-    "false again, the records that wait are still delivered, and new records are appended at once.",
+    "Whether a record with the header deliver-at or deliver-after-ms is appended only when it is due. Otherwise such a record "
+    "is refused. If it is set to false again, the records that wait are still delivered.",
 )
 
 SETTINGS = (
     ENABLE,
+    flag_setting(
+        IGNORE_HEADERS,
+        False,
+        f"Whether a topic without {DELAY_ENABLE} stores deliver-at, deliver-after-ms and deliver-cancel as ordinary headers, "
+        "instead of refusing their records. Copies and restores set it while they write.",
+    ),
     long_setting(
         DELAY_MAX,
         366 * 24 * 3600 * 1000,
@@ -65,3 +74,8 @@ CANCELLATIONS_BY_KEY = Declaration(
     conflicts={},
     state_kinds=(WAITING_RECORDS,),
 )
+
+
+def refuses_delays(settings: Mapping[str, str]) -> bool:
+    """Return whether a topic's described settings show that it refuses a record with a delay header."""
+    return settings.get(DELAY_ENABLE) == "false" == settings.get(IGNORE_HEADERS)

@@ -9,6 +9,8 @@ leader therefore reads the records before the append. The topic's `quorumlog.rec
 
 All records are also read if a setting applies to each one (keys on a compacted topic, a limit for old timestamps), or if the
 header cannot be correct. A wrong max timestamp is corrected, as in Apache Kafka.
+
+A topic without delays refuses the headers that ask for one. Only a batch that contains such a name is read for that.
 """
 
 import sys
@@ -33,7 +35,7 @@ from quorumlog.wire.records.rewriting import rebuilt, renumbered, with_header
 from quorumlog.wire.records.walks import RecordsSummary, contents_of
 
 from ..dedup.dedup import Events, events_of, may_have_ids
-from ..delays.headers import Split, may_have_requests, split
+from ..delays.headers import Split, may_have_requests, refuse_requests, split
 from .admission import APPEND_TIME
 from .topic_rules import check_records, recompressed, wanted_compression
 
@@ -174,7 +176,8 @@ def _corrected(
 ) -> tuple[Buffer, BatchHeader] | None:
     """Check a batch's records, and return the batch and header with the max timestamp, attributes and offset deltas corrected.
 
-    Return None if more than `inline_bytes_max` bytes seem to need decompression. Raises INVALID_RECORD or INVALID_TIMESTAMP.
+    Return None if more than `inline_bytes_max` bytes seem to need decompression, or if the event loop would have to read many
+    records. Raises INVALID_RECORD or INVALID_TIMESTAMP.
     """
     compression = header.attributes & COMPRESSION_MASK
     latest = wall_ms + config.message_timestamp_after_max_ms
@@ -198,6 +201,10 @@ def _corrected(
         contents = contents_of(data, header.record_count, read_all=read_all)
         if contents.read_count < header.record_count and uses_create_time and not _has_plausible_timestamp(header, contents):
             contents = contents_of(data, header.record_count, read_all=True)
+        if not config.quorumlog_delay_enable and not config.quorumlog_delay_ignore_headers and may_have_requests(data):
+            if header.record_count > SPLIT_AT_ONCE_MAX and inline_bytes_max < sys.maxsize:
+                return None
+            refuse_requests(tp, bytes(data), header)
     except BatchError as error:
         if compression and inline_bytes_max < bytes_max:
             return None

@@ -6,14 +6,14 @@ without records, so that the producer's sequence and transaction continue. The f
 
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
 from quorumlog.metadata.configs.topic import TopicConfig
-from quorumlog.metadata.features.delays import DELAY_MAX
-from quorumlog.wire.batches import HEADER_SIZE, NO_PRODUCER, NO_SEQUENCE, BatchHeader, read_header
+from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
+from quorumlog.wire.batches import HEADER_SIZE, NO_PRODUCER, NO_SEQUENCE, BatchHeader, Buffer, read_header
 from quorumlog.wire.delays import DELAYED_UNTIL, DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, DELIVER_ID, ID_BYTES_MAX, OFFSET_ID
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
@@ -41,7 +41,9 @@ _AT, _AFTER, _ID, _CANCEL, _UNTIL = (
 )
 _DELAY_HEADERS = frozenset({_AT, _AFTER, _ID, _CANCEL, _UNTIL})
 _OFFSET_ID = OFFSET_ID.encode()
-_PREFIX = b"deliver-"
+# The name of a header that asks for a delay or a cancellation, after the last byte of its length. The pattern begins with a
+# literal, because the search for one is ten times as fast as that for a letter in either case.
+_REQUEST_NAME = re.compile(rb"-(?<=[\x00\x14\x1c\x20](?i:deliver)-)(?i:at|after-ms|cancel)")
 _NUMBER = re.compile(rb"[0-9]{1,18}")
 
 
@@ -123,9 +125,23 @@ def is_offset(name: bytes) -> bool:
     return name.startswith(_OFFSET_ID)
 
 
-def may_have_requests(data: bytes) -> bool:
-    """Return whether decompressed records can have a delay header. It is a quick test with false positives."""
-    return _PREFIX in data.lower()
+def may_have_requests(data: Buffer) -> bool:
+    """Return whether decompressed records can have a delay header. It is a quick test with rare false positives."""
+    return _REQUEST_NAME.search(data) is not None
+
+
+def refuse_requests(tp: TopicPartition, data: bytes, header: BatchHeader) -> None:
+    """Raise INVALID_RECORD if a record asks for a delay or a cancellation, in a topic without delays. Raises BatchError, too."""
+    errors = list[RecordError]()
+    for index, (_, _, start, _) in enumerate(records_with_event_ids(data, header)):
+        names = (name for name, _, _, _ in _headers(data, _skip(data, _skip(data, _body_at(data, start)))))
+        if name := next((name for name in names if name in (_AT, _AFTER, _CANCEL)), None):
+            reason = f"The header {name.decode()} needs {DELAY_ENABLE}=true on the topic, which has no delays."
+            errors.append(RecordError(index, reason))
+            if len(errors) == RECORD_ERRORS_MAX:
+                break
+    if errors:
+        raise RecordsRefused.of(tp, ErrorCode.invalid_record, tuple(errors))
 
 
 def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicConfig, wall_ms: int) -> Split | None:
@@ -193,23 +209,17 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
 
     Return None for an ordinary record. Raises ValueError with a message for the producer if the headers are invalid.
     """
-    body_at = varint(data, varint(data, varint(data, start)[1] + 1)[1])[1]  # after length, attributes, time and offset
+    body_at = _body_at(data, start)
     headers_at = _skip(data, _skip(data, body_at))
-    count, position = varint(data, headers_at)
     delay_headers = dict[bytes, bytes]()
     kept_headers = list[bytes]()
     repeated = b""
-    for _ in range(count):
-        size, name_at = varint(data, position)
-        name = data[name_at : name_at + size].lower()
-        size, value_at = varint(data, name_at + size)
-        end = value_at + max(0, size)
+    for name, position, value_at, end in _headers(data, headers_at):
         if name in _DELAY_HEADERS and name != _UNTIL:
             repeated = name if name in delay_headers else repeated
             delay_headers[name] = data[value_at:end]
         if name == _ID or name not in _DELAY_HEADERS:
             kept_headers.append(data[position:end])
-        position = end
     chosen = [name.decode() for name in (_AT, _AFTER, _CANCEL) if name in delay_headers]
     if not chosen:
         return None
@@ -228,6 +238,23 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
     # The count includes `delayed-until`, which is added at the delivery.
     body = b"".join([data[body_at:headers_at], signed_varint(len(kept_headers) + 1), *kept_headers])
     return DelayRequest(delta, at_ms, after_ms, _id(DELIVER_ID, delay_headers[_ID]) if _ID in delay_headers else b"", body)
+
+
+def _body_at(data: bytes, start: int) -> int:
+    """Return the position of the key of the record at byte `start`: after its length, attributes, time and offset."""
+    return varint(data, varint(data, varint(data, start)[1] + 1)[1])[1]
+
+
+def _headers(data: bytes, headers_at: int) -> Iterator[tuple[bytes, int, int, int]]:
+    """Yield each header of a well-formed record: its name in lower case, and where it begins, its value begins, and it ends."""
+    count, position = varint(data, headers_at)
+    for _ in range(count):
+        size, name_at = varint(data, position)
+        name = data[name_at : name_at + size].lower()
+        size, value_at = varint(data, name_at + size)
+        end = value_at + max(0, size)
+        yield name, position, value_at, end
+        position = end
 
 
 def _skip(data: bytes, position: int) -> int:

@@ -115,3 +115,10 @@ def test_the_names_are_those_of_the_client_library() -> None:
     for name in ("CONNECT", "OWN", "TOPIC", "PARTITION", "OFFSET", "ERROR", "MESSAGE", "STACK", "GROUP", "ATTEMPTS", "TIMESTAMP"):
         assert getattr(letters, name) == getattr(records, name)
     assert to_group(letter_of(message(client_library_headers(ValueError()))))[0] == retry_topic("billing", "orders", 1)
+
+
+def test_a_delay_header_that_the_source_has_ignored_does_not_reach_a_retry_topic_under_its_name() -> None:
+    record = Record("orders", 2, 17, b"c1", b"{}", (("Deliver-After-Ms", b"5"), ("event-id", b"e1")), 1_000)
+    headers = moving_headers(record, group="billing", attempts=1, due_ms=0, error=None)
+    assert "Deliver-After-Ms" not in dict(headers)
+    assert record_of(ConsumedRecord(Spot("orders", 2, 1), 0, b"c1", b"{}", headers, 2_000)).headers == record.headers

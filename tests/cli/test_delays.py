@@ -84,7 +84,8 @@ def test_records_wait_through_a_deletion_of_records_and_without_the_setting(clus
     send(cluster, topic, (b"later", {"deliver-after-ms": HOUR, "deliver-id": "x"}), (b"deleted", {}))
     admin.topics.delete_records(admin.topics.offsets(admin.topics.describe(topic).places(), LATEST))
     admin.configs.alter(Resource.topic(topic), {"quorumlog.delay.enable": None})
-    send(cluster, topic, (b"at once", {"deliver-after-ms": HOUR}))
+    assert send(cluster, topic, (b"refused", {"deliver-after-ms": HOUR})) != []
+    send(cluster, topic, (b"at once", {}))
     assert values(cluster, topic) == [b"at once"]
     assert "set quorumlog.delay.enable=true first" in delays("cancel", topic, "x").stderr
     cluster.kill(leader := cluster.leader(topic))
@@ -124,9 +125,9 @@ def test_a_leader_whose_clock_jumps_delivers_nothing_early(cluster, admin):
 
 @pytest.mark.extended
 def test_a_copy_warns_of_waiting_records_and_delays_none_again(cluster, admin, run):
-    topic = cluster.create_topic(partitions=1)
+    topic = cluster.create_topic(partitions=1, configs={"quorumlog.delay.ignore.headers": "true"})
     send(cluster, topic, (b"from before", {"deliver-after-ms": HOUR}))
-    admin.configs.alter(Resource.topic(topic), ENABLED)
+    admin.configs.alter(Resource.topic(topic), ENABLED | {"quorumlog.delay.ignore.headers": None})
     send(cluster, topic, (b"waits", {"deliver-after-ms": HOUR}))
     copied = run("copy", topic, f"{topic}-copy", "--bootstrap-server", cluster.bootstrap_servers)
     assert "1 delayed record is left out" in copied.stderr

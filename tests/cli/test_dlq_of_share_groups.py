@@ -100,7 +100,8 @@ def test_without_a_redelivery_only_the_queue_gets_a_copy(cluster, admin, event):
 
 @pytest.mark.extended
 def test_a_copy_is_not_deduplicated_expired_or_delayed(cluster, admin):
-    admin.configs.alter(Resource.topic("jobs"), {"quorumlog.dedup.window.ms": 3_600_000})
+    ignoring = {"quorumlog.delay.enable": False, "quorumlog.delay.ignore.headers": True}
+    admin.configs.alter(Resource.topic("jobs"), {"quorumlog.dedup.window.ms": 3_600_000, **ignoring})
     headers = {"event-id": "e1", "until": "1000", "deliver-after-ms": "3600000", "deliver-id": "d1"}
     send(cluster, "jobs", "old", headers=headers, timestamp=round(time.time() - 7_200) * 1000)
     with worker(cluster, "jobs") as consumer:

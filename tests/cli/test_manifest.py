@@ -196,7 +196,7 @@ def test_the_topics_of_a_queue_cannot_be_declared_as_topics(scene):
 @pytest.mark.extended
 def test_the_options_of_a_queue_are_changed_and_reset(scene):
     scene.apply("queues: {q: }")
-    manifest = "queues: {q: {partitions: 2, backoff: 10m, ordered: true, jobs_per_worker: 4, retention: -1, delays: true}}"
+    manifest = "queues: {q: {partitions: 2, backoff: 10m, ordered: true, jobs_per_worker: 4, retention: -1, delays: false}}"
     scene.apply(manifest)
     queue = scene.admin.queues.describe("q")
     assert (queue.is_ordered, queue.jobs_per_worker, scene.own_settings("q")["retention.ms"]) == (True, 4, "-1")

@@ -55,8 +55,8 @@ def test_the_dlq_of_another_program_needs_only_its_name_or_its_headers(ask, clus
 
 @pytest.mark.extended
 def test_delays_are_explained(ask, cluster):
-    later = ("produce", cluster.create_queue("mails"), "--header", "Deliver-After-Ms=3600000")
-    remedy = re.search("`quorumlog (.*?)`", ask(*later, text="a").stderr)[1]
+    later = ("produce", cluster.create_queue("mails", has_delays=False), "--header", "Deliver-After-Ms=3600000")
+    remedy = re.search("`quorumlog (.*?)`", ask(*later, text="a", status=1).stderr)[1]
     ask(*remedy.split())
     assert ask(*later, text="a").stderr == "1 record sent to mails\n"
     assert "time zone" in ask("produce", "mails", "--header", "deliver-at=2030-01-31T12:00", text="a", status=1).stderr

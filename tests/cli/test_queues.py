@@ -119,7 +119,7 @@ def test_a_refused_creation_makes_nothing():
 @pytest.mark.extended
 def test_delayed_and_aborted_jobs_do_not_count_as_waiting():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        send(cluster, cluster.create_queue("jobs", has_delays=True), *"abcde", headers={"deliver-after-ms": "4000000"})
+        send(cluster, cluster.create_queue("jobs"), *"abcde", headers={"deliver-after-ms": "4000000"})
         producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "t"})
         producer.init_transactions()
         for end in (producer.abort_transaction, producer.commit_transaction):

@@ -99,6 +99,10 @@ def test_a_key_is_independent_of_a_kafka_producers_event_id(rest, cluster):
     assert rest.post(f"/topics/{topic}/records", "2", headers={"Idempotency-Key": "17"})["offset"] == 1
 
 
+def test_a_topic_without_delays_refuses_a_delay_with_the_reason(rest, topic):
+    assert "has no delays" in rest.post(f"/topics/{topic}/records", "1", header="deliver-after-ms=5000", fails=422)
+
+
 def test_a_delayed_record_can_have_an_idempotency_key(rest, cluster):
     topic = cluster.create_topic(configs={"quorumlog.dedup.window.ms": "600000", "quorumlog.delay.enable": "true"})
     path, options = f"/topics/{topic}/records", {"header": "deliver-after-ms=3600000", "headers": {"Idempotency-Key": "17"}}

@@ -13,9 +13,10 @@ from celery import Celery
 from confluent_kafka import AcknowledgeType, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
-from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin import Admin, Refused, TopicPartition
 from quorumlog.admin.mirrors.status import resource_of
 from quorumlog.admin.subscriptions.stored import read_subscription
+from quorumlog.clients.jobs import Sender
 from quorumlog.testing import Cluster, LocalCluster
 from quorumlog.wire.codes import ApiKey
 from tests.clients.jobs.processes import worker
@@ -166,6 +167,12 @@ def test_a_queue_runs_only_its_unfinished_job_and_a_new_one(node: OpenedNode) ->
         write(node.cluster, "images", [(None, job)], headers={"event-id": job})
     write(node.cluster, "images", [(None, "other")], headers={"event-id": "accepted"})
     assert finish_jobs(node.cluster, node.admin, "images", "images") == ["new", "other", "waiting"]
+
+
+@since("0.4")
+def test_a_queue_without_delays_refuses_a_delayed_job(node: OpenedNode) -> None:
+    with Sender(node.cluster.bootstrap_servers) as sender, pytest.raises(Refused, match="has no delays"):
+        sender.send("images", b"later", headers={"deliver-after-ms": "3600000"})
 
 
 @since("0.6")

@@ -19,7 +19,7 @@ topics:
   shop.prices:
     settings: {cleanup.policy: [compact, delete], segment.bytes: 64MiB, min.cleanable.dirty.ratio: 0.25}
 queues:
-  shop.images: {job_timeout: 2m, attempts: 5, delays: true}
+  shop.images: {job_timeout: 2m, attempts: 5, delays: false}
 acls:
   - {user: billing, allow: [read, describe], resource: "topic:shop.", prefix: true}
   - {user: "*", deny: write, resource: "topic:shop.prices", host: 192.0.2.7}

@@ -99,7 +99,7 @@ def test_each_kind_of_entry_is_read(tmp_path):
     assert (orders.line, orders.partitions, orders.replication_factor) == (3, 2, 3)
     assert orders.settings == {"retention.ms": "2592000000", "min.insync.replicas": "2"}
     assert manifest.topics["shop.prices"].settings["cleanup.policy"] == "compact,delete"
-    assert manifest.queues["shop.images"].options == QueueOptions(job_timeout_ms=120_000, attempts=5, has_delays=True)
+    assert manifest.queues["shop.images"].options == QueueOptions(job_timeout_ms=120_000, attempts=5, has_delays=False)
     reading = Acl(ResourceType.TOPIC, PatternType.PREFIXED, "shop.", "User:billing", "*", Operation.READ, Permission.ALLOW)
     assert manifest.acls[reading] == 14 and len(manifest.acls) == 3
     assert manifest.quotas[("user", "shop.web"),].limits == {"producer_byte_rate": 10_000_000, "request_percentage": 12.5}

@@ -152,7 +152,7 @@ def test_a_missing_queue_or_an_invalid_handler_or_delay_is_refused(cluster, admi
         jobs.Retry(after_s=-1)
     with jobs.Sender(cluster.bootstrap_servers) as sender:
         with pytest.raises(InvalidInput, match="--delays"):
-            sender.send(name, 1, delay_s=60)
+            sender.send(cluster.create_queue(has_delays=False), 1, delay_s=60)
         with pytest.raises(NotFound):
             sender.send("missing", 1)
 
