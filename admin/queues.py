@@ -248,7 +248,7 @@ class Queues:
 
     def _names(self) -> list[str]:
         topics = self._topics.all()
-        share_groups = self._shares.settings(listing.id for listing in self._groups.all().values() if listing.type == SHARE)
+        share_groups = self._shares.settings(self._groups.all(of_type=SHARE))
         return [name for name, settings in share_groups.items() if name in topics and is_queue(settings)]
 
 

@@ -137,10 +137,7 @@ def _queue_groups(admin: Admin, names: Collection[str]) -> tuple[dict[str, dict[
     If the user may not list all groups that have settings, the visible share groups and those with these names are read.
     """
     listed = if_permitted(lambda: admin.configs.resources(Kind.GROUP))
-    if listed is None:
-        candidates = {*names, *admin.groups.all(of_type=SHARE)}
-    else:
-        candidates = {resource.name for resource in listed}
+    candidates = {*names, *admin.groups.all(of_type=SHARE)} if listed is None else {resource.name for resource in listed}
     described = _describe(admin, map(Resource.group, sorted(candidates)), tolerated=ErrorCode.group_authorization_failed)
     groups = {name: values_of(settings) for name, settings in described.items()}
     return {name: settings for name, settings in groups.items() if is_queue(settings)}, candidates - groups.keys()

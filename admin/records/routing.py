@@ -187,7 +187,7 @@ class Router:
 
     def _may_read_aborted(self, topic: str, own_group: str) -> bool:
         try:
-            listed = [group.id for group in self._admin.groups.all().values() if group.type == SHARE]
+            listed = self._admin.groups.all(of_type=SHARE)
             groups = [own_group, *(group for group in listed if TopicPartition(topic, 0) in self._starts(group))]
             return any(self._settings(group).get("share.isolation.level") != "read_committed" for group in groups if group)
         except AdminError:  # a replay must not depend on the groups of others

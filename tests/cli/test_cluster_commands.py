@@ -23,7 +23,7 @@ REFUSED = """
     configs alter topic orders --set retention.ms=1; configs alter broker --all-brokers --delete log.retention.ms
     cluster explain orders:0; cluster events; cluster safe-to-stop 1; disk usage
     quorum describe; quorum add 4 --yes; quorum remove 1 --yes; quorum replace 1 4 --yes; quorum alter 1 127.0.0.1:1
-    features upgrade 7 --yes; balance plan; balance run --wait; balance status; balance stop
+    features upgrade 8 --yes; balance plan; balance run --wait; balance status; balance stop
     nodes list; nodes drain 1; nodes undrain 1; nodes decommission 1; nodes delete 1
     partitions hot orders; partitions verify orders --wait; topics describe secret
     transactions describe t; transactions list --partition orders; transactions find-hanging

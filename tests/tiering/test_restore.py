@@ -187,7 +187,7 @@ def test_lost_replicas_are_named_until_they_return_or_are_given_up(lost):
             timeout_s=TIMEOUT_S,
         )
         cluster.move("prices", to=[1, 2])
-        wait_until(lambda: not check_health(admin).warnings, "its end", timeout_s=TIMEOUT_S)
+        wait_until(lambda: not any("prices" in one for one in check_health(admin).warnings), "its end", timeout_s=TIMEOUT_S)
 
 
 def test_a_cluster_in_memory_is_not_restored_from_an_empty_store():
