@@ -17,14 +17,15 @@ FACTOR_OF_TOPIC = {OFFSETS_TOPIC: OFFSETS_FACTOR, SCHEMAS_TOPIC: OFFSETS_FACTOR,
 
 
 def automatic_factor(image: Image, broker_defaults: Mapping[str, str]) -> int:
-    """Return three, or the number of the cluster's hosts if that is smaller.
+    """Return three if the cluster has three hosts, and otherwise the number of configured voters, up to three.
 
-    The configured voters count before they have registered, so that the first topics of a new cluster get all their replicas.
+    The voters count before they have registered, so that the first topics of a new cluster get all their replicas. A second host
+    raises nothing, because `min.insync.replicas=2` would then stop all writes while either host is down.
     """
     leaving = decommissioned_nodes(image)
     hosts = {broker.host or node for node, broker in image.brokers.items() if node not in leaving}
     voters = split_list(broker_defaults.get("controller.quorum.voters", ""))
-    return min(AUTOMATIC_MAX, max(len(hosts), len(voters), 1))
+    return AUTOMATIC_MAX if len(hosts) >= AUTOMATIC_MAX else min(AUTOMATIC_MAX, max(len(voters), 1))
 
 
 def with_present_factors(image: Image, broker_defaults: Mapping[str, str]) -> Mapping[str, str]:

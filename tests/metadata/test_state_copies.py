@@ -41,9 +41,10 @@ def finish_moves(controller):
 
 
 @pytest.mark.parametrize(
-    ("hosts", "voters", "factor"), [("a", 1, 1), ("ab", 1, 2), ("abcde", 1, 3), ("aaa", 1, 1), ("aaa", 3, 3), ("a", 5, 3)]
+    ("hosts", "voters", "factor"),
+    [("a", 1, 1), ("ab", 1, 1), ("ab", 2, 2), ("abcde", 1, 3), ("aaa", 1, 1), ("a", 5, 3)],
 )
-def test_the_default_factor_is_three_or_the_number_of_hosts_or_voters(hosts, voters, factor):
+def test_the_default_factor_is_three_with_three_hosts_or_voters(hosts, voters, factor):
     image = image_of([broker_record(node, node, host=host) for node, host in enumerate(hosts, 1)])
     defaults = DEFAULTS | {"controller.quorum.voters": ",".join(f"{node}@peer{node}:9192" for node in range(voters))}
     [described] = describe_broker_config(image, 1, defaults, names=[DEFAULT_FACTOR])
@@ -59,8 +60,8 @@ def test_a_grown_cluster_raises_its_own_topics_and_gives_new_topics_three_replic
 
 
 def test_a_factor_that_is_set_stays(controller_of):
-    controller = grown(controller_of, [broker_record(2, 2)], DEFAULTS | {OFFSETS_FACTOR: "1"})
-    assert [counts(controller, topic) for topic in (OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC)] == [{1}, {1}, {2}]
+    controller = grown(controller_of, [broker_record(2, 2), broker_record(3, 3)], DEFAULTS | {OFFSETS_FACTOR: "1"})
+    assert [counts(controller, topic) for topic in (OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC)] == [{1}, {1}, {3}]
 
 
 def test_a_node_that_cannot_take_replicas_gets_them_later(controller_of):
