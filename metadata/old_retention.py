@@ -24,7 +24,7 @@ from .records import ConfigRecord, ResourceKind
 from .tenants import RETENTION
 
 DAY_MS = 86_400_000
-OLD_JOBS_MS, OLD_LETTERS_MS, OLD_RETRIES_MS = 14 * DAY_MS, 28 * DAY_MS, 7 * DAY_MS
+OLD_JOBS_MS, OLD_RETRIES_MS = 14 * DAY_MS, 7 * DAY_MS
 RETENTION_BYTES = "retention.bytes"
 STATED_BY_QUEUES = {"cleanup.policy": "delete", RETENTION_BYTES: "-1"}
 RETRY_TOPIC = re.compile(r"(.+\..+)\.retry\.[0-9]+")
@@ -74,13 +74,15 @@ def _is_old_queue(image: Image, name: str, broker_defaults: Mapping[str, str]) -
 
 def _queue_changes(image: Image, name: str) -> Iterator[ConfigRecord]:
     """Yield the changes of a queue's two topics. A retention that is not the old default still applies to all jobs."""
-    has_default = _own(image, name).get(RETENTION) == str(old_jobs_ms(_longest_ms(image, name)))
+    jobs_ms = int(_own(image, name).get(RETENTION, -1))
+    has_default = jobs_ms == old_jobs_ms(_longest_ms(image, name))
     yield ConfigRecord(ResourceKind.TOPIC, name, FINISHED_RETENTION, str(FINISHED_RETENTION_MS if has_default else -1))
     if has_default:
         yield _without_limit(image, name)
     dead_letter_topic = image.group_configs[name].get(DEAD_LETTER_TOPIC, "")
     of_letters = _own(image, dead_letter_topic)
-    if _has_queue_settings(of_letters) and of_letters.get(RETENTION) == str(OLD_LETTERS_MS):
+    old_defaults = {str(2 * OLD_JOBS_MS), str(2 * max(jobs_ms, OLD_JOBS_MS))}  # the first if the jobs' retention was raised later
+    if _has_queue_settings(of_letters) and of_letters.get(RETENTION) in old_defaults:
         yield _without_limit(image, dead_letter_topic)
 
 
@@ -89,7 +91,7 @@ def _is_old_retry_topic(image: Image, name: str) -> bool:
     match = RETRY_TOPIC.fullmatch(name)
     if match is None or not has_old_retry_retention(_own(image, name)):
         return False
-    return RETENTION in _own(image, f"{match[1]}.dlq")
+    return _own(image, f"{match[1]}.dlq").get(RETENTION) == "-1"
 
 
 def _without_limit(image: Image, topic: str) -> ConfigRecord:

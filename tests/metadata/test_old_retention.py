@@ -64,6 +64,12 @@ def test_a_chosen_retention_stays_and_applies_to_finished_jobs(chosen):
     assert limits_of(with_queue(JOBS | {"retention.ms": chosen})) == (chosen, "-1", "-1")
 
 
+def test_the_limit_of_letters_that_was_derived_from_a_long_retention_goes():
+    controller = with_queue(JOBS | {"retention.ms": MONTH})
+    assert alter(controller, {"retention.ms": str(2 * int(MONTH))}, "dlq.mails", ResourceKind.TOPIC) is None
+    assert limits_of(controller) == (MONTH, "-1", "-1")
+
+
 def test_a_tenant_keeps_its_limit():
     controller = with_queue(prefix="acme.", limits={"retention.ms.max": MONTH})
     assert limits_of(controller, "acme.") == (MONTH, TWO_WEEKS, MONTH)
@@ -87,6 +93,7 @@ def test_a_new_controller_converts_all_retry_topics_in_parts():
     earlier = controller_of(image_of())
     old = [f"billing.orders.retry.{number}" for number in range(CONVERSIONS_MAX + 1)]
     kept = {"billing.orders.retry.999": {"retention.ms": MONTH}, "spring.orders.retry.1": {"retention.ms": WEEK}}
+    kept |= {"shop.orders.retry.1": {"retention.ms": WEEK}, "shop.orders.dlq": {"retention.ms": MONTH}}
     create(earlier, {name: {"retention.ms": WEEK} for name in old} | kept | {"billing.orders.dlq": {"retention.ms": "-1"}})
     controller = controller_of(earlier.image)
     for left in (1, 0):
