@@ -24,6 +24,7 @@ from .wording import counted
 __all__ = ["Cancellation", "DelayedRecord", "Delays", "Waiting"]
 
 ENABLE = "quorumlog.delay.enable"
+IGNORE_HEADERS = "quorumlog.delay.ignore.headers"
 CANCELLATIONS_MAX = 1_000  # in one batch
 
 
@@ -53,6 +54,11 @@ class Cancellation:
 
     cancelled: list[DelayedRecord]
     too_late: list[DelayedRecord]
+
+
+def refuses_delays(settings: Mapping[str, str]) -> bool:
+    """Return whether a topic's described settings show that it refuses a record with a delay header."""
+    return settings.get(ENABLE) == "false" == settings.get(IGNORE_HEADERS)
 
 
 def is_delay_header(name: str) -> bool:

@@ -10,11 +10,12 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.delays import refuses_delays
 from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.suggest import unknown
 from quorumlog.admin.wording import counted
-from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX, refuses_delays
+from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, ID_BYTES_MAX
 
 from . import clients

@@ -1,7 +1,5 @@
 """Declares delayed records: consumers get a record only when it is due."""
 
-from collections.abc import Mapping
-
 from ..configs.setting import flag_setting, int_setting, long_setting
 from .core import TOPICS
 from .declaration import Declaration, Switch
@@ -74,8 +72,3 @@ CANCELLATIONS_BY_KEY = Declaration(
     conflicts={},
     state_kinds=(WAITING_RECORDS,),
 )
-
-
-def refuses_delays(settings: Mapping[str, str]) -> bool:
-    """Return whether a topic's described settings show that it refuses a record with a delay header."""
-    return settings.get(DELAY_ENABLE) == "false" == settings.get(IGNORE_HEADERS)

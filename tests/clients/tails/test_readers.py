@@ -60,7 +60,7 @@ def test_the_position_of_librdkafka_reaches_the_end(writer, duplicates):
     Libraries that restore state wait for this position, and a group commits it.
     """
     for _ in range(duplicates):
-        writer.write(b"duplicate", SAME_EVENT)
+        writer.write(b"first", SAME_EVENT, key=b"kept")
     partition = TopicPartition(writer.log.topic, 0, 0)
     with closing(Consumer({"bootstrap.servers": writer.log.servers, "group.id": "unused"})) as consumer:
         consumer.assign([partition])
@@ -74,7 +74,7 @@ def test_the_position_of_librdkafka_reaches_the_end(writer, duplicates):
 
 
 def test_a_follower_stores_the_empty_batch_and_returns_a_placeholder(cluster, writer):
-    writer.write(b"duplicate", SAME_EVENT)
+    writer.write(b"first", SAME_EVENT, key=b"kept")
     topic = writer.log.topic
     with RawConnection(cluster.nodes[cluster.leader(topic) % 3].kafka) as follower:
         shown = read_header(wait_until(lambda: fetch(follower, topic, 3).records, "the follower has the batch", timeout_s=WAIT_S))
@@ -93,7 +93,7 @@ def test_a_member_of_a_share_group_gets_only_the_records(cluster, writer):
 
         assert wait_until(polled, "the first record", timeout_s=WAIT_S) == [b"first"]
         for _ in range(TIMES):
-            writer.write(b"duplicate", SAME_EVENT)
+            writer.write(b"first", SAME_EVENT, key=b"kept")
             assert polled() == []
         writer.keep(b"last")
         assert wait_until(polled, "the last record", timeout_s=WAIT_S) == [b"last"]
@@ -102,7 +102,7 @@ def test_a_member_of_a_share_group_gets_only_the_records(cluster, writer):
 @pytest.mark.extended
 def test_a_mirror_copies_and_compares_the_empty_batches(writer):
     topic = writer.log.topic
-    writer.write(b"duplicate", SAME_EVENT)
+    writer.write(b"first", SAME_EVENT, key=b"kept")
     with Cluster(1) as copy, Admin(copy.bootstrap_servers) as admin, RawConnection(copy.bootstrap_servers) as node:
         control.create(admin, writer.admin, plan_mirror(admin, writer.admin, "copy", MirrorSpec(topics=(topic,))))
         for _ in range(2):
@@ -113,7 +113,7 @@ def test_a_mirror_copies_and_compares_the_empty_batches(writer):
             )
             control.pause(admin, "copy")
             control.resume(admin, "copy")
-            writer.write(b"duplicate", SAME_EVENT)
+            writer.write(b"first", SAME_EVENT, key=b"kept")
         wait_until(lambda: fetch(node, topic, 0).high_watermark == writer.log.end, "the mirror has continued", timeout_s=WAIT_S)
         assert checksums(node, topic) == checksums(writer.node, topic)
         control.pause(admin, "copy")

@@ -8,9 +8,8 @@ import msgspec
 from fastapi import APIRouter, Header, Query, Request, Response
 
 from quorumlog.admin import AdminError, ErrorCode
-from quorumlog.admin.delays import is_delay_header
+from quorumlog.admin.delays import ENABLE, is_delay_header, refuses_delays
 from quorumlog.admin.records.partitioners import MURMUR2
-from quorumlog.metadata.features.delays import DELAY_ENABLE, refuses_delays
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import GatewayError, GatewayErrorCode
 from quorumlog.web.gateway.idempotency import REUSED, KeyedRecord, digest_of
@@ -67,7 +66,7 @@ async def produce_body(
             partition = MURMUR2.partition(keyed.event_id if record_key is None else record_key, len(target.topic.partitions))
     if any(is_delay_header(name) for name, _ in headers) and refuses_delays(target.settings or {}):
         # The leader would refuse it too, but librdkafka does not pass the reason on.
-        raise GatewayError(422, f"topic {topic!r} has no delays: set {DELAY_ENABLE}=true, or send no delay header")
+        raise GatewayError(422, f"topic {topic!r} has no delays: set {ENABLE}=true, or send no delay header")
     has_id = any(name == EVENT_ID for name, _ in headers)
     (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
