@@ -18,6 +18,7 @@ from .setting import (
     AUDIT_TOPIC,
     DOUBLE_MAX,
     INT_MAX,
+    KEEPS_OWN_TOPICS,
     LONG_MAX,
     SHORT_MAX,
     ConfigDescription,
@@ -277,6 +278,13 @@ BROKER_SETTINGS = broker_settings_table(
             "1",
             "Number of replicas of a new topic if the request does not contain it.",
             least=1,
+        ),
+        _read_only(
+            KEEPS_OWN_TOPICS,
+            BOOLEAN,
+            "false",
+            "Whether a static log.retention.ms of seven days counts as Kafka's default, and so spares the audit log, dead-letter "
+            "topics and topics with deduplication. A node with Kafka's settings sets it.",
         ),
         _read_only("delete.topic.enable", BOOLEAN, "true", "Whether topics can be deleted."),
         _read_only("fetch.max.bytes", INT, "57671680", "Maximum number of bytes of records in one fetch response.", least=1024),

@@ -24,6 +24,7 @@ DOUBLE_MAX = int(sys.float_info.max)
 SHORT_MAX = 2**15 - 1
 TEXT_LENGTH_MAX = 64 * 1024
 AUDIT_TOPIC = "quorumlog.audit.topic"
+KEEPS_OWN_TOPICS = "quorumlog.retention.spares.own.topics"
 KAFKA_RETENTION_MS = 604_800_000  # the default of Apache Kafka, and of a node that is set up with Kafka's settings
 DECIMAL = re.compile(r"[0-9]*\.?[0-9]+([eE]-?[0-9]{1,3})?|[0-9]+\.")
 
@@ -258,7 +259,8 @@ def layers(
     # A small limit for users' batches must not stop groups and transactions.
     has_minimum = name == "message.max.bytes" and topic in INTERNAL_TOPICS
     has_kafkas_retention = name == "log.retention.ms" and broker_defaults.get(name) == str(KAFKA_RETENTION_MS)
-    if has_kafkas_retention and topic is not None and not _is_ordinary(image, topic, broker_defaults):
+    may_spare = has_kafkas_retention and broker_defaults.get(KEEPS_OWN_TOPICS) == "true"
+    if may_spare and topic is not None and not _is_ordinary(image, topic, broker_defaults):
         broker_defaults = {}
     for source, values in (
         (SettingSource.BROKER, None if node_id is None else image.broker_configs.get(str(node_id))),

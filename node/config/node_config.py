@@ -120,8 +120,8 @@ class NodeConfig(StreamsSettings):
 
     num_partitions: int = broker_setting("num.partitions")
     default_replication_factor: int = setting(
-        "Number of replicas of a new topic if the request does not contain it. 0: three, or fewer if the "
-        "cluster has fewer hosts and fewer `voters`.",
+        "Number of replicas of a new topic if the request does not contain it. 0: three if the cluster "
+        "has three hosts, and otherwise the number of `voters`, up to three.",
         0,
         minimum=0,
     )
@@ -133,6 +133,7 @@ class NodeConfig(StreamsSettings):
         kafka="min.insync.replicas",
     )
     auto_create_topics: bool = broker_setting("auto.create.topics.enable")
+    retention_spares_own_topics: bool = broker_setting("quorumlog.retention.spares.own.topics")
     delete_topics: bool = broker_setting("delete.topic.enable")
     broker_settings: str = setting(
         "Defaults of [dynamic broker settings](#dynamic-broker-settings) that have no node setting, `NAME=VALUE`, separated by "

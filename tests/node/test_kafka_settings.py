@@ -312,3 +312,8 @@ def test_a_cluster_follows_the_translated_defaults():
             assert admin.configs.describe(Resource.topic("orders"))["retention.ms"].value == "5000"
             with pytest.raises(AdminError, match=r"delete\.topic\.enable is false"):
                 admin.topics.delete("orders")
+
+
+def test_seven_days_that_are_chosen_on_another_node_apply_to_all_topics():
+    image = Image(cluster_id="", topic_configs=PersistentMap({"events": PersistentMap({"quorumlog.dedup.window.ms": "1"})}))
+    assert effective_topic_config(image, "events", {"log.retention.ms": "604800000"}).retention_ms == 604_800_000

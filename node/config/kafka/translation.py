@@ -81,6 +81,7 @@ def _convert_values(given: GivenSettings, own: Mapping[str, object], result: Tra
             base, _, unit = name.rpartition(".")
             given.set_default(f"{base}.ms", Given(str(max(-1, setting.as_number() * MILLISECONDS[unit])), setting.source))
     given.set_default("log.retention.ms", Given(str(KAFKA_RETENTION_MS), "Kafka's default of log.retention.ms"))
+    result.set("retention_spares_own_topics", "true")
     if any(name in given for name in KAFKA_SESSION):  # the node's default of the other one would not fit
         for name, default in KAFKA_SESSION.items():
             given.set_default(name, Given(default, f"Kafka's default of {name}"))
