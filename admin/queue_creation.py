@@ -5,6 +5,7 @@ import re
 import time
 from collections.abc import Mapping
 
+from quorumlog.metadata.configs.removed import BY_CONTENT
 from quorumlog.metadata.configs.share import (
     DEAD_LETTER_TOPIC,
     DELIVERY_PAUSED,
@@ -21,7 +22,7 @@ from quorumlog.metadata.old_retention import OLD_JOBS_MS, old_jobs_ms
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.interventions import REPLAYED_RECORDS_MAX
-from quorumlog.wire.levels import FINISHED_RETENTION_LEVEL
+from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED, FINISHED_RETENTION_LEVEL
 
 from .configs import Configs, Resource, Settings, values_of
 from .errors import InvalidInput, PartialFailure, Refused
@@ -102,6 +103,8 @@ class QueueCreation:
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
         features = {**_deduplication(tenant), DELAY_ENABLE: True}
+        if Features(self._transport).level() < CONTENT_ALWAYS_COMPARED:
+            features[BY_CONTENT] = True
         of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **features, **self._of_topic}
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
 
@@ -184,7 +187,7 @@ class QueueCreation:
         """Check that an existing topic can become the queue's. It must not be configured or read for another purpose."""
         resource = Resource.topic(self._name)
         settings = self._configs.describe(resource)
-        optional = {WINDOW.name, DELAY_ENABLE} - self._of_topic.keys()
+        optional = {WINDOW.name, BY_CONTENT, DELAY_ENABLE} - self._of_topic.keys()
         needed = {key: value for key, value in wanted.items() if key not in optional}
         if _differing(values_of(settings), needed) and not self._has_other_readers():
             needed = {key: value for key, value in needed.items() if key in _stated(settings) - {FINISHED_RETENTION}}

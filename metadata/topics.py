@@ -8,6 +8,7 @@ from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID, NodeId
+from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED
 from quorumlog.wire.wording import counted
 
 from .configs.alter import normalize_value
@@ -229,6 +230,8 @@ def _create(
         raise ClusterError(ErrorCode.invalid_request, f"{METADATA_TOPIC} is reserved for the quorum's metadata log")
     names.check_free(new.name)
     configs = _checked_configs(new.configs)
+    if draft.image.level < CONTENT_ALWAYS_COMPARED:
+        configs |= {entry.key: "true" for entry in new.configs if is_always_so(entry.key, entry.value)}
     if holds_state(new.name):
         configs.setdefault(CLEANUP_POLICY, "compact")  # also if a client creates it, or its first use does
     assignments = _assignments(draft, new, partitions)

@@ -28,7 +28,7 @@ from .checks.inspection import DECOMPRESSED_AT_ONCE_MAX, InspectedBatch, inspect
 from .checks.verification import VerificationGuard, Verifications
 from .dedup.dedup import Dedup, Events, events_of
 from .dedup.filter import drop_duplicates, originals_of_repeat
-from .dedup.originals import StoredRecords, find_originals, refuse_reused_keys
+from .dedup.originals import StoredRecords, find_originals, first_claims, refuse_reused_keys
 from .delays.headers import delivered_batch
 from .log.log import Log
 from .log.scan import LocatedBatch
@@ -414,7 +414,8 @@ class Appender:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 
     def _originals(self, events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
-        return find_originals(events, dedup, StoredRecords(self._log).at, wall_ms)
+        originals = find_originals(events, dedup, StoredRecords(self._log).at, wall_ms)
+        return first_claims(self._status.tp, events, dedup, wall_ms) | originals
 
     def _duplicate_result(self, batch: InspectedBatch, original: ProducerBatch, wall_ms: int) -> AppendResult:
         """Return the result for a resent batch: the offsets at which its records were first stored.

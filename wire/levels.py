@@ -31,6 +31,7 @@ FIRST = 1  # of metadata that has no record of its level yet
 SUPPORTED = Levels(6, 7)
 FINISHED_RETENTION_LEVEL = 7  # from this level on, each controller accepts `quorumlog.finished.retention.ms` from a client
 OFFSET_TOPIC_IDS = 7  # from this level on, a committed offset is stored with the id of its topic
+CONTENT_ALWAYS_COMPARED = 7  # from this level on, no node deduplicates by the event id alone, as version 0.6 can
 LAST_RELEASE = "0.6"  # its newest level is `SUPPORTED.least`
 WAYS_TO_UPGRADE = (
     f"Either stop all nodes, and then start them with this version, or upgrade them one by one to version {LAST_RELEASE}, "

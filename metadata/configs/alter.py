@@ -10,6 +10,7 @@ from typing import assert_never
 from quorumlog.wire.cursor import TEXT_BYTES_MAX
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
+from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED
 from quorumlog.wire.pairs import FENCE
 
 from ..draft import Draft
@@ -45,7 +46,7 @@ from .mirror import (
     topics_of,
 )
 from .protection import check_settings_are_safe
-from .removed import REMOVED_SETTINGS, is_always_so
+from .removed import BY_CONTENT, REMOVED_SETTINGS, is_always_so
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
 from .share import DEAD_LETTER_OWNER
 from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
@@ -100,6 +101,8 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, None))
             continue
         if resource.kind is ResourceKind.TOPIC and is_always_so(change.key, change.value):
+            if before.level < CONTENT_ALWAYS_COMPARED and change.value != current_values.get(change.key):
+                draft.add(ConfigRecord(resource.kind, resource.name, change.key, change.value))
             continue
         if change.value is None and change.operation is not ConfigOperation.DELETE:
             raise ClusterError(
@@ -125,9 +128,9 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
 def _implied_deletions(resource: ResourceChanges, current_values: Mapping[str, str]) -> Iterator[ConfigChange]:
     """Yield a deletion for each current setting that a replacing request does not name.
 
-    Three settings stay: the brokers' min.insync.replicas, which cannot be removed, and a topic's GROWTH and CANCEL_BY_KEY.
+    These stay: the brokers' min.insync.replicas, which cannot be removed, and a topic's GROWTH, CANCEL_BY_KEY and BY_CONTENT.
     """
-    kept_keys = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
+    kept_keys = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY, BY_CONTENT}
     for key in sorted(current_values):
         if key not in kept_keys and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
             yield ConfigChange(key, ConfigOperation.DELETE, None)

@@ -8,5 +8,8 @@ REMOVED_SETTINGS = frozenset({BY_CONTENT, "quorumlog.dedup.ids.max"})
 
 
 def is_always_so(name: str, value: str | None) -> bool:
-    """Return whether a request asks for what each topic now does. Programs of version 0.6 do that when they create a queue."""
+    """Return whether a request asks for what each topic now does. Programs of version 0.6 do that when they create a queue.
+
+    Below the level CONTENT_ALWAYS_COMPARED, the setting must still be stored.
+    """
     return (name, value) == (BY_CONTENT, "true")

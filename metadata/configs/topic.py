@@ -9,11 +9,13 @@ from typing import Any
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED
 
 from ..features import FEATURES
 from ..features.compaction import MAX_COMPACTION_LAG, MIN_COMPACTION_LAG
 from ..features.schemas import TOPIC_NAME
 from ..image import Image
+from .removed import BY_CONTENT
 from .setting import (
     LONG_MAX,
     ConfigDescription,
@@ -80,6 +82,8 @@ class TopicConfig:
     confluent_schema_validation_context_name: str = "default"
     confluent_value_schema_validation: bool = False
     confluent_value_subject_name_strategy: str = TOPIC_NAME
+    has_ids_alone: bool = False
+    """Whether a node of version 0.6 can lead the topic, and would then deduplicate by the event id alone. It is no setting."""
     declared: Mapping[str, Value] = field(default_factory=lambda: DECLARED_DEFAULTS, hash=False)
     """The values of the features' settings that have no field above, by name."""
     is_plain: bool = field(init=False)
@@ -319,7 +323,9 @@ def effective_topic_config(
     """
     values: dict[str, Any] = {name: topic_value(setting, image, topic, broker_defaults, node_id) for name, setting in OBEYED}
     declared = {setting.name: topic_value(setting, image, topic, broker_defaults, node_id) for setting in DECLARED}
-    return TopicConfig(**values, declared=declared)
+    own = image.topic_configs.get(topic, {})
+    is_by_content = image.level >= CONTENT_ALWAYS_COMPARED or own.get(BY_CONTENT, "").lower() == "true"
+    return TopicConfig(**values, has_ids_alone=values["quorumlog_dedup_window_ms"] > 0 and not is_by_content, declared=declared)
 
 
 def topic_value(

@@ -444,7 +444,7 @@ class ReplicaReceiver:
         if (event_ids := _event_ids_if_small(partition, records)) is not None:
             return event_ids
         bytes_max = partition.settings.decompressed_bytes_max
-        return await self._run_in_thread(partial(fetched_ids, records, bytes_max))
+        return await self._run_in_thread(partial(fetched_ids, records, bytes_max, has_ids_alone=partition.dedup.has_ids_alone))
 
     def _apply(
         self, partition: Partition, section: Section, records: memoryview, event_ids: FetchedIds | None, wall_ms: int
@@ -647,4 +647,4 @@ def _name_of(error_code: int) -> str:
 def _event_ids_if_small(partition: Partition, records: memoryview) -> FetchedIds | None:
     """Return the event ids in the batches of a partition that deduplicates, or None if reading them would take long."""
     assert partition.dedup is not None, partition.tp
-    return fetched_ids_if_small(records, partition.settings.decompressed_bytes_max)
+    return fetched_ids_if_small(records, partition.settings.decompressed_bytes_max, has_ids_alone=partition.dedup.has_ids_alone)

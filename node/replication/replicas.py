@@ -171,7 +171,7 @@ class Replicas:
     def _is_live(self, node_id: NodeId) -> bool:
         return self.image is not None and self.image.is_live(node_id)
 
-    def on_image(self, _old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+    def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """Open, delete and reconfigure the local partitions according to a new image. `records` is None after a snapshot."""
         self._configs.clear()
         self._configs_by_overrides.clear()
@@ -195,7 +195,7 @@ class Replicas:
             self._reconcile(image, touched, cause_of(records), created)
         self.image = image
         topics = {record.name for record in records if isinstance(record, ConfigRecord) and record.kind == "topic"}
-        if any(isinstance(record, ConfigRecord) and record.kind == "broker" for record in records):
+        if image.level != old.level or any(isinstance(record, ConfigRecord) and record.kind == "broker" for record in records):
             self._apply_configs(image, self.by_id.values())
         elif topics:
             self._apply_configs(image, [partition for partition in self.by_id.values() if partition.tp.topic in topics])

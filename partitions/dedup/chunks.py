@@ -65,7 +65,7 @@ class Chunk(Value, frozen=True):
         return self._part(bisect_left(self.offsets, start), bisect_left(self.offsets, end))
 
     def pieces(self, count_max: int = CHUNK_IDS_MAX) -> list[Chunk]:
-        """Divide the chunk into smaller ones. The two hashes of a record with a scope stay together."""
+        """Divide the chunk into smaller ones. The two hashes of one record stay together."""
         offsets = self.offsets
         pieces = []
         first = 0

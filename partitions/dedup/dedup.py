@@ -60,15 +60,23 @@ class Events(Value, frozen=True):
     ids: list[bytes | None]  # for each one, the hash that it shares only with its retries
     keyed: dict[bytes, IdempotencyKey]  # for those of `ids` whose record has a scope
 
-    def with_keys(self, pairs: list[Pair]) -> list[Pair]:
-        """Return hashes of `ids` with their offsets, and after each one that of its record's idempotency key, if it has one."""
-        if not self.keyed:
+    def with_keys(self, pairs: list[Pair], *, has_ids_alone: bool) -> list[Pair]:
+        """Return hashes of `ids` with their offsets, and after each one that of its record's idempotency key, if it has one.
+
+        With `has_ids_alone`, each other record gets the hash of its event id there, by which version 0.6 finds a retry.
+        """
+        id_hashes = {identity: key.id_hash for identity, key in self.keyed.items()}
+        if has_ids_alone:
+            for (_, event_id, _, _), identity in zip(self.marked, self.ids, strict=True):
+                if identity and event_id:
+                    id_hashes.setdefault(identity, hashed(event_id))
+        if not id_hashes:
             return pairs
         all_pairs = []
         for identity, offset in pairs:
             all_pairs.append((identity, offset))
-            if identity in self.keyed:
-                all_pairs.append((self.keyed[identity].id_hash, offset))
+            if identity in id_hashes:
+                all_pairs.append((id_hashes[identity], offset))
         return all_pairs
 
 
@@ -84,6 +92,7 @@ class Dedup:
         self._share: MemoryShare | None = share  # None after `close`
         self.ids = EventIds(window_ms=window_ms)
         self.decompressed_bytes_max = decompressed_bytes_max
+        self.has_ids_alone = False  # as in the topic's `TopicConfig`
         self.dropped = 0  # duplicates that this leader has dropped
         self._index = IdIndex(store, keys)
         if (summary := self._index.load()) is not None:
@@ -154,7 +163,7 @@ class Dedup:
         if not may_have_ids(stored.header):
             return []
         try:
-            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max)
+            return ids_in(stored.read(), stored.header, self.decompressed_bytes_max, has_ids_alone=self.has_ids_alone)
         except BatchError:
             return []
 
@@ -324,8 +333,9 @@ def reconfigure_dedup(
             forget_saved(store, keys)
         return None
     if current is None:
-        return Dedup(store, keys, share, window_ms=window_ms, decompressed_bytes_max=decompressed_bytes_max)
+        current = Dedup(store, keys, share, window_ms=window_ms, decompressed_bytes_max=decompressed_bytes_max)
     current.set_window(window_ms)
+    current.has_ids_alone = config.has_ids_alone
     return current
 
 
@@ -367,8 +377,9 @@ def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
     return Events(data, marked, ids, keyed)
 
 
-def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
+def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int, *, has_ids_alone: bool) -> list[Pair]:
     """Return the hashes that a log remembers of a stored batch, with their offsets. Raises BatchError."""
     events = events_of(batch, header, bytes_max)
     identified = zip(events.marked, events.ids, strict=True)
-    return events.with_keys([(identity, header.base_offset + record[0]) for record, identity in identified if identity])
+    pairs = [(identity, header.base_offset + record[0]) for record, identity in identified if identity]
+    return events.with_keys(pairs, has_ids_alone=has_ids_alone)

@@ -12,14 +12,16 @@ AT_ONCE_EXPANSION_MAX = 16  # on the event loop: this limits the work for a whol
 FetchedIds = dict[int, list[Pair]]  # by the position of the batch
 
 
-def fetched_ids_if_small(data: memoryview, bytes_max: int) -> FetchedIds | None:
+def fetched_ids_if_small(data: memoryview, bytes_max: int, *, has_ids_alone: bool) -> FetchedIds | None:
     """Read the event ids of the compressed batches in `data`, if that is cheap enough for the event loop.
 
     Return None if a batch expands too much, or is damaged: then `fetched_ids` must read them.
     """
     try:
         return {
-            position: ids_in(data[position:], header, min(bytes_max, AT_ONCE_EXPANSION_MAX * header.size))
+            position: ids_in(
+                data[position:], header, min(bytes_max, AT_ONCE_EXPANSION_MAX * header.size), has_ids_alone=has_ids_alone
+            )
             for position, header in iterate_headers(data)
             if header.compression and may_have_ids(header)
         }
@@ -27,7 +29,7 @@ def fetched_ids_if_small(data: memoryview, bytes_max: int) -> FetchedIds | None:
         return None
 
 
-def fetched_ids(data: memoryview, bytes_max: int) -> FetchedIds:
+def fetched_ids(data: memoryview, bytes_max: int, *, has_ids_alone: bool) -> FetchedIds:
     """Read the event ids of the compressed batches in `data`, by the position of each batch.
 
     Safe to call from any thread. A batch that cannot be read has no ids, as in `Dedup.apply_batch`.
@@ -38,5 +40,5 @@ def fetched_ids(data: memoryview, bytes_max: int) -> FetchedIds:
             if header.compression and may_have_ids(header):
                 ids_by_position[position] = []
                 with suppress(BatchError):
-                    ids_by_position[position] = ids_in(data[position:], header, bytes_max)
+                    ids_by_position[position] = ids_in(data[position:], header, bytes_max, has_ids_alone=has_ids_alone)
     return ids_by_position

@@ -66,7 +66,7 @@ def drop_duplicates(
             offsets_by_id[event_id] = end_offset + record[0]
             learned.append((event_id, offsets_by_id[event_id]))
             kept.append(record)
-    learned = events.with_keys(learned)
+    learned = events.with_keys(learned, has_ids_alone=dedup.has_ids_alone)
     if not originals:
         return DeduplicatedBatch(batch, header, learned)
     dedup.dropped += len(originals)

@@ -23,6 +23,7 @@ from .event_ids import hashed
 
 READ_BYTES_MAX = 16 << 20  # of decompressed originals, for one batch: they are read on the event loop
 SHOWN_BYTES = 100
+CLAIMS_TOPIC = "kombu.claims"  # after a prefix; `clients/celery/claims.py` writes it
 
 LocatedRecord = tuple[bytes, int]  # decompressed records, and the position of one of them
 
@@ -80,6 +81,19 @@ def find_originals(
             if earlier_identity == identity:
                 originals[identity] = same_ids[id_hash]
     return originals
+
+
+def first_claims(tp: TopicPartition, events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, Offset]:
+    """Return the offset of the first claim of each task that a batch of a Celery worker claims, by the hash in `events.ids`.
+
+    A worker of version 0.6 reads the winner at that offset. If its claim were refused or stored, it would run the task again.
+    """
+    if not dedup.has_ids_alone or not tp.topic.endswith(CLAIMS_TOPIC):
+        return {}
+    # A claim has an empty scope.
+    claims = {identity: key.id_hash for identity, key in events.keyed.items() if key.id_hash == hashed(key.event_id)}
+    offsets = dedup.lookup(list(claims.values()), wall_ms)
+    return {identity: offsets[id_hash] for identity, id_hash in claims.items() if id_hash in offsets}
 
 
 def refuse_reused_keys(

@@ -110,7 +110,7 @@ def test_the_two_hashes_of_a_record_are_saved_and_sent_together() -> None:
 def with_ids_alone(*batches: bytes, room: int = 1_000_000) -> Partition:
     """Return a leader whose store has the hashes of the event ids of these batches without their content, as in version 0.6."""
 
-    def hashes_of_ids(events: dedup.Events, pairs: list[tuple[bytes, int]]) -> list[tuple[bytes, int]]:
+    def hashes_of_ids(events: dedup.Events, pairs: list[tuple[bytes, int]], **_: bool) -> list[tuple[bytes, int]]:
         return [
             (events.keyed[identity].id_hash if identity in events.keyed else hashed(record[1]), offset)
             for (identity, offset), record in zip(pairs, events.marked, strict=True)
@@ -149,3 +149,19 @@ def test_one_batch_causes_a_limited_read_of_originals(monkeypatch: pytest.Monkey
     partition = with_ids_alone(*map(batch_of, records))
     send(partition, *records)
     assert in_log(partition)[3:] == [(5, "2")]
+
+
+@pytest.mark.parametrize("room", ROOMS)
+def test_an_id_that_is_remembered_alone_for_the_last_release_drops_no_other_record(room: int) -> None:
+    host = host_with_room(room, has_ids_alone=True)
+    partition = host.leader()
+    other = replace(JOB, value=b"other")
+    assert [send(partition, record) for record in (JOB, other, JOB, other)] == [0, 1, 0, 1]
+    assert partition.dedup.lookup([hashed(b"1")], 1000) == {hashed(b"1"): 1}
+    partition.close()
+    partition = host.leader(leader_epoch=2)
+    assert [send(partition, record) for record in (JOB, other, replace(JOB, value=b"third"))] == [0, 1, 2]
+    assert [send(partition, keyed(value, scope=b"", event_id=b"2")) for value in (b"a", b"b")] == [
+        3,
+        ErrorCode.duplicate_resource,
+    ]

@@ -58,15 +58,17 @@ class EventsOnce(Invariant):
         if self._model.is_rotten(copy.node_id, copy.key):  # what it remembers may be what was there before
             return
         start = copy.stand.log_start
-        in_index = dict(dedup.remembered(start))
-        in_log = {
-            event_hash: record.offset
+        events = [
+            (record, event)
             for number, header in enumerate(copy.headers)
             if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
             if (event := event_of(record)) and record.offset >= start
-            for event_hash in _hashes_of(record, event)
-        }
+        ]
+        in_log = {event_hash: record.offset for record, event in events for event_hash in _hashes_of(record, event)}
+        # Below the level CONTENT_ALWAYS_COMPARED, a record without a scope can also have the hash of its id alone.
+        ids_alone = {(hashed(event.partition(b"#")[0]), record.offset) for record, event in events if b"@" not in event}
+        in_index = dict(pair for pair in dedup.remembered(start) if pair not in ids_alone)
         if in_index != in_log:
             offsets = sorted({offset for _, offset in in_index.items() ^ in_log.items()})
             raise self.broken(f"{copy}: what it remembers of offsets {offsets[:10]} is not what its log has there")
