@@ -323,7 +323,7 @@ def effective_topic_config(
     """
     values: dict[str, Any] = {name: topic_value(setting, image, topic, broker_defaults, node_id) for name, setting in OBEYED}
     declared = {setting.name: topic_value(setting, image, topic, broker_defaults, node_id) for setting in DECLARED}
-    own = image.topic_configs.get(topic, {})
+    own: Mapping[str, str] = image.topic_configs.get(topic, {})
     is_by_content = image.level >= CONTENT_ALWAYS_COMPARED or own.get(BY_CONTENT, "").lower() == "true"
     return TopicConfig(**values, has_ids_alone=values["quorumlog_dedup_window_ms"] > 0 and not is_by_content, declared=declared)
 

@@ -106,3 +106,5 @@ def test_only_the_first_claim_of_a_task_wins_with_workers_and_nodes_of_both_vers
     assert wins_of_two_claims(WORKING_TREE, bootstrap, task=3) == ["True", "False"]
     WORKING_TREE.run("features", "upgrade", "--yes", "-b", bootstrap)
     assert wins_of_two_claims(WORKING_TREE, bootstrap, task=3) == ["False", "False"]
+    with pytest.raises(AssertionError, match="with another key or value"):  # so the workers must be updated before
+        wins_of_two_claims(released, bootstrap, task=3)

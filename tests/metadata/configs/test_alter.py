@@ -49,7 +49,7 @@ def test_topic_config_fields_match_the_settings_table() -> None:
 
     Every other setting is declared by a feature, or its documentation explains why it has no field.
     """
-    named = {field.name.replace("_", ".") for field in fields(TopicConfig)} - {"declared", "is.plain"}
+    named = {field.name.replace("_", ".") for field in fields(TopicConfig)} - {"declared", "has.ids.alone", "is.plain"}
     assert named <= TOPIC_SETTINGS.keys()
     said = ("Has no effect", "not supported", "throttled")
     fieldless = TOPIC_SETTINGS.keys() - named - TopicConfig().declared.keys()

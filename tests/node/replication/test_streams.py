@@ -22,6 +22,7 @@ from quorumlog.node.replication.sender import AWAITED_WATERMARKS_S, QUIET_WATERM
 from quorumlog.partitions.results import Damage
 from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage, Section
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.virtual_time import SlowWorker
@@ -483,7 +484,12 @@ def test_an_invalid_leader_message_does_not_change_the_follower(nonsense: str) -
 
 
 @pytest.mark.parametrize(("size", "in_thread"), [(10, 0), (1 << 20, 1)])
-def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, in_thread: int) -> None:
+@pytest.mark.parametrize(
+    ("level", "offsets"), [(CONTENT_ALWAYS_COMPARED, [0, 1, 2, 3]), (CONTENT_ALWAYS_COMPARED - 1, [0, 0, 1, 1, 2, 2, 3, 3])]
+)
+def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(
+    size: int, in_thread: int, level: int, offsets: list[int]
+) -> None:
     """A follower extracts the event ids of a large batch in a worker thread.
 
     Later batches wait for that batch, and no batch is decompressed twice.
@@ -493,9 +499,8 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
         return build_batch([Record(value=bytes(size), headers=(("event-id", name),))], compression=Compression.GZIP)
 
     async def script(stage: ReplicaStreamHarness) -> None:
-        stage.show(
-            replace(image_of(), topic_configs=PersistentMap({"orders": PersistentMap({"quorumlog.dedup.window.ms": "3600000"})}))
-        )
+        configs = PersistentMap({"orders": PersistentMap({"quorumlog.dedup.window.ms": "3600000"})})
+        stage.show(replace(image_of(), level=level, topic_configs=configs))
         await stage.until(lambda: stage.follower.partition.status.is_matched)
         with patch("quorumlog.partitions.dedup.dedup.Dedup._ids_in", side_effect=AssertionError):
             for name, batch_size in {b"a": 10, b"b": size, b"c": 10, b"d": 10}.items():
@@ -504,7 +509,7 @@ def test_a_follower_reads_the_event_ids_of_a_large_batch_in_a_thread(size: int, 
             await stage.until(lambda: stage.leader.partition.high_watermark == 4)
         follower = stage.follower.partition
         ids = [event_id for event_id, _ in stage.leader.partition.dedup.remembered()]
-        assert follower.dedup.ids.lookup(ids, follower.log.wall_ms) == dict(zip(ids, range(4), strict=True))
+        assert follower.dedup.ids.lookup(ids, follower.log.wall_ms) == dict(zip(ids, offsets, strict=True))
         assert (content(follower), stage.follower.in_thread) == (content(stage.leader.partition), in_thread)
 
     play(script)
