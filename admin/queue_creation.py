@@ -106,6 +106,8 @@ class QueueCreation:
         if Features(self._transport).level() < CONTENT_ALWAYS_COMPARED:
             features[BY_CONTENT] = True
         of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **features, **self._of_topic}
+        if not of_jobs[DELAY_ENABLE]:  # a topic with this setting counts as one in which records may wait
+            of_jobs = {key: value for key, value in of_jobs.items() if key != DELAY_ENABLE}
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
 
         has_topic = self._exists(name, self._partitions or 1, of_jobs)

@@ -11,7 +11,7 @@ from quorumlog.admin.wording import about_partitions, amount, join_limited
 from .state import State
 
 DEFAULT_FACTOR = "default.replication.factor"
-REMEDY = "`quorumlog topics reassign` adds replicas"
+REMEDY = "`quorumlog topics reassign TOPIC --to NODES` adds replicas"
 
 
 def missing_copy_warnings(admin: Admin, state: State) -> Iterator[str]:
