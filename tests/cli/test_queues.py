@@ -208,6 +208,6 @@ def test_the_user_of_a_tenant_needs_no_acl():
 @pytest.mark.extended
 def test_a_queue_without_delays_grows_without_the_search_for_cancellations():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
-        cluster.create_queue("jobs")
+        cluster.create_queue("jobs", has_delays=False)
         admin.topics.add_partitions("jobs", 2)
         assert admin.configs.of_topic("jobs")["quorumlog.delay.cancel.by.key"] == "false"

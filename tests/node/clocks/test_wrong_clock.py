@@ -19,6 +19,7 @@ from tests.node.recovery.disaster import BUCKET
 pytestmark = pytest.mark.slow
 
 MONTH_MS = 30 * 86_400_000
+WEEK = {"retention.ms": "604800000"}
 TIERED = {"remote.storage.enable": "true"}
 
 
@@ -38,8 +39,8 @@ async def step(cluster, *node_ids, wait_s=10):
 @pytest.mark.parametrize(
     ("settings", "is_kept"),
     [
-        ({}, lambda replica: replica.size > 0),
-        (TIERED, lambda replica: replica.tier.start_offset == 0),
+        (WEEK, lambda replica: replica.size > 0),
+        (TIERED | WEEK, lambda replica: replica.tier.start_offset == 0),
         (TIERED | {"retention.ms": "-1", "local.retention.ms": "600000"}, lambda replica: replica.size > 0),
         ({"retention.ms": "-1"}, lambda replica: replica.log.producers.next_expiry_ms < float("inf")),
         ({"retention.ms": "-1", "quorumlog.dedup.window.ms": "600000"}, lambda replica: replica.dedup.ids.floor == 0),

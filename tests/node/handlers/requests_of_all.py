@@ -7,6 +7,7 @@ from enum import Enum, auto
 from typing import Any
 
 from quorumlog.wire.ids import NO_TOPIC_ID as NO_ID
+from quorumlog.wire.levels import SUPPORTED
 
 
 class RuntimeValue(Enum):
@@ -120,7 +121,7 @@ REQUESTS: dict[int, Requests] = {
         {"topics": [{"topic_name": "nowhere", "partitions": [{"partition_index": 0}]}]},
     ),
     57: (
-        {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 6}]},
+        {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": SUPPORTED.most}]},
         {"timeout_ms": 1000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 99}]},
     ),
     64: ({"broker_id": 9}, {"broker_id": 1}),
