@@ -10,7 +10,7 @@ from tools.bench import groups_memory
 
 from .consumer_stage import CONSUMER_GROUP_HEARTBEAT
 from .offsets_harness import WALL_MS, OffsetsHarness
-from .test_pending_offsets import TransactionalOffsetsHarness
+from .transactional_harness import TransactionalOffsetsHarness
 
 DAY_S = 86_400
 

@@ -21,7 +21,7 @@ from quorumlog.wire.levels import OFFSET_TOPIC_IDS
 
 from .consumer_stage import ConsumerGroupHarness, image_of, topic_id
 from .offsets_harness import WALL_MS
-from .test_pending_offsets import TransactionalOffsetsHarness
+from .transactional_harness import TransactionalOffsetsHarness
 
 OLD_LEVEL = OFFSET_TOPIC_IDS - 1
 NEW_ID = UUID(int=77)
