@@ -21,8 +21,9 @@ async def idle_calls(partitions, settings):
     async with cluster_of(2, **BUCKET) as cluster:
         await cluster.configure(TENANT, "acme", {"prefix": "acme.", "stored.bytes.max": "1000000"})
         await cluster.create("acme.t", *[[1, 2]] * partitions, settings=settings)
+        records = [later(), later(after_ms=600_000)] if DELAYS.keys() <= settings.keys() else [record(b"plain")]
         for index in range(partitions):
-            assert not await cluster[1].produce("acme.t", [later(), later(after_ms=600_000)], index)
+            assert not await cluster[1].produce("acme.t", records, index)
         await asyncio.sleep(65)
         with counting_calls() as calls:
             await asyncio.sleep(10)
