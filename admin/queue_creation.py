@@ -103,9 +103,10 @@ class QueueCreation:
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
         longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
         features = {**_deduplication(tenant), DELAY_ENABLE: True}
-        if Features(self._transport).level() < CONTENT_ALWAYS_COMPARED:
+        level = Features(self._transport).level()
+        if level < CONTENT_ALWAYS_COMPARED:
             features[BY_CONTENT] = True
-        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms), **features, **self._of_topic}
+        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms, level=level), **features, **self._of_topic}
         if not of_jobs[DELAY_ENABLE]:  # a topic with this setting counts as one in which records may wait
             of_jobs = {key: value for key, value in of_jobs.items() if key != DELAY_ENABLE}
         of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
@@ -164,12 +165,12 @@ class QueueCreation:
 
     # --- the topics
 
-    def _retention(self, longest_ms: int) -> Values:
+    def _retention(self, longest_ms: int, *, level: int) -> Values:
         """Return the default limits of age for the topic of the jobs. `longest_ms` is the tenant's limit, or -1.
 
         A requested retention applies to finished jobs, too.
         """
-        if Features(self._transport).level() < FINISHED_RETENTION_LEVEL:  # an upgraded controller converts this form
+        if level < FINISHED_RETENTION_LEVEL:  # an upgraded controller converts this form
             return {RETENTION: old_jobs_ms(longest_ms)}
         return {RETENTION: longest_ms, FINISHED_RETENTION: -1 if RETENTION in self._of_topic else FINISHED_RETENTION_MS}
 
