@@ -438,7 +438,7 @@ def test_retention_follows_its_setting(cluster: Cluster) -> None:
 
 @pytest.mark.slow
 def test_a_change_of_min_insync_replicas_applies_to_the_next_produce(cluster: Cluster) -> None:
-    """With one of three nodes down, raising `min.insync.replicas` to 3 fails all but early acks until the node returns."""
+    """A partition with two of three replicas in sync refuses records at `min.insync.replicas=3`, except with early acks."""
     create(cluster, "insync")
     down = other_than(cluster, leader_of(cluster, "insync"))
     cluster.kill(down)
