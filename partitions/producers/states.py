@@ -428,6 +428,7 @@ class ProducerStates:
         self.transactions.restore(decoded.transaction_starts, decoded.decided)
         if self._stored is not None:
             self._stored.undo_from(decoded.next_move)
+            self._has_forgotten |= self._stored.has_expired_any()  # perhaps after the snapshot was written
         self._make_room()
 
     @property

@@ -4,6 +4,7 @@ A *move* writes some producers there. Moves are numbered, and a number is never 
 
     key                           value
     z n                           the number of the next move int64
+    z o                           empty; exists once a move has expired
     z p + (2**63 - 1 - id) int64  the number of the producer's last move int64, and the producer, as `states.py` encodes it
     z m + number int64            when the newest of its producers was seen (ms) int64, the lowest offset of their last batches
                                   int64, and their ids, int64 each
@@ -114,9 +115,14 @@ class StoredProducers:
             if move.number >= self._undoable_from:
                 batch.delete(self._undo_key(move.number))
             count += len(move.producer_ids)
+        batch.put(self._prefix + b"o", b"")
         self._store.write(batch)
         self.oldest = remaining
         return True
+
+    def has_expired_any(self) -> bool:
+        """Return whether `expire` has ever deleted a move, also in an earlier process."""
+        return self.next_move > 0 and self._store.get(self._prefix + b"o") is not None
 
     def undo_from(self, number: int) -> None:
         """Give the store the producers that it had before the move with this number, except those that have expired since."""

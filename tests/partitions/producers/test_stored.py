@@ -111,6 +111,20 @@ def test_expired_producers_leave_the_store_in_steps(host: Host, monkeypatch: pyt
     assert [key for kind in (b"m", b"p", b"u") for key in stored_keys(host, kind)] == []
 
 
+def test_an_expiry_in_the_store_counts_after_an_older_snapshot_is_restored(host: Host) -> None:
+    """A log that has forgotten nobody would refuse an unknown producer's later batch once."""
+    partition = host.leader()
+    send_round(partition, 0)
+    host.flush(partition)
+    producers = partition.log.producers
+    snapshot = producers.encode()
+    producers.expire(1001 + DAY_MS)
+    producers.restore(snapshot)
+    batch = build_batch([Record(0, 1000)], producer_id=0, producer_epoch=0, base_sequence=1)
+    assert producers.get(0) is None
+    assert producers.check(read_header(batch), 1001 + DAY_MS) is None
+
+
 def test_the_expiry_keeps_pace_with_new_producers(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(states, "EXPIRED_AT_ONCE_MAX", 1)
     partition = host.leader()
