@@ -14,7 +14,7 @@ from confluent_kafka import Consumer, Producer
 
 from quorumlog.testing import LocalCluster
 from tests.node.telemetry.alert_rules import RULES
-from tests.streams.pipelines.workers import free_port
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.needs("promtool")]
@@ -63,7 +63,7 @@ def consume(cluster):
 
 
 def test_the_alert_fires_for_a_stopped_consumer_and_ends_when_it_resumes(tmp_path):
-    with LocalCluster(nodes=3) as cluster, free_port() as port, prometheus(cluster, tmp_path, port) as query:
+    with LocalCluster(nodes=3) as cluster, prometheus(cluster, tmp_path, free_port()) as query:
 
         def expect(*, lag, alerts):
             wait_until(

@@ -1,7 +1,6 @@
 """Tests of which records a lake capture writes, and of the conditions that stop it."""
 
 import json
-import socket
 import threading
 from contextlib import closing
 from dataclasses import replace
@@ -19,6 +18,7 @@ from quorumlog.connect.lake.store import LakeStore
 from quorumlog.testing import Cluster
 from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.lake.scene import LakeHarness
+from tests.support.ports import free_port
 
 
 @pytest.fixture
@@ -199,8 +199,7 @@ def test_a_capture_can_stop_at_the_first_mismatch(scene):
 
 
 def test_a_metric_counts_rejected_records(parquet):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port()}"
     parquet.send({"n": 1}, b"x", b"y")
     parquet.capture("--metrics", address)
     with urlopen(f"http://{address}/metrics", timeout=60) as response:

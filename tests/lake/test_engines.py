@@ -30,6 +30,7 @@ from tests.lake.engines import Spark, SparkError, in_duckdb
 from tests.lake.scene import LakeHarness
 from tests.lake.schemas import avro, logical
 from tests.support.databases import postgres_server
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("java"), pytest.mark.timeout(900)]
@@ -289,8 +290,7 @@ def test_a_capture_writes_through_a_glue_catalog(iceberg, monkeypatch, tmp_path)
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", port)) == 0
 
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     settings = {"endpoint": f"http://127.0.0.1:{port}", "region": "eu-west-1", "access-key-id": "a", "secret-access-key": "b"}
     settings = {f"glue.{name}": value for name, value in settings.items()}
     (tmp_path / ".pyiceberg.yaml").write_text(

@@ -19,7 +19,7 @@ import yaml
 from quorumlog.local.processes import spawn
 from quorumlog.testing import Controls
 from tests.node.telemetry.alert_rules import RULES
-from tests.streams.pipelines.workers import free_port
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 EXPRESSIONS = {rule["alert"]: rule["expr"] for rule in RULES}
@@ -65,15 +65,15 @@ def scraping(cluster: Controls, directory: Path, interval_s: int) -> Iterator[Pr
     directory.mkdir()
     config = {"global": {"scrape_interval": f"{interval_s}s"}, "scrape_configs": [job]}
     (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
-    with free_port() as port:
-        address = f"127.0.0.1:{port}"
-        prometheus = Prometheus(address, targets_file)
-        prometheus.discover(cluster.nodes)
-        files = [f"--config.file={directory / 'prometheus.yml'}", f"--storage.tsdb.path={directory / 'data'}"]
-        command = [shutil.which("prometheus"), *files, QUICK_DISCOVERY, f"--web.listen-address={address}"]
-        with spawn(command, directory / "log", dict(os.environ), die_with_parent=True) as process:
-            try:
-                wait_until(lambda: prometheus.has_scraped(len(cluster.nodes)))
-                yield prometheus
-            finally:
-                process.kill()
+    port = free_port()
+    address = f"127.0.0.1:{port}"
+    prometheus = Prometheus(address, targets_file)
+    prometheus.discover(cluster.nodes)
+    files = [f"--config.file={directory / 'prometheus.yml'}", f"--storage.tsdb.path={directory / 'data'}"]
+    command = [shutil.which("prometheus"), *files, QUICK_DISCOVERY, f"--web.listen-address={address}"]
+    with spawn(command, directory / "log", dict(os.environ), die_with_parent=True) as process:
+        try:
+            wait_until(lambda: prometheus.has_scraped(len(cluster.nodes)))
+            yield prometheus
+        finally:
+            process.kill()

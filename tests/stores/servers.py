@@ -21,6 +21,7 @@ from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore
 from tests.fakes.s3 import Request, Response, serving
 from tests.host.certificates import make_authority
+from tests.support.ports import free_port
 from tests.support.seaweed import KEYS, TIMEOUT_S, environment, seaweed_server
 from tests.support.waiting import wait_until
 
@@ -54,7 +55,7 @@ def seaweedfs(_directory: Path) -> Iterator[Server]:
 @contextmanager
 def minio(directory: Path) -> Iterator[Server]:
     """Run a MinIO server with a private CA, a region, and Object Lock."""
-    port, tls = _free_port(), make_authority().credentials("localhost", "store")
+    port, tls = free_port(), make_authority().credentials("localhost", "store")
     for name, content in {"ca.pem": tls.ca_pem, "public.crt": tls.certificate_pem, "private.key": tls.key_pem}.items():
         (directory / name).write_bytes(content)
     user, password = KEYS.values()
@@ -75,7 +76,7 @@ def minio(directory: Path) -> Iterator[Server]:
 
 @contextmanager
 def azurite(directory: Path) -> Iterator[Server]:
-    port = _free_port()
+    port = free_port()
     command = f"azurite-blob --blobHost 127.0.0.1 --blobPort {port} --disableTelemetry --inMemoryPersistence --silent"
     with _running(command, directory, port, {"AZURITE_ACCOUNTS": f"shop:{AZURE_KEY}"}):
         headers = {"x-ms-date": formatdate(usegmt=True), "x-ms-version": "2023-11-03"}
@@ -100,7 +101,7 @@ def fake_gcs(directory: Path) -> Iterator[Server]:
         response = _send(port, request._replace(target=f"{request.target}?X-Goog-Algorithm=GOOG4-RSA-SHA256"))
         return response._replace(headers={**response.headers, "etag": hashlib.md5(request.body).hexdigest()})
 
-    port = _free_port()
+    port = free_port()
     (directory / "data" / "logs").mkdir(parents=True)
     command = f"fake-gcs-server -scheme http -host 127.0.0.1 -port {port} -public-host 127.0.0.1 -backend memory -data data"
     with _running(command, directory, port, {}), serving(forward) as endpoint:
@@ -127,11 +128,6 @@ def _running(command: str, directory: Path, port: int, variables: Mapping[str, s
     finally:
         process.kill()
         process.wait(TIMEOUT_S)
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 def _send(port: int, request: Request) -> Response:

@@ -21,7 +21,8 @@ from tests.streams.engines import HERE, JVM, LOGGING, STREAMS_SETTINGS, Instance
 from tests.streams.pipelines.pipeline import BATCH, PARTITIONS, POLL_S, STANDSTILL_S
 from tests.streams.pipelines.rows import text_of
 from tests.streams.pipelines.trial import Report, split
-from tests.streams.pipelines.workers import Worker, free_port
+from tests.streams.pipelines.workers import Worker
+from tests.support.ports import free_port
 
 PASSWORD = "only-for-this-test"
 SASL = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256"}
@@ -59,7 +60,7 @@ class Team:
         jaas = f'org.apache.kafka.common.security.scram.ScramLoginModule required username="{name}" password="{PASSWORD}";'
         self._login = {"bootstrap.servers": self._place.bootstrap, "sasl.jaas.config": jaas, **SASL}
         self._file.touch()
-        self._worker, self._streams = self._make_worker(stack.enter_context(free_port())), self._make_streams()
+        self._worker, self._streams = self._make_worker(free_port()), self._make_streams()
         for instance in (self._worker, self._streams):
             stack.callback(instance.kill)
             instance.start()

@@ -4,7 +4,6 @@ import os
 import pwd
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -16,6 +15,7 @@ import pymongo
 import pymysql
 
 from tests.support.machine import POSTGRES_USER, programs_of_postgres, require
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 60.0
@@ -134,8 +134,7 @@ class MongoServer(Server):
     """A MongoDB server that runs as a single-member replica set."""
 
     def __init__(self, directory: Path) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as listener:
-            port = listener.getsockname()[1]
+        port = free_port()
         self.url = f"mongodb://127.0.0.1:{port}/?directConnection=true"
         self.make = ["mkdir", "data"]
         self.run = ["mongod", "--dbpath=data", "--replSet=test", "--bind_ip=127.0.0.1", f"--port={port}", "--nounixsocket"]

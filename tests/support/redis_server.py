@@ -1,12 +1,12 @@
 """A Redis server for one test or benchmark."""
 
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 START_TIMEOUT_S = 60
@@ -15,8 +15,7 @@ START_TIMEOUT_S = 60
 @contextmanager
 def redis_server() -> Iterator[int]:
     """Run Redis with its default settings on a free port of 127.0.0.1, and yield that port."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
     with tempfile.TemporaryDirectory(prefix="redis-") as directory:
         log = Path(directory, "log")
         log.touch()

@@ -3,16 +3,16 @@
 import asyncio
 import json
 import os
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from tests.support.machine import require
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 TIMEOUT_S = 120.0
@@ -32,8 +32,7 @@ class Seaweed:
     def __init__(self, program: str, directory: Path) -> None:
         self._directory = directory
         names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")]
-        with ExitStack() as stack:
-            ports = {name: stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for name in names}
+        ports = {name: free_port() for name in names}
         self.endpoint = f"http://127.0.0.1:{ports['s3.port']}"
         users = [_user("writer", KEYS, "Admin", "Read", "List", "Write"), _user("reader", READ_ONLY_KEYS, "Read", "List")]
         (directory / "users.json").write_text(json.dumps({"identities": users}))

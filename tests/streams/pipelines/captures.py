@@ -15,7 +15,8 @@ from tests.cluster import stocks, warehouse
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.pipeline import PARTITIONS, STANDSTILL_S, Pipeline, committed
 from tests.streams.pipelines.tables import OUTBOX_TOPIC, Change, Database, add_events, add_sales, mariadb, postgres
-from tests.streams.pipelines.workers import STRINGS, Settings, Worker, free_port
+from tests.streams.pipelines.workers import STRINGS, Settings, Worker
+from tests.support.ports import free_port
 
 QUORUMLOG = (sys.executable, "-m", "quorumlog.cli.main")
 OURS, THEIRS = "ours", "debezium"  # the first parts of the names of topics
@@ -61,7 +62,8 @@ def debezium_postgres(place: Workspace) -> Iterator[Pipeline]:
     The warehouse tables get updates, deletions and key changes.
     """
     tables = [f"public.{table}" for table in ("sales", *stocks.KEYS)]
-    with postgres() as database, free_port() as port:
+    port = free_port()
+    with postgres() as database:
         create_outbox(database)
         database.execute(*stocks.POSTGRES_TABLES.format(rows=WAREHOUSE_ROWS).split(";\n"))
         connectors = {
@@ -76,7 +78,8 @@ def debezium_postgres(place: Workspace) -> Iterator[Pipeline]:
 
 @contextmanager
 def debezium_mariadb(place: Workspace) -> Iterator[Pipeline]:
-    with mariadb() as database, free_port() as port:
+    port = free_port()
+    with mariadb() as database:
         create_outbox(database)
         rights = "SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT"
         database.execute(f"GRANT {rights} ON *.* TO debezium@localhost IDENTIFIED BY 'secret'")

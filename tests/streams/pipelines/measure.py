@@ -23,7 +23,8 @@ from tests.streams.pipelines.catalogue import PIPELINES
 from tests.streams.pipelines.pipeline import FIRST, Build, Pipeline, committed, running
 from tests.streams.pipelines.rows import Mistakes, mistakes_in
 from tests.streams.pipelines.tables import OUTBOX_TOPIC, add_events, add_sales, postgres
-from tests.streams.pipelines.workers import Settings, Worker, free_port
+from tests.streams.pipelines.workers import Settings, Worker
+from tests.support.ports import free_port
 from tools.bench.meters import Meter
 
 RATE_MIN, MEMORY_MAX = 1.0, 0.5  # the goal, as parts of Debezium's
@@ -105,7 +106,8 @@ def measure(build: Build, rows: int) -> Figures:
 @contextmanager
 def debezium(work: str, jvm: Sequence[str], tuning: Settings, place: Workspace) -> Iterator[Pipeline]:
     table, change, topic, settings = WORKS[work]
-    with postgres() as database, free_port() as port:
+    port = free_port()
+    with postgres() as database:
         captures.create_outbox(database)
         connector = {**captures.from_postgres(database, captures.THEIRS, [table]), **settings, **tuning}
         yield captures.pipeline_of(database, [change], [topic], [Worker("debezium", place, port, {work: connector}, jvm)])

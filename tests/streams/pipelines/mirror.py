@@ -13,8 +13,9 @@ from tests.cluster.leaders import leaders_of
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.pipeline import GROUP, PARTITIONS, STANDSTILL_S, Pipeline, committed
 from tests.streams.pipelines.rows import customer_of, text_of
-from tests.streams.pipelines.workers import WORKER, free_port, java_command
+from tests.streams.pipelines.workers import WORKER, java_command
 from tests.support.events import create_topic
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 TOPIC, COPY = "rows", "old.rows"
@@ -25,7 +26,8 @@ UNREAD = 10  # records of each partition that the group has not read in the sour
 @contextmanager
 def mirror_maker(place: Workspace) -> Iterator[Pipeline]:
     """Yield a pipeline in which MirrorMaker 2, in dedicated mode, copies a topic from a second quorumlog cluster."""
-    with Quorumlog() as source, free_port() as port:
+    port = free_port()
+    with Quorumlog() as source:
         create_topic(source.bootstrap_servers, TOPIC, partitions=PARTITIONS, config={"min.insync.replicas": "2", SETTING: VALUE})
         producer = Producer({"bootstrap.servers": source.bootstrap_servers, "enable.idempotence": True, "log_level": 0})
 

@@ -14,9 +14,9 @@ from sqlalchemy.exc import OperationalError
 from tests.clients.cache import LackingError
 from tests.streams.pipelines.pipeline import POLL_S, STANDSTILL_S
 from tests.streams.pipelines.rows import CUSTOMERS, customer_of, text_of
-from tests.streams.pipelines.workers import free_port
 from tests.support.databases import Server, maria_server, postgres_server
 from tests.support.machine import programs_of_postgres
+from tests.support.ports import free_port
 
 WRITERS = 3
 assert CUSTOMERS % WRITERS == 0, "each customer must have one writer, or its rows have no order"
@@ -99,7 +99,8 @@ class Database:
 def postgres() -> Iterator[Database]:
     if programs_of_postgres() is None:
         raise LackingError("there is no PostgreSQL (apt-get install postgresql)")
-    with free_port() as port, postgres_server() as server:
+    port = free_port()
+    with postgres_server() as server:
         server.listen(port)
         yield from _with_tables(server, port, "postgresql+psycopg")
 
@@ -108,7 +109,8 @@ def postgres() -> Iterator[Database]:
 def mariadb() -> Iterator[Database]:
     if shutil.which("mariadbd") is None:
         raise LackingError("there is no MariaDB (apt-get install mariadb-server-core mariadb-client-core)")
-    with free_port() as port, maria_server() as server:
+    port = free_port()
+    with maria_server() as server:
         network = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}")
         server.restart_with(*network, "--log-bin=binlog", "--binlog-format=ROW", "--server-id=1", "--sync-binlog=1")
         yield from _with_tables(server, port, "mysql+pymysql")

@@ -11,7 +11,8 @@ from tests.clients.cache import LackingError
 from tests.streams.engines import Instance, Workspace
 from tests.streams.pipelines.pipeline import POLL_S, STANDSTILL_S, Pipeline
 from tests.streams.pipelines.rows import TEXT, customer_of, mistakes_in, text_of
-from tests.streams.pipelines.workers import Worker, free_port
+from tests.streams.pipelines.workers import Worker
+from tests.support.ports import free_port
 
 TOPIC = "rows"
 
@@ -31,9 +32,8 @@ def connect(place: Workspace) -> Iterator[Pipeline]:
         with file.open("a") as lines:
             lines.writelines(f"{text_of(number)}\n" for number in numbers)
 
-    with free_port() as first, free_port() as second:
-        workers = [Worker("worker-1", place, first, connectors), Worker("worker-2", place, second, {})]
-        yield Pipeline(write, list(connectors), workers)
+    workers = [Worker("worker-1", place, free_port(), connectors), Worker("worker-2", place, free_port(), {})]
+    yield Pipeline(write, list(connectors), workers)
 
 
 @contextmanager

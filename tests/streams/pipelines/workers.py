@@ -5,14 +5,13 @@ import sys
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
-from quorumlog.local.layout import ReservedPorts
 from tests.clients import cache
 from tests.streams.engines import LOGGING, Instance, Workspace
 
@@ -30,15 +29,6 @@ WORKER: Settings = {
     "status.storage.partitions": "1",
     "scheduled.rebalance.max.delay.ms": "0",
 }
-
-
-@contextmanager
-def free_port() -> Iterator[int]:
-    ports = ReservedPorts(1)
-    try:
-        yield ports.base_port
-    finally:
-        ports.release()
 
 
 def java_command(main: str, settings: Settings, file: Path, jvm: Sequence[str] = SMALL_JVM) -> list[str]:

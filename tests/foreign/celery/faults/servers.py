@@ -1,13 +1,13 @@
 """The two brokers, each with the same faults."""
 
 import signal
-import socket
 import subprocess
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
 from quorumlog.testing import LocalCluster
+from tests.support.ports import free_port
 from tests.support.waiting import wait_until
 
 
@@ -38,8 +38,7 @@ class Redis:
     """One server with an append-only file, so that its queues survive a kill."""
 
     def __init__(self, stack: ExitStack, directory: Path) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            port = probe.getsockname()[1]
+        port = free_port()
         self.url = f"redis://127.0.0.1:{port}"
         self._stack = stack
         self._log = directory / "redis.log"
