@@ -23,7 +23,15 @@ from quorumlog.wire.records.delay_entries import NO_TRANSACTION, DelayEntry, Ent
 from quorumlog.wire.records.markers import Marker, build_marker
 from quorumlog.wire.wording import counted
 
-from .checks.admission import APPEND_TIME, append_time_buffers, header_of, stored_buffers, validate_batch
+from .checks.admission import (
+    APPEND_TIME,
+    admitted_bytes_max,
+    append_time_buffers,
+    header_of,
+    stored_buffers,
+    too_large_for_node,
+    validate_batch,
+)
 from .checks.inspection import DECOMPRESSED_AT_ONCE_MAX, InspectedBatch, inspect, prepare_for_topic
 from .checks.verification import VerificationGuard, Verifications
 from .dedup.dedup import Dedup, Events, events_of
@@ -79,14 +87,16 @@ class Appender:
         """Validate and prepare a batch as `inspect` does, but return None if more than `bytes_max` bytes need decompression."""
         tp = self._status.tp
         config = self._log.config
-        decompressed_max = self._settings.decompressed_bytes_max
+        admitted_max = admitted_bytes_max(config, self._settings)
         header = header_of(tp, records, config)
         try:
             validate_batch(tp, records, header, config)
+            if len(records) > admitted_max:
+                raise too_large_for_node(tp, len(records), self._settings)
         except ClusterError as error:  # not raised yet: the sequence of a refused batch must hold back the later ones
             return InspectedBatch(records, header, config, error.bare(), is_admitted=False)
         return inspect(
-            tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=decompressed_max, inline_bytes_max=bytes_max
+            tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=admitted_max, inline_bytes_max=bytes_max
         )
 
     def inspect_internal(self, records: Buffer, *, may_be_large: bool = False) -> InspectedBatch:

@@ -1,5 +1,6 @@
 """The settings that all partitions of a node share. Those of a topic are in `metadata/configs/topic.py`."""
 
+import sys
 from dataclasses import dataclass
 
 
@@ -20,4 +21,5 @@ class PartitionSettings:
     segment_files_open_max: int = 100_000  # of all logs; this and the next two are the limits of `budgets.py`
     event_id_bytes_total_max: int = 128 << 20
     producer_bytes_total_max: int = 128 << 20
-    decompressed_bytes_max: int = 64 << 20  # the limit for one batch whose records are read
+    decompressed_bytes_max: int = 64 << 20  # the limit for one stored batch whose records are read; equal on all nodes
+    batch_bytes_max: int = sys.maxsize  # what the node's memory allows for a new batch, also after decompression

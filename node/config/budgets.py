@@ -1,5 +1,6 @@
 """Divides a node's memory and its open files into shares, which are the defaults of the settings that limit them."""
 
+import sys
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, NamedTuple
@@ -15,6 +16,8 @@ MEMORY_DIVISORS = {
     "fetch_session_bytes_total_max": 16,
     "log_cleaner_dedupe_buffer_size": 32,
 }
+BATCH_DIVISOR = 16  # a node holds several copies of a batch while it receives, replicates or compacts it
+REQUEST_DIVISOR = 3  # a request must be read before its batch can be refused with an error code
 MEMORY_BYTES_MIN = 128 << 20  # an empty node needs most of this
 OTHER_FILES_MIN = 256  # RocksDB, the streams to other nodes, the HTTP port, and files that are being copied or synced
 SEGMENT_FILES_DIVISOR = 3  # of the remaining files; connections get the others
@@ -33,11 +36,17 @@ def with_shares(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection
     memory_bytes = config.memory_bytes or limits.memory_bytes
     shares: dict[str, int] = {}
     if memory_bytes:
-        shares |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in MEMORY_DIVISORS.items()}
+        divisors = MEMORY_DIVISORS | {"request_bytes_max": REQUEST_DIVISOR}
+        shares |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in divisors.items()}
     if limits.open_files:
         shares |= _shares_of_files(limits.open_files, config, chosen)
     lowered: dict[str, Any] = {name: min(getattr(config, name), share) for name, share in shares.items() if name not in chosen}
     return replace(config, memory_bytes=memory_bytes, **lowered)
+
+
+def batch_bytes_max(config: NodeConfig) -> int:
+    """Return the size of the largest batch that the node's memory allows, whatever the topic's `max.message.bytes` is."""
+    return max(config.memory_bytes, MEMORY_BYTES_MIN) // BATCH_DIVISOR if config.memory_bytes else sys.maxsize
 
 
 def _shares_of_files(open_files: int, config: NodeConfig, chosen: Collection[str]) -> dict[str, int]:

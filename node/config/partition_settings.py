@@ -2,6 +2,7 @@
 
 from quorumlog.partitions.partition import PartitionSettings
 
+from .budgets import batch_bytes_max
 from .node_config import NodeConfig
 
 
@@ -19,4 +20,5 @@ def partition_settings(config: NodeConfig) -> PartitionSettings:
         segment_files_open_max=config.segment_files_open_max,
         event_id_bytes_total_max=config.event_id_bytes_total_max,
         producer_bytes_total_max=config.producer_bytes_total_max,
+        batch_bytes_max=batch_bytes_max(config),
     )

@@ -348,7 +348,12 @@ class Fetch:
 
     def _lacks_memory(self, attempt: FetchAttempt) -> bool:
         """Return whether the records of an attempt must be dropped, because the memory for responses is full."""
-        return attempt.size > SMALL_BYTES and self._services.responses.must_wait(self._client.tenant, has_turn=self._has_turn)
+        if attempt.size <= SMALL_BYTES:
+            return False
+        self._reserve(0)  # its own records are not in its way
+        must_wait = self._services.responses.must_wait(self._client.tenant, has_turn=self._has_turn)
+        self._reserve(attempt.size if self.is_large else 0)  # a thread will build its response
+        return must_wait
 
     async def _wait_for_memory(self, timeout_s: float) -> None:
         self._reserve(0)
@@ -373,7 +378,7 @@ class Fetch:
     def _reserve(self, size: int) -> None:
         """Set the bytes that this request takes from the room of other responses."""
         if size != self._reserved_bytes:
-            self._services.responses.reserve(size - self._reserved_bytes)
+            self._services.responses.reserve(self._client.tenant, size - self._reserved_bytes)
             self._reserved_bytes = size
 
     def _conclude(self, attempt: FetchAttempt) -> int:

@@ -134,6 +134,7 @@ class ShareFetch:
         self._errors: dict[TopicIdPartition, ClusterError] = {}
         self._cache_misses: list[CacheMiss] = []  # what to prefetch from disk before the next attempt
         self._lacks_memory = False  # the last attempt found the memory for responses full
+        self._reserved_bytes = 0  # of that memory, for the acquired records
         self._has_turn = False  # it has waited for that memory
         self._is_interrupted = False  # the last attempt stopped early, so the next one follows without a wait
 
@@ -174,8 +175,14 @@ class ShareFetch:
             return
         for share in shares:
             room -= self._take(share, room)
+        self._reserve(sum(taken.size for taken, _ in self._taken.values()))
         if self._config.limits_members and not self._session.may_fetch_ahead:
             self._allow_time_for_each_job()
+
+    def _reserve(self, size: int) -> None:
+        """Set the bytes that this request takes from the room of other responses."""
+        self._services.responses.reserve(self._call.client.tenant, size - self._reserved_bytes)
+        self._reserved_bytes = size
 
     def _allow_time_for_each_job(self) -> None:
         """Multiply the duration of the new locks by their number.
@@ -241,16 +248,14 @@ class ShareFetch:
 
     async def answer(self) -> Fields:
         """Wait for records if there are none yet, wait until acknowledgments and locks are stored, and return the response."""
-        if self._session.manages_own_locks and not self._is_done:
-            await self._await_loads()
-        if not self._is_done:
-            await self._wait()
-        taken_bytes = sum(taken.size for taken, _ in self._taken.values())
-        self._services.responses.reserve(taken_bytes)
         try:
+            if self._session.manages_own_locks and not self._is_done:
+                await self._await_loads()
+            if not self._is_done:
+                await self._wait()
             await all_stored([*self._acknowledged.values(), *(stored for _, stored in self._taken.values())])
         finally:
-            self._services.responses.reserve(-taken_bytes)
+            self._reserve(0)
         return self._response()
 
     async def _await_loads(self) -> None:

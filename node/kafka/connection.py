@@ -26,6 +26,7 @@ from quorumlog.host.tcp_state import unacknowledged_bytes
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.wire.catalogue import PRODUCE
+from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.cursor import DecodeError
 from quorumlog.wire.frames import FrameError, FrameReader, framed, split_buffers
 from quorumlog.wire.produce import expects_no_response
@@ -52,6 +53,7 @@ CLOSE_DELAY_S = 0.5  # between the reply that refuses a client and the end of it
 LINGER_S = 10.0  # for a client to close a connection on which the node has ended its own direction
 REQUESTS_PER_TURN = 8  # of one connection; then the other connections have their turn
 QUICK_S = 0.002
+FETCH_APIS = frozenset({ApiKey.FETCH, ApiKey.SHARE_FETCH})
 REQUESTS_IN_BURST = 1  # per turn, of a client that is faster than its quota, so that its burst hardly delays others
 
 
@@ -129,6 +131,7 @@ class KafkaConnection(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.received_at = self._loop.time()
         self.client = Client("?", listener.name)
+        self.is_fetching = False  # its latest request is a Fetch or a ShareFetch
         self._authentication_timer: asyncio.TimerHandle | None = None  # the deadline, until the client has authenticated
         if listener.protocol.uses_sasl:
             self._expect_authentication()
@@ -313,6 +316,7 @@ class KafkaConnection(asyncio.Protocol):
         """Dispatch a request, and give it a slot."""
         dispatched = self._now()
         self.client.received_at = received
+        self.is_fetching = api_key in FETCH_APIS
         result = self._dispatcher.dispatch(frame, self.client)
         slot = ResponseSlot(api_key, received, dispatched, self._now())
         (self._quick_apis.add if slot.returned - dispatched < QUICK_S else self._quick_apis.discard)(api_key)

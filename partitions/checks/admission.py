@@ -25,10 +25,12 @@ from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 from quorumlog.wire.records.compression import Compression, check_lz4_frame
 
 from ..log.scan import LocatedBatch
+from ..settings import PartitionSettings
 
 APPEND_TIME = "LogAppendTime"
 COMPRESSION_MAX = 4  # zstd
 RECORD_BYTES_MIN = 7  # length, attributes, two deltas, key length, value length, header count: a byte each
+GROWTH_ALLOWED = 4  # a batch may decompress to this many times `max.message.bytes`
 COPIED_BYTES_MAX = 4 << 10  # to copy such a batch costs less than to write and send its pieces
 _AFTER_CRC_FIELD = 21
 
@@ -100,6 +102,27 @@ def validate_batch(
             tp,
             f"producer {header.producer_id} sent a negative epoch ({header.producer_epoch}) or sequence ({header.base_sequence})",
         )
+
+
+def admitted_bytes_max(config: TopicConfig, settings: PartitionSettings) -> int:
+    """Return the size that a produced batch may have on this node, before and after decompression.
+
+    Each replica must be able to read the records for compaction and deduplication, so such a topic cannot raise the limit.
+    """
+    bytes_max = settings.decompressed_bytes_max
+    grown_bytes = GROWTH_ALLOWED * config.max_message_bytes
+    if grown_bytes > bytes_max and not config.is_compacted and config.quorumlog_dedup_window_ms <= 0:
+        bytes_max = grown_bytes
+    return bytes_max if bytes_max < settings.batch_bytes_max else settings.batch_bytes_max
+
+
+def too_large_for_node(tp: TopicPartition, size: int, settings: PartitionSettings) -> ClusterError:
+    """Return the error for a batch that `max.message.bytes` allows, but `admitted_bytes_max` does not."""
+    if size > settings.batch_bytes_max:
+        limit = f"the leader's memory (memory_bytes) allows {settings.batch_bytes_max}"
+    else:
+        limit = f"a topic with compaction or deduplication allows {settings.decompressed_bytes_max}"
+    return ClusterError(ErrorCode.message_too_large, f"{tp}: a batch of {size} bytes; {limit}")
 
 
 def validate_fetched_batches(

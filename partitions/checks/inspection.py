@@ -42,7 +42,6 @@ from .topic_rules import check_records, recompressed, wanted_compression
 UNCOMPRESSED = "uncompressed"
 ALL = "all"
 DECOMPRESSED_AT_ONCE_MAX = 4 << 20  # bytes on the event loop, a few ms: a batch of 4 KB may contain 64 MiB
-GROWTH_ALLOWED = 4  # a batch may always decompress to this many times `max.message.bytes`
 SPLIT_AT_ONCE_MAX = 500  # records on the event loop, a few ms
 READ_AT_ONCE_MAX = 10_000  # records on the event loop, about 10 ms
 BELIEVED_MS = 60_000  # the header's max timestamp may exceed those of the sampled records by this much
@@ -113,19 +112,16 @@ def _with_split(
     """
     header = whole.header
     config = whole.config
-    decompressed_max = max(bytes_max, GROWTH_ALLOWED * whole.config.max_message_bytes)
     try:
         data = bytes(
-            decompress(
-                header.compression, memoryview(whole.records)[HEADER_SIZE:], bytes_max=min(decompressed_max, inline_bytes_max)
-            )
+            decompress(header.compression, memoryview(whole.records)[HEADER_SIZE:], bytes_max=min(bytes_max, inline_bytes_max))
         )
         may_have_delays = may_have_requests(data)
         if may_have_delays and header.record_count > SPLIT_AT_ONCE_MAX and inline_bytes_max < sys.maxsize:
             return None
         parts = split(tp, data, header, config, wall_ms) if may_have_delays else None
     except BatchError as error:
-        if (header.compression or len(whole.records) > inline_bytes_max) and inline_bytes_max < decompressed_max:
+        if (header.compression or len(whole.records) > inline_bytes_max) and inline_bytes_max < bytes_max:
             return None
         return replace(whole, refusal=ClusterError(ErrorCode.invalid_record, f"{tp}: {error}"))
     except ClusterError as error:
@@ -192,12 +188,10 @@ def _corrected(
         return (
             _with_corrected_header(batch, header, header.max_timestamp) if header.attributes & BROKERS_BITS else (batch, header)
         )
-    # A topic that allows larger batches also allows more decompressed bytes.
-    bytes_max = max(decompressed_bytes_max, GROWTH_ALLOWED * config.max_message_bytes)
     try:
         data: Buffer = memoryview(batch)[HEADER_SIZE:]
         if compression:
-            data = decompress(compression, data, bytes_max=min(bytes_max, inline_bytes_max))
+            data = decompress(compression, data, bytes_max=min(decompressed_bytes_max, inline_bytes_max))
         contents = contents_of(data, header.record_count, read_all=read_all)
         if contents.read_count < header.record_count and uses_create_time and not _has_plausible_timestamp(header, contents):
             contents = contents_of(data, header.record_count, read_all=True)
@@ -206,7 +200,7 @@ def _corrected(
                 return None
             refuse_requests(tp, bytes(data), header)
     except BatchError as error:
-        if compression and inline_bytes_max < bytes_max:
+        if compression and inline_bytes_max < decompressed_bytes_max:
             return None
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: {error}") from error
     oldest, newest = header.base_timestamp + contents.oldest, header.base_timestamp + contents.newest

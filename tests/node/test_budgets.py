@@ -24,6 +24,7 @@ def test_the_shares_of_a_small_container_leave_half_of_its_memory():
     assert (config.memory_bytes, config.request_bytes_total_max) == (512 * MIB, 64 * MIB)
     assert sum(getattr(config, name) for name in MEMORY_DIVISORS) < 256 * MIB
     assert (config.connections_max, config.segment_files_open_max) == (512, 256)
+    assert config_with(ProcessLimits(150 * MIB)).request_bytes_max == 50 * MIB
 
 
 def test_a_large_machine_keeps_the_defaults():

@@ -14,7 +14,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from quorumlog.host.ports import Clock
-from quorumlog.partitions.checks.inspection import GROWTH_ALLOWED, InspectedBatch
+from quorumlog.partitions.checks.admission import admitted_bytes_max
+from quorumlog.partitions.checks.inspection import InspectedBatch
 from quorumlog.partitions.checks.topic_rules import RecordsRefused
 from quorumlog.partitions.partition import Partition
 from quorumlog.registry.exchange import QUESTION, RegistryRequest, RegistryResponse
@@ -87,7 +88,7 @@ class SchemaChecks(WriteStep):
         """
         if batch.refusal is not None:
             return batch
-        bytes_max = max(partition.settings.decompressed_bytes_max, GROWTH_ALLOWED * batch.config.max_message_bytes)
+        bytes_max = admitted_bytes_max(batch.config, partition.settings)
         examination = self._examination(partition, batch, decompressed_bytes_max=bytes_max)
         deadline = self._clock.now() + ANSWER_WITHIN_S
         while True:

@@ -7,7 +7,8 @@
 The clients of one tenant have half of that. While consumers wait, a client that reads nothing is closed.
 
 The last quarter is for other responses, whose size is known only when they exist. Beyond the limit, the connection that has read
-nothing for the longest time is closed.
+nothing for the longest time is closed. One fetch response of more than a quarter does not count for that, so that a client can
+read a stored batch of any size.
 """
 
 import asyncio
@@ -30,6 +31,7 @@ class Reader(Protocol):
     """A connection whose responses are counted."""
 
     client: Client
+    is_fetching: bool  # its latest request is a Fetch or a ShareFetch
 
     @property
     def bytes_in_kernel(self) -> int:
@@ -83,10 +85,19 @@ class ResponseMemory:
         """Close connections, those without progress for the longest time first, until the limit is kept."""
         if self.bytes > self.bytes_max:
             self._refresh_if_due()
-        while self.bytes > self.bytes_max:
-            next(iter(self._holdings)).refuse(
-                f"the responses to all clients exceed the limit ({self.bytes} bytes), and this client is not reading"
-            )
+        if self.bytes <= self.bytes_max:
+            return
+        oversize = self._oversize_reader()
+        oversize_bytes = 0 if oversize is None else self._holdings[oversize].size
+        while self.bytes - oversize_bytes > self.bytes_max:
+            reader = next(reader for reader in self._holdings if reader is not oversize)
+            reader.refuse(f"the responses to all clients exceed the limit ({self.bytes} bytes), and this client is not reading")
+
+    def _oversize_reader(self) -> Reader | None:
+        """Return the consumer with the most unsent bytes, if they are more than the quarter that fetches leave free."""
+        free_bytes = self.bytes_max - self._fetched_bytes_max
+        readers = [reader for reader, holding in self._holdings.items() if reader.is_fetching and holding.size > free_bytes]
+        return max(readers, key=lambda reader: self._holdings[reader].size, default=None)
 
     # --- fetches
 
@@ -94,11 +105,12 @@ class ResponseMemory:
         """Return the bytes of records that one more response may have. It leaves as much for the next one, and each waiter."""
         if self.bytes > self._fetched_bytes_max // 2 // TENANT_DIVISOR:
             self._refresh_if_due()
-        return max(0, self._left_bytes(tenant) - self._reserved_bytes) // (2 + len(self._line))
+        return max(0, self._left_bytes(tenant)) // (2 + len(self._line))
 
-    def reserve(self, size: int) -> None:
+    def reserve(self, tenant: str, size: int) -> None:
         """Take `size` bytes from the room for a response that is still being built. A negative size gives them back."""
         self._reserved_bytes += size
+        self._tenant_bytes[tenant] += size
 
     def must_wait(self, tenant: str, *, has_turn: bool) -> bool:
         """Return whether a response that is not small must wait. `has_turn` is the result of an earlier `wait_for_turn`."""
@@ -121,7 +133,7 @@ class ResponseMemory:
     # --- inside
 
     def _left_bytes(self, tenant: str) -> int:
-        left_bytes = self._fetched_bytes_max - self.bytes
+        left_bytes = self._fetched_bytes_max - self.bytes - self._reserved_bytes
         if tenant == NO_TENANT:
             return left_bytes
         return min(left_bytes, self._fetched_bytes_max // TENANT_DIVISOR - self._tenant_bytes[tenant])

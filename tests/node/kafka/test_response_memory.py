@@ -3,6 +3,7 @@
 import asyncio
 
 from quorumlog.node.kafka.dispatch import EncodedResponse
+from quorumlog.wire.codes import ApiKey
 from tests.fakes import virtual_time
 from tests.node.kafka.listener_harness import ListenerHarness, request
 
@@ -74,5 +75,21 @@ def test_a_reader_is_not_stalled_while_only_the_buffer_of_the_kernel_shrinks(mon
         readers = [unread_response(scene) for _ in range(4)]
         assert not await scene.clients.responses.wait_for_turn("", 20)
         assert not any(reader.closed for reader in readers)
+
+    virtual_time.run(main())
+
+
+def test_one_fetch_response_may_exceed_the_limit_without_harm_to_other_readers():
+    async def main():
+        sizes = iter((RESPONSE_BYTES, 2 * LIMIT, 100, 2 * LIMIT))
+        scene = ListenerHarness(lambda _frame: EncodedResponse((bytes(next(sizes)),)), response_bytes_total_max=LIMIT)
+        transports = []
+        for key in (ApiKey.FETCH, ApiKey.FETCH, ApiKey.HEARTBEAT, ApiKey.FETCH):
+            assert not any(transport.closed for transport in transports)
+            connection, transport = scene.connect()
+            transport.stuck = True
+            connection.data_received(request(key))
+            transports.append(transport)
+        assert scene.clients.responses.bytes <= 3 * LIMIT
 
     virtual_time.run(main())

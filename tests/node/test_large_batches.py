@@ -1,0 +1,63 @@
+"""Tests that a node accepts only batches that its memory allows, and serves all that it has stored."""
+
+import asyncio
+from dataclasses import replace
+
+from quorumlog.metadata.configs.topic import TopicConfig
+from quorumlog.partitions.checks.admission import admitted_bytes_max
+from quorumlog.partitions.settings import PartitionSettings
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.records.compression import Compression
+from quorumlog.wire.records.record import Record
+from tests.node.cluster import on_nodes
+from tests.node.features.shares.stage import on_a_queue
+from tests.node.kafka.consumers import Consumer
+
+MIB = 1 << 20
+GENEROUS = {"max.message.bytes": str(64 * MIB)}
+
+
+def record_of(machine, size):
+    return [Record(0, machine.node.host.clock.wall_ms(), b"key", bytes(size))]
+
+
+@on_nodes(1, memory_bytes=str(128 * MIB))
+async def test_a_batch_beyond_a_sixteenth_of_the_memory_is_refused_whatever_the_topic_allows(cluster):
+    node = cluster[1]
+    await cluster.create("results", [1], settings=GENEROUS)
+    assert await node.produce("results", record_of(node, 8 * MIB)) is ErrorCode.message_too_large
+    assert await node.produce("results", record_of(node, 8 * MIB), compression=Compression.ZSTD) is ErrorCode.invalid_record
+    assert await node.produce("results", record_of(node, 7 * MIB), compression=Compression.ZSTD) is ErrorCode.none
+    assert node.partition("results").log_end_offset == 1
+
+
+def test_a_topic_cannot_admit_more_than_compaction_and_deduplication_read():
+    settings = PartitionSettings()
+    generous = TopicConfig(max_message_bytes=100 * MIB)
+    assert admitted_bytes_max(generous, settings) == 400 * MIB
+    for config in (TopicConfig(), replace(generous, cleanup_policy=("compact",)), replace(generous, quorumlog_dedup_window_ms=1)):
+        assert admitted_bytes_max(config, settings) == settings.decompressed_bytes_max
+
+
+@on_nodes(1, response_bytes_total_max=str(MIB))
+async def test_a_stored_batch_beyond_the_memory_for_responses_is_fetched_by_one_consumer_after_the_other(cluster):
+    node = cluster[1]
+    await cluster.create("results", [1], settings=GENEROUS)
+    assert await node.produce("results", record_of(node, 2 * MIB)) is ErrorCode.none
+    fetched = await asyncio.gather(*(Consumer(node.node).fetch("results") for _ in range(3)))
+    assert [len(records) // MIB for records in fetched] == [2, 2, 2]
+
+
+@on_a_queue(topic=GENEROUS, response_bytes_total_max=str(MIB))
+async def test_members_of_a_share_group_get_such_batches_one_after_the_other(queue):
+    members = [await queue.member(name) for name in "abc"]
+    consumers = [Consumer(queue.node) for _ in members]
+    for member in members:
+        assert await member.fetch() == []
+    for member, consumer in zip(members, consumers, strict=True):
+        body = {"group_id": "workers", "member_id": member.name, "share_session_epoch": 1, "max_wait_ms": 5_000}
+        consumer.send(ApiKey.SHARE_FETCH, body | {"max_bytes": MIB, "max_records": 1, "min_bytes": 1})
+    await asyncio.gather(*(queue.produce(record_of(queue, 2 * MIB)) for _ in members))
+    responses = await asyncio.gather(*(consumer.receive() for consumer in consumers))
+    assert [len(response.responses[0].partitions[0].records) // MIB for response in responses] == [2, 2, 2]
