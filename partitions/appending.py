@@ -27,6 +27,7 @@ from .checks.admission import (
     APPEND_TIME,
     admitted_bytes_max,
     append_time_buffers,
+    check_compactable,
     header_of,
     stored_buffers,
     too_large_for_node,
@@ -93,6 +94,8 @@ class Appender:
             validate_batch(tp, records, header, config)
             if len(records) > admitted_max:
                 raise too_large_for_node(tp, len(records), self._settings)
+            if config.is_compacted:
+                check_compactable(tp, header, self._settings)
         except ClusterError as error:  # not raised yet: the sequence of a refused batch must hold back the later ones
             return InspectedBatch(records, header, config, error.bare(), is_admitted=False)
         return inspect(

@@ -9,6 +9,7 @@ import os
 import sys
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import IO
 
 from quorumlog.host.disk import RealFile
@@ -22,6 +23,7 @@ from quorumlog.wire.batches import BatchError
 from .frames import Closed, job_of, read_frame, report, write_frame
 
 LOWEST_PRIORITY = 19
+KILLED_FIRST = 1000
 SLEEP_LEAST_S, SLEEP_MOST_S = 0.01, 0.25
 
 
@@ -75,6 +77,7 @@ class Pace:
 def main(root: str) -> None:
     """Run the compaction jobs that arrive on standard input, until the node closes the pipe or is gone."""
     set_lowest_cpu_priority()
+    yield_memory_to_node()
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # output of libraries must not get between the frames
 
@@ -94,6 +97,12 @@ def set_lowest_cpu_priority() -> None:
     os.nice(LOWEST_PRIORITY)
     with suppress(AttributeError, OSError):
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+
+
+def yield_memory_to_node() -> None:
+    """Make Linux kill this process before the node if memory runs out. That only fails a pass."""
+    with suppress(OSError):
+        Path("/proc/self/oom_score_adj").write_text(str(KILLED_FIRST))
 
 
 def _run(job: CleaningJob, files: FilesBeside, pace: Pace, answers: IO[bytes]) -> None:

@@ -31,6 +31,7 @@ APPEND_TIME = "LogAppendTime"
 COMPRESSION_MAX = 4  # zstd
 RECORD_BYTES_MIN = 7  # length, attributes, two deltas, key length, value length, header count: a byte each
 GROWTH_ALLOWED = 4  # a batch may decompress to this many times `max.message.bytes`
+COMPACTED_RECORD_BYTES = 128  # each record of a compacted topic counts as at least so many bytes of `batch_bytes_max`
 COPIED_BYTES_MAX = 4 << 10  # to copy such a batch costs less than to write and send its pieces
 _AFTER_CRC_FIELD = 21
 
@@ -123,6 +124,14 @@ def too_large_for_node(tp: TopicPartition, size: int, settings: PartitionSetting
     else:
         limit = f"a topic with compaction or deduplication allows {settings.decompressed_bytes_max}"
     return ClusterError(ErrorCode.message_too_large, f"{tp}: a batch of {size} bytes; {limit}")
+
+
+def check_compactable(tp: TopicPartition, header: BatchHeader, settings: PartitionSettings) -> None:
+    """Raise MESSAGE_TOO_LARGE if a batch has more records than the node's memory allows in a compacted topic."""
+    count_max = settings.batch_bytes_max // COMPACTED_RECORD_BYTES
+    if header.record_count > count_max:
+        reason = f"{tp}: a batch of {header.record_count} records; the leader's memory (memory_bytes) can compact {count_max}"
+        raise ClusterError(ErrorCode.message_too_large, reason)
 
 
 def validate_fetched_batches(

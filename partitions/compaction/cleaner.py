@@ -22,14 +22,14 @@ from collections.abc import Iterator, Sequence
 from typing import Protocol
 
 from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError
-from quorumlog.wire.batches import HEADER, HEADER_SIZE, NO_TIMESTAMP, BatchError, BatchHeader
+from quorumlog.wire.batches import HEADER, NO_TIMESTAMP, BatchError, BatchHeader
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import record_slices
 
-from ..log.index import IndexEntry, encode_blocks
+from ..log.index import BLOCK_ENTRIES, IndexEntry, encode_blocks
 from ..log.scan import walk_whole
 from ..log.segment import Segment, cleaned_name
+from .batch_memory import records_of
 from .job import CleanedGroup, CleanedLog, CleaningJob, SourceSegment, group_segments
 from .offset_map import OffsetMap
 from .record_filter import RecordFilter
@@ -128,7 +128,7 @@ class _Cleaning:
         if not header.record_count:
             return True
         try:
-            data = bytes(decompress(header.compression, batch[HEADER_SIZE:], bytes_max=self.job.decompressed_bytes_max))
+            data = records_of(self.job, header, batch)
             slices = list(record_slices(data, header))
         except BatchError:  # the second read keeps it, and none of its keys may replace an earlier record
             transactions.on_unreadable(header)
@@ -225,7 +225,8 @@ class _Writer:
         self._unsynced_bytes = 0
         self._size = 0
         self._max_timestamp = NO_TIMESTAMP
-        self._entries: list[IndexEntry] = []
+        self._blocks: list[tuple[int, bytes]] = []  # of the index; they take a tenth of the memory of their entries
+        self._entries: list[IndexEntry] = []  # those that are in no block yet
         self._bytes_since_entry = 0
 
     def add(self, batch: Buffer) -> None:
@@ -234,6 +235,9 @@ class _Writer:
         if self._size > 0 and self._bytes_since_entry >= self._interval_bytes:
             self._entries.append(IndexEntry(header.base_offset, self._size, self._max_timestamp))
             self._bytes_since_entry = 0
+            if len(self._entries) == BLOCK_ENTRIES:
+                self._blocks += encode_blocks(self._group[0].base_offset, self._entries)
+                self._entries = []
         self._bytes_since_entry += header.size
         self._size += header.size
         self._max_timestamp = max(self._max_timestamp, header.newest_timestamp)
@@ -257,7 +261,7 @@ class _Writer:
             size=self._size,
             max_timestamp=self._max_timestamp,
             created_ms=self._group[-1].created_ms,
-            index_blocks=tuple(encode_blocks(base_offset, self._entries)),
+            index_blocks=(*self._blocks, *encode_blocks(base_offset, self._entries)),
             markers_gone=tuple(self.markers_gone),
             is_changed=self.is_changed,
             purged_to=purged_to if purged_to > base_offset else 0,

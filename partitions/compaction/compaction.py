@@ -135,6 +135,7 @@ class ReplicaCompaction:
             segment_bytes=log.segment_bytes,
             index_interval_bytes=log.index.interval_bytes,
             decompressed_bytes_max=self._settings.decompressed_bytes_max,
+            batch_bytes_max=self._settings.batch_bytes_max,
             map_bytes=map_bytes,
             map_load=map_load,
             epoch_starts=tuple(log.epochs.starts),

@@ -4,6 +4,7 @@ A log has a clean part, which contains each key once, and then a dirty part. The
 not be compacted: one that is active or too young, or has uncommitted records or an open transaction. Only whole segments count.
 """
 
+import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
@@ -54,6 +55,7 @@ class CleaningJob:
     aborted: tuple[AbortedTransaction, ...] = ()
     may_expire: bool = True  # False while `now_ms` is unconfirmed: tombstones and markers stay, and get no delete horizon
     purge_delay_ms: int = 0  # tombstones and markers stay for this long after their delete horizon
+    batch_bytes_max: int = sys.maxsize  # of the node; see `batch_memory.py`
 
 
 @dataclass(frozen=True, slots=True)

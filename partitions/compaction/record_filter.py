@@ -18,14 +18,14 @@ A batch whose records cannot be read is kept and counted. It must not stop the c
 
 from collections.abc import Sequence
 
-from quorumlog.wire.batches import DELETE_HORIZON, HEADER_SIZE, NO_TIMESTAMP, BatchError, BatchHeader, Buffer
+from quorumlog.wire.batches import DELETE_HORIZON, NO_TIMESTAMP, BatchError, BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.delay_entries import floor_in, is_entry
 from quorumlog.wire.records.producer_reset import is_reset
 from quorumlog.wire.records.record import Slice, record_slices, timestamp_delta, with_timestamp_delta
 from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
 
+from .batch_memory import records_of
 from .job import CleaningJob
 from .offset_map import OffsetMap
 from .transactions import CleanedTransactions
@@ -59,7 +59,7 @@ class RecordFilter:
                 return batch
             return emptied(header._replace(attributes=0)) if is_last or self._is_needed(header) else None
         try:
-            data = bytes(self._payload(header, batch))
+            data = records_of(self._job, header, batch)
             slices = list(record_slices(data, header))
         except BatchError:
             self.transactions.on_unreadable(header)
@@ -85,13 +85,6 @@ class RecordFilter:
             record_count=len(kept),
             newest_timestamp=_newest(header, data, kept),
         )
-
-    def _payload(self, header: BatchHeader, batch: Buffer) -> Buffer:
-        """Return the decompressed records of a batch."""
-        payload = memoryview(batch)[HEADER_SIZE : header.size]
-        if not header.record_count:  # an emptied batch has no payload, compressed or not
-            return payload
-        return decompress(header.compression, payload, bytes_max=self._job.decompressed_bytes_max)
 
     def _kept(self, header: BatchHeader, slices: list[Slice]) -> tuple[list[Slice], bool]:
         """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records.
