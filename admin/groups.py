@@ -209,7 +209,8 @@ class Groups:
         def send(node: Node, partitions: list[TopicPartition]) -> dict[TopicPartition, Refused | None]:
             topics = with_fields(partitions, entry)
             body = {"group_id": group, "generation_id_or_member_epoch": NO_GENERATION, "member_id": "", "topics": topics}
-            return _errors(self._transport.send(ApiKey.OFFSET_COMMIT, body, node=node, versions=WITH_NAMES))
+            errors = _errors(self._transport.send(ApiKey.OFFSET_COMMIT, body, node=node, versions=WITH_NAMES))
+            return {partition: _explained(error, group) for partition, error in errors.items()}
 
         self._transport.scatter(
             commits, send, lambda partitions: dict.fromkeys(partitions, self._transport.coordinators([group])[group])
@@ -319,6 +320,14 @@ def _error(result: Struct) -> Refused | None:
 
 def _errors(response: Struct) -> dict[TopicPartition, Refused | None]:
     return {partition: error_in(result, str(partition)) for partition, result in by_place(response.topics).items()}
+
+
+def _explained(error: Refused | None, group: str) -> Refused | None:
+    """Add the possible causes to a POLICY_VIOLATION of OffsetCommit, whose response has no message."""
+    if error is None or error.code is not ErrorCode.policy_violation:
+        return error
+    causes = "its coordinator or tenant has too many groups (see `quorumlog groups delete --idle`), or the cluster is fenced"
+    return Refused(error.code, f"group {group!r} is refused: {causes}")
 
 
 def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | AdminError:

@@ -13,6 +13,7 @@ from quorumlog.partitions.budgets import StorageBudgets
 from quorumlog.wire.reports import EXHAUSTED_SHARES, ExhaustedShare
 
 from .config import NodeConfig
+from .coordination.memory_limit import WARNING_FRACTION, MemoryLimit
 from .features.shares.sessions import ShareSessions
 from .kafka import fetch_sessions, last_fetches
 from .kafka.clients import ClientConnections
@@ -32,6 +33,7 @@ class Share(NamedTuple):
     used: int
     limit: int
     effect: str  # what clients notice now; "" unless the share is exhausted
+    is_forecast: bool = False  # the limit is not reached yet, and `effect` is what will happen
 
 
 class Budgets:
@@ -46,6 +48,9 @@ class Budgets:
         share_sessions: ShareSessions,
         storage: StorageBudgets,
         used_memory_bytes: Callable[[], int],
+        *,
+        groups: MemoryLimit,
+        transactional_ids: MemoryLimit,
     ) -> None:
         self._config = config
         self._clients = clients
@@ -53,6 +58,8 @@ class Budgets:
         self._last_fetches = last
         self._share_sessions = share_sessions
         self._storage = storage
+        self._groups = groups
+        self._transactional_ids = transactional_ids
         self._used_memory_bytes = used_memory_bytes
         self._now = asyncio.get_running_loop().time
 
@@ -78,6 +85,14 @@ class Budgets:
                 responses.bytes_max,
                 self._if_recent(responses.waited_at, "consumers wait"),
             ),
+            Share(
+                "waiting_fetch_bytes_total_max",
+                clients.waiting_fetches.bytes,
+                clients.waiting_fetches.bytes_max,
+                self._if_recent(clients.waiting_fetches.throttled_at, "consumers of many partitions are throttled"),
+            ),
+            _of_coordinator(self._groups, "groups"),
+            _of_coordinator(self._transactional_ids, "transactional ids"),
             _of_storage("event_id_bytes_total_max", self._storage.event_ids, "deduplication reads from the disk, and is slower"),
             _of_storage("producer_bytes_total_max", self._storage.producers, "idempotent producers are slower"),
             _of_storage("segment_files_open_max", self._storage.files, "files are often opened again, which costs CPU time"),
@@ -100,14 +115,16 @@ class Budgets:
         return Reporter(EXHAUSTED_SHARES, ResourceKind.BROKER, lambda _: self._exhausted())
 
     def _exhausted(self) -> list[ExhaustedShare]:
-        return [
-            ExhaustedShare(setting=share.setting, limit=share.limit, effect=share.effect)
-            for share in self.shares()
-            if share.effect
-        ]
+        exhausted = []
+        for share in self.shares():
+            if share.effect:
+                exhausted.append(ExhaustedShare(setting=share.setting, limit=share.limit, effect=share.effect))
+                if share.is_forecast:
+                    exhausted[-1]["used_percent"] = 100 * share.used // share.limit
+        return exhausted
 
     def _whole_memory(self) -> Share:
-        """Return the memory of the process, which also holds what has no share: partitions, groups and transactional ids."""
+        """Return the memory of the process, which also holds what has no share, such as partitions."""
         used, limit = self._used_memory_bytes(), self._config.memory_bytes
         is_nearly_full = 0 < limit * MEMORY_WARNING_FRACTION <= used
         return Share("memory_bytes", used, limit, "the system may soon kill it" if is_nearly_full else "")
@@ -118,6 +135,15 @@ class Budgets:
 
 def _of_storage(setting: str, share: StorageShare, effect: str) -> Share:
     return Share(setting, share.used, share.limit, effect if share.is_exhausted else "")
+
+
+def _of_coordinator(memory: MemoryLimit, names: str) -> Share:
+    used = memory.used_bytes()
+    if used < WARNING_FRACTION * memory.bytes_max:
+        return Share(memory.setting, used, memory.bytes_max, "")
+    is_forecast = used < memory.bytes_max
+    effect = f"new {names} {'will soon be' if is_forecast else 'are'} refused; {memory.remedy}"
+    return Share(memory.setting, used, memory.bytes_max, effect, is_forecast)
 
 
 def fetch_caches(

@@ -485,6 +485,8 @@ class Node:
             self.features.shares.sessions,
             self.replicas.budgets,
             host.used_memory_bytes,
+            groups=self._groups.memory,
+            transactional_ids=transactions.memory,
         )
         core = CoreReports(
             config,
@@ -547,6 +549,7 @@ class Node:
             markers=markers,
             verifier=TransactionVerifier(config.node_id, transactions, self.cluster, self.peers, self._tasks),
             responses=self.clients.responses,
+            waiting_fetches=self.clients.waiting_fetches,
             authenticator=self._make_authenticator(),
             authorizer=self._authorizer,
             api_versions={key: api.advertised_versions for key, api in API_TABLE.items()},

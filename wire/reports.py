@@ -296,6 +296,7 @@ class ExhaustedShare(TypedDict):
     setting: str
     limit: int
     effect: str
+    used_percent: NotRequired[int]  # only in a warning before the limit is reached
 
 
 class NodeLocation(TypedDict):

@@ -74,6 +74,8 @@ class Context:
     buffer: OperationBuffer[Record]
     record_bytes_max: int = 1_000_000
     """The maximum size of a record, key and value together. A request that needs more must be refused before it is decided."""
+    may_grow: Callable[[], bool] = lambda: True
+    """Returns whether the node has memory for further offsets of its groups."""
     holds: PartitionGate = field(default_factory=PartitionGate)
     timers: Timers = field(default_factory=Timers)
     groups: dict[str, AnyGroup] = field(default_factory=dict)

@@ -23,6 +23,10 @@ from .records import CommittedOffset
 ROW = Struct(">qiq")
 PARTITION_BITS = 32
 PARTITION_MASK = (1 << PARTITION_BITS) - 1
+# Estimates of memory:
+PACKED_BYTES = 200  # the arrays of one group, while they are empty
+OFFSET_BYTES = 30
+METADATA_BYTES = 100  # of one offset, beside the characters
 
 
 @dataclass(slots=True, eq=False)
@@ -57,35 +61,38 @@ class PackedOffsets:
         index = bisect_left(self.keys, key)
         return index if index < len(self.keys) and self.keys[index] == key else None
 
-    def put(self, topic: StoredTopic, partition: int, row: bytes, metadata: str, committed_ms: int) -> None:
-        """Add or replace an offset. `row` is packed with ROW."""
+    def put(self, topic: StoredTopic, partition: int, row: bytes, metadata: str, committed_ms: int) -> int:
+        """Add or replace an offset, and return the bytes by which the memory has grown. `row` is packed with ROW."""
         key = _key(topic, partition)
         index = bisect_left(self.keys, key)
         start = index * ROW.size
+        grown_bytes = 0
         if index < len(self.keys) and self.keys[index] == key:
             self.rows[start : start + ROW.size] = row
         else:
             self.keys.insert(index, key)
             self.rows[start:start] = row
             topic.offset_count += 1
+            grown_bytes = OFFSET_BYTES
         self.committed_ms = max(self.committed_ms, committed_ms)
+        if self.metadata:
+            grown_bytes -= metadata_bytes(self.metadata.pop(key, ""))
         if metadata:
             self.metadata = self.metadata or {}
             self.metadata[key] = metadata
-        elif self.metadata:
-            self.metadata.pop(key, None)
+            grown_bytes += metadata_bytes(metadata)
+        return grown_bytes
 
-    def remove(self, topic: StoredTopic, partition: int) -> None:
-        """Remove an offset, if the group has it."""
+    def remove(self, topic: StoredTopic, partition: int) -> int:
+        """Remove an offset if the group has it, and return the bytes of memory that are freed."""
         key = _key(topic, partition)
         index = self.index_of(key)
         if index is None:
-            return
+            return 0
         del self.keys[index]
         del self.rows[index * ROW.size : (index + 1) * ROW.size]
         topic.offset_count -= 1
-        if self.metadata:
-            self.metadata.pop(key, None)
+        return OFFSET_BYTES + (metadata_bytes(self.metadata.pop(key, "")) if self.metadata else 0)
 
     def span(self, number: int) -> range:
         """Return the indexes of the offsets in the topic with this number."""
@@ -105,6 +112,7 @@ class OffsetTable:
         self._by_name: dict[str, list[StoredTopic]] = {}  # each has offsets
         self._by_number: dict[int, StoredTopic] = {}
         self._numbers = count()
+        self.bytes = 0  # an estimate of its memory
 
     @property
     def group_ids(self) -> Collection[str]:
@@ -125,9 +133,10 @@ class OffsetTable:
         packed = self._groups.get(group_id)
         if packed is None:
             packed = self._groups[group_id] = PackedOffsets()
+            self.bytes += PACKED_BYTES + text_bytes(group_id)
         topic = self._add_topic(name, topic_id, is_id_logged=committed.topic_id is not None)
         row = ROW.pack(committed.offset, committed.leader_epoch, committed.commit_timestamp_ms)
-        packed.put(topic, partition, row, committed.metadata, committed.commit_timestamp_ms)
+        self.bytes += packed.put(topic, partition, row, committed.metadata, committed.commit_timestamp_ms)
         if len(self._by_name[name]) > 1:
             self._remove(packed, [other for other in self._by_name[name] if other is not topic], partition)
 
@@ -138,6 +147,7 @@ class OffsetTable:
             self._remove(packed, list(self.topics_named(name)), partition)
             if not packed.keys:
                 del self._groups[group_id]
+                self.bytes -= PACKED_BYTES + text_bytes(group_id)
 
     def packed(self, group_id: str) -> PackedOffsets:
         """Return the offsets of a group that has some, for the fast path of loading."""
@@ -156,7 +166,7 @@ class OffsetTable:
     def _remove(self, packed: PackedOffsets, topics: list[StoredTopic], partition: int) -> None:
         """Remove a group's offset from these topics, and forget the topics that have none left."""
         for topic in topics:
-            packed.remove(topic, partition)
+            self.bytes -= packed.remove(topic, partition)
             if not topic.offset_count:
                 del self._by_number[topic.number]
                 self._by_name[topic.name].remove(topic)
@@ -203,6 +213,16 @@ class OffsetTable:
         """Return the time of a group's latest commit, or 0 if it has no offsets."""
         packed = self._groups.get(group_id)
         return 0 if packed is None else packed.committed_ms
+
+
+def text_bytes(text: str) -> int:
+    """Return the most memory that the characters of a text take."""
+    return len(text) if text.isascii() else 4 * len(text)
+
+
+def metadata_bytes(metadata: str) -> int:
+    """Estimate the memory that an offset's metadata takes in the table."""
+    return METADATA_BYTES + text_bytes(metadata) if metadata else 0
 
 
 def _key(topic: StoredTopic, partition: int) -> int:

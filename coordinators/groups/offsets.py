@@ -19,7 +19,7 @@ from .classic.group import ClassicGroup, ClassicState
 from .classic.timers import begin_session
 from .consumer.group import ConsumerGroup
 from .context import AnyGroup, Context
-from .offset_table import ROW, OffsetTable, PackedOffsets, StoredTopic
+from .offset_table import ROW, OffsetTable, PackedOffsets, StoredTopic, metadata_bytes, text_bytes
 from .pending_offsets import GroupPartition, PendingOffsets
 from .records import CommittedOffset, OffsetCommit, split_offset
 from .share.group import SHARE, ShareGroup
@@ -31,6 +31,8 @@ RENEWED_AFTER_MS = 3_600_000  # if offsets expire, an unchanged copied offset is
 GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
 TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
 TXN_TOPIC_IDS_VERSION = 6  # the same for TxnOffsetCommit, which then also has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
+PENDING_BYTES = 400  # an estimate of the memory of one offset in an open transaction
+SHORT_METADATA_BYTES = 256  # of memory; metadata may vary up to this size without counting as growth
 
 Partitions = dict[int, CommittedOffset]
 AnyCommit = GroupRequest[requests.OffsetCommit | requests.TxnOffsetCommit]
@@ -78,6 +80,8 @@ class CommittedOffsets:
         self._context = context
         self.table = OffsetTable()
         self.pending: PendingOffsets[PendingOffset] = PendingOffsets()
+        self._pending_bytes: dict[int, int] = {}  # by producer
+        self._pending_total_bytes = 0
         self._transactional: set[str] = set()  # the groups in `table` that have committed in a transaction
         self._places: dict[bytes, _Place] = {}  # while loading: by record key without the partition
 
@@ -86,6 +90,11 @@ class CommittedOffsets:
         """The time after which offsets expire, or None if they never do."""
         minutes = self._context.config_of("").offsets_retention_minutes
         return None if minutes < 0 else minutes * 60_000
+
+    @property
+    def held_bytes(self) -> int:
+        """An estimate of the memory of all committed and pending offsets."""
+        return self.table.bytes + self._pending_total_bytes
 
     # --- records
 
@@ -100,7 +109,8 @@ class CommittedOffsets:
         row, form = parts
         if form != place.form:
             return False
-        place.packed.put(place.topic, int.from_bytes(key[-4:], "big", signed=True), row, "", ROW.unpack(row)[2])
+        partition = int.from_bytes(key[-4:], "big", signed=True)
+        self.table.bytes += place.packed.put(place.topic, partition, row, "", ROW.unpack(row)[2])
         return True
 
     def cache_key_prefix(self, key: bytes, value: bytes | None, record: OffsetCommit) -> None:
@@ -134,11 +144,15 @@ class CommittedOffsets:
             return
         pending = PendingOffset(record.committed, record.committed.topic_id or self._id_of(record.topic))
         self.pending.add(producer_id, _group_partition(record), pending)
+        size = PENDING_BYTES + text_bytes(record.group_id) + metadata_bytes(record.committed.metadata)
+        self._pending_bytes[producer_id] = self._pending_bytes.get(producer_id, 0) + size
+        self._pending_total_bytes += size
         self._note_group(record.group_id)
 
     def end_transaction(self, producer_id: int, *, is_commit: bool) -> None:
         """Commit or discard the pending offsets of a producer whose transaction has ended."""
         self._places.clear()
+        self._pending_total_bytes -= self._pending_bytes.pop(producer_id, 0)
         for group_partition, pending in self.pending.end(producer_id, is_commit=is_commit):
             self._put(group_partition, pending.committed, pending.topic_id)
             self._transactional.add(group_partition.group_id)
@@ -213,6 +227,7 @@ class CommittedOffsets:
         """Log each valid offset of a commit request, and reply. If `refused` is an error, the partitions get it instead."""
         message = request.message
         config = self._context.config_of(request.message.group_id)
+        may_grow = self._context.may_grow()
 
         def one(topic: str, item: requests.OffsetCommitTopicPartition | requests.TxnOffsetCommitTopicPartition) -> Body:
             """Log the offset of one partition unless it is refused, and return its response entry."""
@@ -222,6 +237,8 @@ class CommittedOffsets:
                 code = ErrorCode.offset_metadata_too_large
             if code is ErrorCode.none and self._reads_predecessor(request, topic):
                 code = ErrorCode.unknown_topic_or_partition
+            if code is ErrorCode.none and not may_grow and self._grows(message.group_id, topic, item.partition_index, metadata):
+                code = ErrorCode.policy_violation
             if code is ErrorCode.none:
                 committed = self._new_offset(topic, item.committed_offset, item.committed_leader_epoch, metadata, wall_ms)
                 log(OffsetCommit(message.group_id, topic, item.partition_index, committed))
@@ -229,6 +246,11 @@ class CommittedOffsets:
 
         topics = [self._handle_topic(topic, one, has_id=_has_topic_ids(request)) for topic in message.topics]
         self._context.buffer.reply(request.waiter, {"topics": topics})
+
+    def _grows(self, group_id: str, topic: str, partition: int, metadata: str) -> bool:
+        """Return whether a commit needs more memory: it is the group's first in a partition, or has longer metadata."""
+        stored = self._get(group_id, topic, partition)
+        return stored is None or metadata_bytes(metadata) > max(metadata_bytes(stored.metadata), SHORT_METADATA_BYTES)
 
     def _reads_predecessor(self, request: AnyCommit, topic: str) -> bool:
         """Return whether a commit that names a topic comes from a member that may still read a deleted topic of that name.

@@ -26,7 +26,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicIdPartition, TopicPartition
 
 from ..operation_buffer import OperationBuffer, decides
-from ..results import Body, GroupRequest, TransactionalWriter, Waiter
+from ..results import Body, GroupRequest, LogRecord, TransactionalWriter, Waiter
 from . import pending_offsets
 from .children import CHILDREN, ChildPartitions
 from .classic.groups import ClassicGroups
@@ -39,6 +39,7 @@ from .offset_retention import RETENTION, OffsetRetention
 from .offset_topics import TOPICS, OffsetTopics
 from .offsets import CommittedOffsets, CopiedOffset, WantedGroup
 from .readers import TopicConsumption, readers_of
+from .record_memory import GROUP_BYTES, RecordMemory
 from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
@@ -60,9 +61,18 @@ class GroupShard:
     offset without a topic id belongs to the topic that has its name in the first `image`.
     """
 
-    def __init__(self, image: Image, *, config_of: Callable[[str], GroupConfig], new_uuid: Callable[[], UUID]) -> None:
-        self.buffer = OperationBuffer(encode_record, self._replay, self._replay_pending)
-        self._context = context = Context(image, config_of, new_uuid, self.buffer, holds=PartitionGate(self._position))
+    def __init__(
+        self,
+        image: Image,
+        *,
+        config_of: Callable[[str], GroupConfig],
+        new_uuid: Callable[[], UUID],
+        may_grow: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self.buffer = OperationBuffer(self._encode, self._replay, self._replay_pending)
+        context = Context(image, config_of, new_uuid, self.buffer, may_grow=may_grow, holds=PartitionGate(self._position))
+        self._context = context
+        self._record_memory = RecordMemory()
         self._offsets = CommittedOffsets(context)
         self._retention = OffsetRetention(context, self._offsets)
         self._topics = OffsetTopics(context, self._offsets)
@@ -84,6 +94,7 @@ class GroupShard:
         if record is None:
             return
         self._replay(record)
+        self._record_memory.note(record, key, value)
         if isinstance(record, OffsetCommit):
             self._offsets.cache_key_prefix(key, value, record)
         else:
@@ -116,6 +127,12 @@ class GroupShard:
         self._children.init_new_partitions(None, now)
         self._positions.on_loaded(now)
 
+    def _encode(self, record: Record) -> LogRecord:
+        """Encode a record that is being logged, and count its memory."""
+        encoded = encode_record(record)
+        self._record_memory.note(record, encoded.key, encoded.value)
+        return encoded
+
     def _replay(self, record: Record) -> None:
         match record:
             case OffsetCommit():
@@ -146,6 +163,11 @@ class GroupShard:
     def limit_records(self, bytes_max: int) -> None:
         """Set the maximum size of a logged record, key and value together."""
         self._context.record_bytes_max = bytes_max
+
+    @property
+    def held_bytes(self) -> int:
+        """An estimate of the memory of all groups, with their members and offsets."""
+        return GROUP_BYTES * len(self._context.groups) + self._record_memory.bytes + self._offsets.held_bytes
 
     @property
     def is_settled(self) -> bool:

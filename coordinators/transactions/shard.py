@@ -37,6 +37,7 @@ EXPIRY: Key = ("expiry",)
 EXPIRED_MAX = 2_000  # transactional ids that one step deletes, so that requests are served between the steps
 PUT_OFF_S = 1.0  # until the next attempt to expire ids, while the node's clock is unconfirmed
 BETWEEN_STEPS_S = 0.02
+ID_BYTES, PARTITION_BYTES = 480, 150  # estimates of the memory of a transactional id, and of each partition in its transaction
 NEW = TransactionMetadata(NO_PRODUCER, NO_EPOCH, 0)  # the state of a transactional id that does not exist yet
 
 
@@ -50,6 +51,7 @@ class TransactionShard:
         self._config = config
         self._transactions: dict[str, TransactionMetadata] = {}  # by transactional id
         self.buffer: OperationBuffer[TransactionRecord] = OperationBuffer(encode_transaction, self._replay)
+        self.held_bytes = 0  # an estimate of the memory of `_transactions`
         self._timers = Timers()
         self._record_bytes_max = 1_000_000
         self._cluster_fence: str | None = None  # while it is set, no transaction begins or grows, and open ones are aborted
@@ -71,6 +73,8 @@ class TransactionShard:
         raise CorruptRecord(f"the transaction log must not contain transaction markers, but has one of producer {producer_id}")
 
     def _replay(self, record: TransactionRecord) -> None:
+        self.held_bytes -= _memory_of(record.transactional_id, self._transactions.get(record.transactional_id))
+        self.held_bytes += _memory_of(record.transactional_id, record.transaction)
         if record.transaction is None:
             self._transactions.pop(record.transactional_id, None)
         else:
@@ -498,3 +502,8 @@ def _misplaced(requested: TransactionRequest, transaction: TransactionMetadata) 
         ErrorCode.invalid_txn_state,
         f"the transaction of {requested.transactional_id!r} cannot end as requested: it is {transaction.state.title}",
     )
+
+
+def _memory_of(transactional_id: str, transaction: TransactionMetadata | None) -> int:
+    """Estimate the bytes that a transactional id takes in a shard."""
+    return 0 if transaction is None else ID_BYTES + len(transactional_id) + PARTITION_BYTES * len(transaction.partitions)

@@ -16,6 +16,12 @@ MEMORY_DIVISORS = {
     "fetch_session_bytes_total_max": 16,
     "log_cleaner_dedupe_buffer_size": 32,
 }
+# These limit what clients can put into that rest. They are seldom full together.
+CLIENT_STATE_DIVISORS = {
+    "group_bytes_total_max": 3,
+    "transactional_id_bytes_total_max": 8,
+    "waiting_fetch_bytes_total_max": 16,
+}
 BATCH_DIVISOR = 16  # a node holds several copies of a batch while it receives, replicates or compacts it
 REQUEST_DIVISOR = 3  # a request must be read before its batch can be refused with an error code
 MEMORY_BYTES_MIN = 128 << 20  # an empty node needs most of this
@@ -36,7 +42,7 @@ def with_shares(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection
     memory_bytes = config.memory_bytes or limits.memory_bytes
     shares: dict[str, int] = {}
     if memory_bytes:
-        divisors = MEMORY_DIVISORS | {"request_bytes_max": REQUEST_DIVISOR}
+        divisors = MEMORY_DIVISORS | CLIENT_STATE_DIVISORS | {"request_bytes_max": REQUEST_DIVISOR}
         shares |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in divisors.items()}
     if limits.open_files:
         shares |= _shares_of_files(limits.open_files, config, chosen)

@@ -316,6 +316,17 @@ class NodeConfig(StreamsSettings):
     fetch_session_bytes_total_max: int = setting(
         "Memory for remembering the partitions of consumers. Without it, a fetch costs more CPU time.", 150_000_000, minimum=0
     )
+    waiting_fetch_bytes_total_max: int = setting(
+        "Memory for waiting fetches whose partitions are not remembered. Without it, their consumers are throttled.",
+        256 << 20,
+        minimum=0,
+    )
+    group_bytes_total_max: int = setting(
+        "Memory for the groups that this node coordinates, with their offsets. Further groups are refused.", 8 << 30, minimum=1
+    )
+    transactional_id_bytes_total_max: int = setting(
+        "Memory for the transactional ids that this node coordinates. Further ones are refused.", 4 << 30, minimum=1
+    )
     event_id_bytes_total_max: int = setting(
         "Memory for the event ids of all partitions. The other ids of the window are looked up on disk.", 2 << 30, minimum=0
     )

@@ -50,7 +50,8 @@ SUBJECTS = {
     "Authentication": "sasl_ oauth_ delegation_ allow_anonymous_ allow_passwords_ authentication_ connection_failed_ "
     "connections_max_reauth_",
     "Authorization and the audit log": "authorization super_users allow_everyone_ audit_",
-    "Memory and files": "memory_ request_bytes_total_ response_ fetch_session_bytes_ event_id_ producer_ segment_files_",
+    "Memory and files": "memory_ request_bytes_total_ response_ fetch_session_bytes_ waiting_fetch_ group_bytes_ "
+    "transactional_id_bytes_ event_id_ producer_ segment_files_",
     "Defaults of topics": "num_partitions default_replication_ min_insync_ auto_create_ delete_topics "
     "broker_settings segment_ index_ message_",
     "Disks, retention and compaction": "flush_ journal_ follower_ disk_ retention_ scrub_ log_cleaner_ checkpoint_",

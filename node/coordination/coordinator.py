@@ -95,6 +95,10 @@ class Coordinator[LedT: LedShard[Any]](ABC):
         """
         return sorted((led for led in self._led if led.state is not ShardState.BROKEN), key=lambda led: led.partition.tp)
 
+    def held_bytes(self) -> int:
+        """Estimate the memory of all shards. Safe to call from any thread."""
+        return sum(led.shard_in_memory.held_bytes for led in self._led)
+
     # --- finding
 
     async def find(self, key: str) -> Broker:

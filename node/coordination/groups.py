@@ -24,6 +24,7 @@ from ..leading.leading import Leading
 from .coordinator import Coordinator, completed_future, internal_topic
 from .led_groups import LedGroups, Operation
 from .led_shard import ShardState
+from .memory_limit import MemoryLimit
 from .replies import Answer, Outcome
 from .snapshots import ShardSnapshots
 from .tenant_limit import TenantLimit
@@ -51,6 +52,10 @@ class GroupCoordinator(Coordinator[LedGroups]):
         self._snapshots = snapshots
         self.load_positions: Callable[[LoadPositions], None] = lambda _: None  # `Inspections` sets it
         self._limit = TenantLimit(GROUPS_MAX, lambda name: tenants_of(self._cluster.image).owner(name), self._names, self._clock)
+        remedy = "`quorumlog groups delete --idle 90d` deletes unused groups"
+        self.memory = MemoryLimit(
+            "group_bytes_total_max", config.group_bytes_total_max, self.held_bytes, self._clock, remedy=remedy
+        )
 
     def _names(self) -> Iterator[str]:
         """Iterate over the ids of all groups in the loaded shards."""
@@ -60,7 +65,9 @@ class GroupCoordinator(Coordinator[LedGroups]):
         led: LedGroups = LedGroups(
             partition,
             self._leading,
-            make_shard=lambda image: GroupShard(image, config_of=self._config_of, new_uuid=self._new_uuid),
+            make_shard=lambda image: GroupShard(
+                image, config_of=self._config_of, new_uuid=self._new_uuid, may_grow=lambda: self.memory.may_grow
+            ),
             commit_timeout_s=self._config_of("").offsets_commit_timeout_ms / 1000,
             load_later=lambda _: self.load_later(led),
             perform=lambda _, effect: self.load_positions(effect),
@@ -85,8 +92,12 @@ class GroupCoordinator(Coordinator[LedGroups]):
             return completed_future(error)
 
     def submit_creating(self, group_id: str, operation: Operation) -> Answer:
-        """Submit an operation that may create the group, unless a new group would exceed its tenant's limit. See `submit`."""
+        """Submit an operation that may create the group, unless a new group would exceed a limit. See `submit`."""
         return self.submit(group_id, partial(self._within_limit, group_id, operation))
+
+    def submit_copy(self, group_id: str, operation: Operation) -> Answer:
+        """Submit an operation of a mirror that may create the group. Only the node's memory limits that. See `submit`."""
+        return self.submit(group_id, partial(self._within_memory, group_id, operation))
 
     def check_not_fenced(self) -> None:
         """Raise POLICY_VIOLATION if a standby has fenced this cluster, so that it would not get a committed offset."""
@@ -94,9 +105,14 @@ class GroupCoordinator(Coordinator[LedGroups]):
             raise ClusterError(ErrorCode.policy_violation, reason)
 
     def _within_limit(self, group_id: str, operation: Operation, shard: GroupShard, waiter: Waiter) -> ShardResult:
-        """Run the operation, after checking the tenant's limit on groups if the group is new."""
+        """Run the operation, after checking the tenant's limit on groups and the node's memory if the group is new."""
         if group_id not in shard.names:
             self._limit.check_new(group_id)
+        return self._within_memory(group_id, operation, shard, waiter)
+
+    def _within_memory(self, group_id: str, operation: Operation, shard: GroupShard, waiter: Waiter) -> ShardResult:
+        if group_id not in shard.names:
+            self.memory.check_new(group_id)
         return operation(shard, waiter)
 
     def heartbeat(self, group_id: str, operation: Operation) -> Answer:

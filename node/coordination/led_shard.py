@@ -121,6 +121,11 @@ class LedShard[ShardT: Shard](PartitionTask):
         return self._life
 
     @property
+    def shard_in_memory(self) -> ShardT:
+        """The state machine, even if it is only partly loaded. To answer a request, use `require_loaded`."""
+        return self._shard
+
+    @property
     def has_taken_over(self) -> bool:
         """Whether the shard serves, and has begun all effects that its predecessor may have left half done."""
         return self.state is ShardState.SERVING and self._inherited_effects == 0

@@ -41,6 +41,7 @@ from .coordinator import Coordinator, internal_topic
 from .led_shard import LedShard, ShardState
 from .marker_tasks import MarkerTasks
 from .markers import MarkerSender
+from .memory_limit import MemoryLimit
 from .messages import MarkerOrder, MarkerTarget
 from .notices import Notice, Notices
 from .replies import Outcome
@@ -83,6 +84,13 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     ) -> None:
         super().__init__(new_transactions_topic(config), config, leading, controller)
         self._limit = TenantLimit(TRANSACTIONAL_IDS_MAX, self._owner_of, self._names, self._clock)
+        self.memory = MemoryLimit(
+            "transactional_id_bytes_total_max",
+            config.transactional_id_bytes_total_max,
+            self.held_bytes,
+            self._clock,
+            remedy="unused ids expire after transactional_id_expiration_ms",
+        )
         self._producer_ids = producer_ids
         self._markers = markers
         self.marker_tasks = MarkerTasks(self._clock, self._tasks)
@@ -127,6 +135,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         def init(shard: TransactionShard, waiter: Waiter) -> ShardResult:
             if transactional_id not in shard.names:
                 self._limit.check_new(transactional_id)
+                self.memory.check_new(transactional_id)
             requested = TransactionRequest(waiter, transactional_id, expected)
             return shard.init_producer(requested, timeout_ms=timeout_ms, unused_producer_id=spare_id, wall_ms=self.stamp_ms())
 

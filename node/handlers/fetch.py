@@ -23,7 +23,7 @@ the consumer keeps up, such requests need no attempts at all (`shared/standing_f
 
 import asyncio
 from collections.abc import Awaitable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from quorumlog.host.sleep import sleep
@@ -64,6 +64,7 @@ from ..kafka.fetch_sessions import NO_SESSION, FetchSession, ReadSummary, reques
 from ..kafka.large_requests import STRUCTS_AT_ONCE_MAX
 from ..kafka.last_fetches import LastFetch
 from ..kafka.memory.responses import SMALL_BYTES
+from ..kafka.memory.waiting_fetches import FREE_PARTITIONS, THROTTLE_MAX_S
 from ..kafka.permissions import READ, TOPIC, RequiredPermission
 from ..kafka.services import RecordServices
 from ..kafka.watched import WantedPartition, WatchedPartitions
@@ -230,12 +231,14 @@ class Fetch:
         self._min_bytes = min(self._request.min_bytes, self._bytes_max)
         self._reserved_bytes = 0  # of the node's memory for responses, for records that are kept during pauses
         self._has_turn = False  # it has waited for that memory
+        self._has_records = False  # in its final attempt
         self._is_without_records = False  # it has waited in vain
         self._prefetched = PrefetchedRanges()
         self._placeholders = Placeholders(for_old_client=call.version < SKIPS_CONTROL_FROM) if _gets_placeholders(call) else None
         self._with_entries = self._placeholders is None and _is_of_mirror(call)
         # The partitions that each attempt reads. If they are many, a thread decodes them later.
         self._topics, count = self._unwatched_topics()
+        self._unwatched_count = count
         self.is_large = count > STRUCTS_AT_ONCE_MAX
         self._items: Sequence[WantedPartition] = self._decode_items() if count and not self.is_large else ()
 
@@ -254,12 +257,40 @@ class Fetch:
         wait_s = min(WAIT_MAX_S, self._request.max_wait_ms / 1000) - waited_s
         items = self.to_read()
         if self.is_large or len(items) > READS_AT_ONCE_MAX:
-            return self.wait_and_answer({}, wait_s)
+            return self._answer_later({}, wait_s)
         attempt = self.attempt(items)
         is_due = self.is_enough(attempt) or (wait_s <= TIMER_ERROR_S and not attempt.is_arriving)
         if is_due and not attempt.miss and not self._lacks_memory(attempt):
             return self.answer(attempt)
-        return self.wait_and_answer(attempt.miss, wait_s)
+        return self._answer_later(attempt.miss, wait_s)
+
+    def _answer_later(self, cache_misses: CacheMisses, wait_s: float) -> FetchResponse | Awaitable[FetchResponse]:
+        """Return an awaitable of the response, or an empty response if the node has no memory for a further waiting fetch."""
+        count = self._unwatched_count
+        if count <= FREE_PARTITIONS:
+            return self.wait_and_answer(cache_misses, wait_s)
+        waiting = self._services.waiting_fetches
+        if not waiting.may_begin(count):
+            return self._throttled(FetchResponse(()), THROTTLE_MAX_S)
+        may_wait = waiting.may_wait(count)
+        waiting.add(count)
+        return self._answer_counted(cache_misses, wait_s, may_wait=may_wait)
+
+    async def _answer_counted(self, cache_misses: CacheMisses, wait_s: float, *, may_wait: bool) -> FetchResponse:
+        """Return the response, and free the memory of the partitions. Unless the fetch `may_wait`, its client waits instead."""
+        try:
+            response = await self.wait_and_answer(cache_misses, wait_s if may_wait else 0.0)
+        finally:
+            self._services.waiting_fetches.add(-self._unwatched_count)
+        if may_wait or wait_s <= TIMER_ERROR_S or self._has_records:
+            return response
+        return self._throttled(response, min(wait_s, THROTTLE_MAX_S))
+
+    def _throttled(self, response: FetchResponse, pause_s: float) -> FetchResponse:
+        """Pause the client's connection, and return the response with that time."""
+        now = self._services.waiting_fetches.throttled_at = asyncio.get_running_loop().time()
+        self._client.throttled_until = max(self._client.throttled_until, now + pause_s)
+        return replace(response, throttle_time_ms=round(1000 * pause_s))
 
     def is_enough(self, attempt: FetchAttempt) -> bool:
         """Return whether an attempt can be sent as the response without waiting for more records."""
@@ -383,6 +414,7 @@ class Fetch:
 
     def _conclude(self, attempt: FetchAttempt) -> int:
         """Count the bytes of the final attempt, and open a fetch session if one is requested. Return its id, or NO_SESSION."""
+        self._has_records = attempt.size > 0
         self._count_bytes(attempt.reads)
         return self._open_session(attempt)
 

@@ -16,6 +16,7 @@ from ..measures.requests import RequestTimes
 from .connection_limits import ConnectionLimits, UserConnections
 from .memory.requests import RequestMemory, Sender
 from .memory.responses import ResponseMemory
+from .memory.waiting_fetches import WaitingFetches
 from .throttling import rates_of
 
 logger = logging.getLogger(__name__)
@@ -73,6 +74,7 @@ class ClientConnections:
         self.connections: dict[ClientConnection, None] = {}  # no set: its order would differ from run to run
         self.requests = RequestMemory(config.request_bytes_total_max)
         self.responses = ResponseMemory(config.response_bytes_total_max)
+        self.waiting_fetches = WaitingFetches(config.waiting_fetch_bytes_total_max)
         self._held: set[ClientConnection] = set()  # until they are refused
         self.connections_refused = 0
         self.refused = 0

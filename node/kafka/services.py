@@ -40,6 +40,7 @@ from .fetch_sessions import FetchSessions
 from .large_requests import LargeRequests
 from .last_fetches import LastFetches
 from .memory.responses import ResponseMemory
+from .memory.waiting_fetches import WaitingFetches
 from .throttling import Throttling
 from .topic_descriptions import TopicDescriptions
 
@@ -81,6 +82,7 @@ class RecordServices(Basics):
     cold_reads: ColdReads
     controller: ControllerClient
     responses: ResponseMemory
+    waiting_fetches: WaitingFetches
 
 
 @dataclass(kw_only=True)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.node.config import ConfigError, load_config
-from quorumlog.node.config.budgets import MEMORY_DIVISORS, OTHER_FILES_MIN, ProcessLimits
+from quorumlog.node.config.budgets import CLIENT_STATE_DIVISORS, MEMORY_DIVISORS, OTHER_FILES_MIN, ProcessLimits
 from quorumlog.testing import Cluster, LocalCluster
 from quorumlog.wire.records.record import Record, build_batch
 from tests.cluster.group_stage import coordinator_of
@@ -29,7 +29,7 @@ def test_the_shares_of_a_small_container_leave_half_of_its_memory():
 
 def test_a_large_machine_keeps_the_defaults():
     config, defaults = config_with(ProcessLimits(32_768 * MIB, 1 << 20)), config_with(None)
-    for name in (*MEMORY_DIVISORS, "connections_max", "segment_files_open_max"):
+    for name in (*MEMORY_DIVISORS, *CLIENT_STATE_DIVISORS, "connections_max", "segment_files_open_max"):
         assert getattr(config, name) == getattr(defaults, name)
 
 
@@ -58,14 +58,29 @@ def test_health_names_a_share_that_clients_have_noticed():
         assert warning.startswith("node 1 has used up event_id_bytes_total_max (0), so deduplication reads from the disk")
 
 
+def test_health_warns_before_groups_are_refused_and_the_refusal_names_the_remedy():
+    with Cluster(nodes=1, settings={"group_bytes_total_max": 4_000}) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        offsets = {TopicPartition(cluster.create_topic(), 0): 0}
+        for group in "abc":
+            assert not check_health(admin).warnings
+            admin.groups.commit(group, offsets)
+        (warning,) = check_health(admin).warnings
+        assert warning.startswith("node 1 has used 84 % of group_bytes_total_max (4,000), so new groups will soon be refused")
+        assert "quorumlog groups delete --idle" in warning
+        admin.groups.commit("d", offsets)
+        with pytest.raises(AdminError, match="quorumlog groups delete --idle"):
+            admin.groups.commit("e", offsets)
+
+
 def test_a_limit_on_connections_that_cannot_be_reached_leaves_the_segments_their_share():
     assert config_with(ProcessLimits(0, 1024), connections_max=10_000).segment_files_open_max == 256
 
 
 @pytest.mark.process
 def test_health_warns_before_the_whole_memory_is_used(tmp_path):
-    """Offsets have no share, so only the memory of the process shows them."""
-    with LocalCluster(1, tmp_path, settings={"memory_bytes": 160 * MIB}) as cluster, Admin(cluster.bootstrap_servers) as admin:
+    """A chosen share can exceed the memory, and then only the memory of the process shows its use."""
+    settings = {"memory_bytes": 160 * MIB, "group_bytes_total_max": 1024 * MIB}
+    with LocalCluster(1, tmp_path, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
         create(cluster, "orders", partitions=100, replicas=1)
         assert not check_health(admin).warnings
         offsets = [{"partition_index": number, "committed_offset": 0, "committed_metadata": "x" * 4000} for number in range(100)]

@@ -123,7 +123,7 @@ class CutFollower:
             groups[offset.group_id].append(CopiedOffset(offset.topic, offset.partition, offset.offset, offset.metadata))
         self.offsets = CutOffsets(step.cut_id, self._clock.now() - step.age_s, dict(groups))
         answers = {
-            group_id: coordinator.submit(group_id, partial(self._store, group_id, offsets))
+            group_id: coordinator.submit_copy(group_id, partial(self._store, group_id, offsets))
             for group_id, offsets in groups.items()
             if coordinator.node_of(group_id) == self._parts.config.node_id
         }

@@ -173,7 +173,7 @@ class PositionCopier(ABC):
             if error := self._cuts.errors.get(group_id):
                 raise ClusterError(error.code, error.message)
         elif copied:
-            outcome = await now.parts.groups.submit(
+            outcome = await now.parts.groups.submit_copy(
                 group_id, partial(self._store, group_id, copied, now.parts.leading.agreed_clock.stamp_ms())
             )
             if isinstance(outcome, ClusterError):

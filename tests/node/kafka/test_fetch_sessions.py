@@ -19,6 +19,7 @@ from quorumlog.node.kafka.api import Call
 from quorumlog.node.kafka.fetch_sessions import EPOCH_MAX, FetchSession, FetchSessions, requested_partitions
 from quorumlog.node.kafka.large_requests import STRUCTS_AT_ONCE_MAX, LargeRequests
 from quorumlog.node.kafka.memory.responses import ResponseMemory
+from quorumlog.node.kafka.memory.waiting_fetches import WaitingFetches
 from quorumlog.node.kafka.throttling import Throttling
 from quorumlog.node.measures.traffic import TrafficCounters
 from quorumlog.node.replication.waits import ReadWaits
@@ -99,6 +100,7 @@ class FetchSessionHarness:
             throttling=Throttling(LoopClock()),
             clock=SimpleNamespace(now=lambda: 0.0),
             responses=self.responses,
+            waiting_fetches=WaitingFetches(1 << 30),
             large_requests=LargeRequests(InlineWorker(), LoopClock().now),
         )
 
