@@ -152,13 +152,26 @@ class Logs:
     ) -> list[Compaction]:
         """Wait until all replicas that respond have compacted as requested, and return their states.
 
-        Raises Stalled if no compaction pass ends for `stalled_s`.
+        The observer learns why a replica waits. Raises Stalled if no compaction pass succeeds for `stalled_s`.
         """
 
         def left(state: Compaction) -> int:
             return int(state.request_met < request)
 
-        states = self._wait(topic, lambda: self.compactions(topic), left, lambda state: state.last_run_ms, observer, stalled_s)
+        shown: set[tuple[int, str]] = set()
+
+        def read() -> list[Compaction]:
+            states = self.compactions(topic)
+            for state in states:
+                if left(state) and state.problem and (state.node, state.problem) not in shown:
+                    shown.add((state.node, state.problem))
+                    observer.notify(f"{topic}-{state.partition} on node {state.node} waits: {state.problem}")
+            return states
+
+        def progress(state: Compaction) -> int:
+            return -1 if state.problem else state.last_run_ms
+
+        states = self._wait(topic, read, left, progress, observer, stalled_s)
         self._notify_missing(topic, states, observer)
         return states
 

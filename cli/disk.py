@@ -1,12 +1,13 @@
 """`quorumlog disk usage`: what fills the disks, and when they are full."""
 
+from dataclasses import fields
 from typing import Any
 
 import click
 
 from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.disk_forecast import DAY_S
-from quorumlog.admin.diagnosis.disks import read_usage
+from quorumlog.admin.diagnosis.disks import DiskUses, read_usage
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.tiers import lag_text
 from quorumlog.admin.units import age, size_text
@@ -15,6 +16,7 @@ from quorumlog.cli.options import admin_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 
 NODE_COLUMNS = ("node", "directory", "size", "free", "logs", "full_in")
+USES = [use.name for use in fields(DiskUses)]
 TOPIC_COLUMNS = ("topic", "size", "replicas", "per_day", "oldest", "grows_to")
 TIER_COLUMNS = ("remote", "upload_lag")
 
@@ -28,7 +30,7 @@ def disk() -> None:
 @admin_option
 @output_option
 def usage(admin: Admin, output: str) -> None:
-    """Show the space on each node, the largest topics, and how large they become.
+    """Show the space on each node and what uses it, the largest topics, and how large they become.
 
     The growth is the average over the records that a topic still has. It is shown if the oldest one is older than an hour.
     For a tiered topic, `size` is what the disks hold, and `remote` what the object store holds.
@@ -43,6 +45,10 @@ def usage(admin: Admin, output: str) -> None:
         return
     print_rows([_readable(row) for row in report["nodes"]], "table", columns=NODE_COLUMNS)
     click.echo()
+    if uses := {f"node_{row['node']}": row["uses"] for row in report["nodes"] if row["uses"]}:
+        rows = [{"use": use.replace("_", " ")} | {node: size_text(uses[node][use]) for node in uses} for use in USES]
+        print_rows(rows, "table", columns=("use", *uses))
+        click.echo()
     columns = TOPIC_COLUMNS + TIER_COLUMNS * any(row["tiers"] for row in report["topics"])
     print_rows([_readable(row) | _tiers(row["tiers"]) for row in report["topics"]], "table", columns=columns)
 

@@ -128,3 +128,8 @@ def is_name_preserved(path: Path) -> bool:
     Windows drops trailing dots, and reserves names of devices such as `aux`.
     """
     return os.path.abspath(path) == os.path.join(os.path.abspath(path.parent), path.name)
+
+
+def allocated_bytes(status: os.stat_result) -> int:
+    """Return the bytes that a file occupies on its disk. Not for Windows."""
+    return 512 * status.st_blocks

@@ -1,10 +1,11 @@
 """What a node uses of the machine that it runs on. The simulator and the test kit pass their own."""
 
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from uuid import UUID
 
+from quorumlog.host.ballast import Ballast
 from quorumlog.host.dialing import Dial, dial_tcp
 from quorumlog.host.disk_counters import DiskCounters
 from quorumlog.host.objects import ObjectStore
@@ -31,6 +32,8 @@ class Host:
     make_driver: Callable[..., QuorumDriver]  # with the arguments of QuorumDriver
     make_cleaner: Callable[[], Cleaner] | None = None  # None: the node compacts on its own loop
     volume: Callable[[], Volume] = Volume  # measures the file system of the data directory
+    occupied: Callable[[], Iterable[tuple[str, int]]] = tuple  # lists the paths of the data directory, with their bytes
+    ballast: Ballast | None = None
     levels: Levels = SUPPORTED  # tests pass others to imitate another version
     object_store: ObjectStore | None = None  # that of `remote_storage_url`
     dial: Dial = dial_tcp  # to the sources of mirrors

@@ -109,6 +109,7 @@ from .replication.retention import Retention
 from .replication.schedule import ChangedPartitions
 from .reports.comparisons import comparison_reporters
 from .reports.core import CoreReports, address_reporter, log_levels_reporter, variables_reporter
+from .reports.disk_uses import disk_uses_reporter
 from .reports.transactions import overdue_transactions_reporter
 from .tasks import Tasks, background_task
 
@@ -125,6 +126,7 @@ WORKERS = (
     "records",
     "event ids",
     "disk counters",
+    "disk uses",
     "digests",
     "read snapshots",
     "write snapshots",
@@ -166,7 +168,7 @@ class Node:
         )
         driver = self.quorum if self.has_quorum else None
         self.quorum_view = QuorumView(config.node_id, driver, self.cluster, self.controller_client, self.peers, self.addresses)
-        self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes)
+        self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes, ballast=host.ballast)
         self._workers = {name: host.make_worker(name) for name in WORKERS}
         self._clocks = Clocks(config.node_id, host.clock, self.peers, self.cluster)
         self._clock_agreement = Agreement(is_only_machine=False)
@@ -313,6 +315,7 @@ class Node:
             ping_s=config.replication_ping_ms / 1000,
             broker_epoch=lambda: self.session.broker_epoch,
             take_room=self.space.try_reserve,
+            is_above_floor=self.space.is_above_floor,
             run_in_thread=LargeRequests(self._workers["event ids"], host.clock.now).run,
         )
         self.space.on_low = self.follower_side.on_low_space
@@ -362,10 +365,10 @@ class Node:
             host.store,
             self.agreed_clock,
             self._tasks,
-            make_cleaner=host.make_cleaner or (lambda: InlineCleaner(host.disk)),
+            make_cleaner=host.make_cleaner or (lambda: InlineCleaner(host.disk, volume=host.volume)),
             make_worker=host.make_worker,
             setting=lambda name: broker_value(self.cluster.image, name, config.broker_defaults, config.node_id),
-            can_rewrite=self.space.can_rewrite,
+            space=self.space,
         )
 
     def _make_scrubber(self) -> Scrubber:
@@ -491,6 +494,7 @@ class Node:
         core = CoreReports(
             config,
             self.leading,
+            self.compactor,
             self.scrubber,
             self.range_repairs,
             self.damage_reports,
@@ -530,6 +534,7 @@ class Node:
                 self.budgets.reporter(),
                 log_levels_reporter(self.log_levels),
                 address_reporter(self.addresses),
+                disk_uses_reporter(self.space, host.occupied, self._workers["disk uses"]),
                 variables_reporter(host.unknown_variables),
                 final_ends_reporter(self.leading, transactions, self._is_fresh),
                 *self.features.reporters(),

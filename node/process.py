@@ -14,10 +14,12 @@ from collections.abc import Coroutine, Sequence
 from importlib.util import cache_from_source
 from typing import Any
 
+from quorumlog.host.ballast import HAS_BALLAST, Ballast
 from quorumlog.host.clock import SystemClock
 from quorumlog.host.cpu import read_waited_s
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.disk_counters import DiskCounters
+from quorumlog.host.disk_uses import occupied_by_path
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import release_freed_memory, tune_malloc
@@ -250,6 +252,8 @@ def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers, objects: Obj
         make_driver=QuorumThread,
         make_cleaner=lambda: ProcessCleaner(disk.root, ThreadWorker("compacting process")),
         volume=disk.volume,
+        occupied=lambda: occupied_by_path(disk.root),
+        ballast=Ballast(disk.root) if HAS_BALLAST else None,
         object_store=objects,
         cpu_waited_s=read_waited_s,
         used_memory_bytes=read_used_bytes,

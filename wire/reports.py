@@ -37,13 +37,17 @@ def text_in(values: Mapping[str, str | None], name: str) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """The compaction state of one replica. `last_run_ms` is -1 if it was never compacted."""
+    """The compaction state of one replica. `last_run_ms` is -1 if it was never compacted.
+
+    `problem` says why its compaction makes no progress.
+    """
 
     partition: int
     node: int
     dirty_ratio: float
     last_run_ms: int
     request_met: int
+    problem: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -351,6 +355,33 @@ class OverdueTransaction:
     timeout_max_ms: int
 
 
+@dataclass(frozen=True, slots=True)
+class DiskUses:
+    """The bytes of a node's disk by their use. They add up to its size."""
+
+    topics: int = 0
+    internal_topics: int = 0  # groups and transactions, with their snapshots
+    journal: int = 0
+    store: int = 0  # RocksDB, which also has the log of the metadata quorum
+    raft: int = 0  # the snapshot of the metadata
+    cache: int = 0  # of tiered storage
+    copies: int = 0  # files that a compaction or a repair is writing, and logs that are being deleted
+    stray: int = 0
+    ballast: int = 0
+    other: int = 0  # other programs, and the file system itself
+    reserve: int = 0  # free, but not for records
+    free: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class StalledCompaction:
+    """A log whose last compaction has failed."""
+
+    topic: str
+    partition: int
+    problem: str
+
+
 STORE = ReportName[ObjectStoreReport]("quorumlog.remote.store")
 FACTS = ReportName[NodeReport]("quorumlog.node.facts")
 LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
@@ -363,6 +394,8 @@ CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the 
 DAMAGE = ReportName[dict[str, int]]("quorumlog.node.damage")
 OVERDUE_TRANSACTIONS = ReportName[list[OverdueTransaction]]("quorumlog.node.overdue.transactions")  # the most overdue ones
 DISK_ACTIVITY = ReportName[DiskActivityReport]("quorumlog.node.disk.activity")
+DISK_USES = ReportName[DiskUses]("quorumlog.node.disk.uses")
+STALLED_COMPACTIONS = ReportName[list[StalledCompaction]]("quorumlog.node.stalled.compactions")  # some of them
 SET_ASIDE = ReportName[list[SetAside]]("quorumlog.node.set.aside")
 LOST_REPLICAS = ReportName[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic
 PROBATIONS = ReportName[dict[str, str]]("quorumlog.node.probations")  # the evidence, by node id

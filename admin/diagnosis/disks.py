@@ -8,17 +8,19 @@ from dataclasses import dataclass
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import partly
+from quorumlog.admin.json_values import typed
 from quorumlog.admin.logs import Directory
+from quorumlog.admin.node_states import node_states
 from quorumlog.admin.tiers import ENABLE, TopicTiers, read_tiers, store_failures
 from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.metadata.features.tiering import AS_TOTAL, local_retention_ms
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.reports import TierReport
+from quorumlog.wire.reports import DISK_USES, DiskUses, TierReport
 
 from .disk_forecast import Log, days_until, growth
 
-__all__ = ["NodeUsage", "TopicTiers", "TopicUsage", "Usage", "read_usage"]
+__all__ = ["DiskUses", "NodeUsage", "TopicTiers", "TopicUsage", "Usage", "read_usage"]
 
 TOPICS_MAX = 20  # the largest ones
 
@@ -27,7 +29,8 @@ TOPICS_MAX = 20  # the largest ones
 class NodeUsage:
     """The size, free space and log bytes of one data directory, with a forecast of when it is full.
 
-    `full_in_days` is None if retention stops the growth earlier, or if it is unknown.
+    `full_in_days` is None if retention stops the growth earlier, or if it is unknown. `uses` is None if the server does not
+    report them.
     """
 
     node: int
@@ -36,6 +39,7 @@ class NodeUsage:
     free: int | None
     logs: int
     full_in_days: float | None
+    uses: DiskUses | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +73,8 @@ def read_usage(admin: Admin) -> Usage:
     largest = list(totals)[:TOPICS_MAX]
     logs, tiers = read_logs(admin, largest, disks)
     topics = [_topic(name, totals[name], disks, logs, tiers.get(name, {})) for name in largest]
-    return Usage([_node(directory, logs) for directory in disks], topics)
+    uses = node_states(admin, [directory.node for directory in disks], DISK_USES.name)
+    return Usage([_node(directory, logs, uses.get(directory.node)) for directory in disks], topics)
 
 
 def largest_first(disks: Sequence[Directory]) -> dict[str, int]:
@@ -130,7 +135,7 @@ def _local_bytes(settings: Mapping[str, str]) -> int:
     return int(settings["retention.bytes"]) if local == AS_TOTAL else local
 
 
-def _node(directory: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
+def _node(directory: Directory, logs: Mapping[TopicPartition, Log], uses: Mapping[str, int] | None) -> NodeUsage:
     growing = growth([logs[partition] for partition in directory.logs if partition in logs])
     days = None if directory.free_bytes is None else days_until(directory.free_bytes, growing)
     used = sum(log.size for log in directory.logs.values())
@@ -141,6 +146,7 @@ def _node(directory: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage
         directory.free_bytes,
         used,
         None if days is None else round(days, 1),
+        None if uses is None else typed(DiskUses, uses),
     )
 
 

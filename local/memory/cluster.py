@@ -224,7 +224,7 @@ class Cluster(Controls):
         self._machine(node_id).medium.fails_next_sync = True
 
     def fill_disk(self, node_id: int) -> None:
-        """Leave no free space on a node's disk. As a leader it refuses records, as a follower it stops copying them."""
+        """Leave no room for records on a node's disk. As a leader it refuses them, as a follower it stops copying them."""
         machine = self._machine(node_id)
         machine.medium.is_full = True
         self._machines.call(lambda: machine.notify(lambda node: node.space.check()))

@@ -9,6 +9,7 @@ from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Vo
 
 type Directory = dict[str, Directory | bytearray]
 VOLUME_BYTES = 100 << 30  # what the node reports. Only the memory of the process limits the data.
+FULL_FREE_BYTES = 512 << 20  # too little for records, and enough for the offsets of groups
 
 
 @dataclass(slots=True)
@@ -24,7 +25,7 @@ class Medium:
     sync_s: float = 0.0
 
     def volume(self) -> Volume:
-        return Volume(VOLUME_BYTES, 0 if self.is_full else VOLUME_BYTES)
+        return Volume(VOLUME_BYTES, FULL_FREE_BYTES if self.is_full else VOLUME_BYTES)
 
     def repair(self) -> None:
         """End the injected faults of the disk."""

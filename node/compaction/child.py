@@ -6,6 +6,7 @@ ends. It reads segments and writes new files beside them. Only the node replaces
 """
 
 import os
+import shutil
 import sys
 import time
 from contextlib import suppress
@@ -49,6 +50,9 @@ class FilesBeside:
 
     def sync_directory(self, path: str) -> None:
         sync_directory(os.path.join(self._root, path))
+
+    def free_bytes(self) -> float:
+        return shutil.disk_usage(self._root).free
 
 
 class Pace:

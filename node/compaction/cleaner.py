@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
-from quorumlog.host.ports import Disk, StorageError
+from quorumlog.host.ports import Disk, StorageError, Volume
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.compaction.cleaner import FilesOfDisk, Step, clean
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog, CleaningJob
@@ -39,8 +39,8 @@ class Cleaner(Protocol):
 class InlineCleaner:
     """A `Cleaner` that compacts on the node's own event loop, with a pause after each step."""
 
-    def __init__(self, disk: Disk, pause_s: Callable[[], float] = lambda: 0.0) -> None:
-        self._files = FilesOfDisk(disk)
+    def __init__(self, disk: Disk, pause_s: Callable[[], float] = lambda: 0.0, *, volume: Callable[[], Volume] = Volume) -> None:
+        self._files = FilesOfDisk(disk, volume)
         self._pause_s = pause_s
         self._steps: Iterator[Step] | None = None
         self._bytes_per_s = 0.0

@@ -21,6 +21,7 @@ from quorumlog.partitions.partition import Partition
 
 from ..clocks.agreed_clock import AgreedClock
 from ..replication.effects import PartitionListener
+from ..replication.node_health.disk_space import DiskSpace
 from ..replication.replicas import Replicas
 from ..replication.schedule import ChangedPartitions, PartitionSchedule
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
@@ -29,6 +30,7 @@ from .cleaner import Cleaner, CleaningFailed
 logger = logging.getLogger(__name__)
 
 CHECK_AGAIN_S = 0.2  # while a request waits for what was written before it to be committed
+LOW_DISK_PAUSE_S = 1.0
 LEAST_PAUSE_S = 0.01
 FAILURE_BACKOFF_S = 60.0  # after a failure: others come first meanwhile
 THREADS_MAX = 16
@@ -51,7 +53,7 @@ class Compactor(PartitionListener):
         make_cleaner: Callable[[], Cleaner],
         make_worker: Callable[[str], Worker],
         setting: Callable[[str], str],
-        can_rewrite: Callable[[int], bool] = lambda size: True,
+        space: DiskSpace,
     ) -> None:
         self.replicas = replicas
         self.changes = changes
@@ -59,13 +61,15 @@ class Compactor(PartitionListener):
         self.store = store
         self.clock = clock
         self.setting = setting
-        self._can_rewrite = can_rewrite
+        self.space = space
         self._tasks = tasks
         replicas.effects.subscribe(self)
         self._make_cleaner = make_cleaner
         self._make_worker = make_worker
         self._runners: list[_Runner] = []
         self._spared: dict[Partition, float] = {}  # after a failed pass: the earliest time of the next one
+        self.problems: dict[Partition, str] = {}  # why the last pass over a log has failed
+        self._was_disk_low = False
         self.passes = 0
         self.bytes_read = 0
         self.bytes_kept = 0
@@ -108,6 +112,7 @@ class Compactor(PartitionListener):
             if runner.partition is partition:
                 await runner.interrupt()
         self._spared.pop(partition, None)
+        self.problems.pop(partition, None)
 
     async def close(self) -> None:
         for runner in self._runners:
@@ -118,29 +123,33 @@ class Compactor(PartitionListener):
         now = self.clock.now()
         wall_ms = self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
+        if self.space.is_low and not self._was_disk_low:
+            self._schedule.review_all()
+        self._was_disk_low = self.space.is_low
         best = None
         best_urgency = 0.0
         for partition in self._schedule.due():
             if not partition.is_compacted:
                 self._schedule.postpone(partition)
+                self.problems.pop(partition, None)
                 continue
             if partition in busy or self._spared.get(partition, now) > now:
                 continue
-            rewritten_bytes = min(partition.size, partition.segment_bytes)  # the new segment is there before the old one goes
-            if not self._can_rewrite(rewritten_bytes):
-                continue
-            urgency = partition.compaction.urgency(wall_ms)
+            urgency = partition.compaction.urgency(wall_ms, is_disk_low=self.space.is_low)
             self.replicas.effects.perform(partition)  # its active segment may have been closed
             if urgency > best_urgency:
                 best = partition
                 best_urgency = urgency
             elif not urgency and (check_ms := partition.compaction.next_check_ms(wall_ms)) > wall_ms:
                 self._schedule.postpone(partition, check_ms)
+                self.problems.pop(partition, None)  # no pass is needed any more
         return best
 
     def pause_s(self) -> float:
         """Return the seconds until the next search for a log to compact."""
         backoff_s = int(self.setting("log.cleaner.backoff.ms")) / 1000
+        if self.space.is_low:
+            backoff_s = min(backoff_s, LOW_DISK_PAUSE_S)
         return max(LEAST_PAUSE_S, min(backoff_s, CHECK_AGAIN_S) if self.is_waited_for() else backoff_s)
 
     def holds(self, partition: Partition) -> bool:
@@ -154,14 +163,26 @@ class Compactor(PartitionListener):
         """Return whether a requested compaction of any partition is still waiting."""
         return any(partition.compaction.is_waiting for partition in self._schedule.due() if partition.is_compacted)
 
-    def back_off_after_failure(self, partition: Partition) -> None:
-        """Count a failed pass, and exclude the partition from compaction for FAILURE_BACKOFF_S."""
+    def problem_of(self, partition: Partition) -> str:
+        """Return why the partition's compaction makes no progress, or an empty text."""
+        if self.threads < 1:
+            return "log.cleaner.threads is 0"
+        return partition.compaction.obstacle() or self.problems.get(partition, "")
+
+    def back_off_after_failure(self, partition: Partition, reason: str) -> None:
+        """Log and count a failed pass, and exclude the partition from compaction for FAILURE_BACKOFF_S."""
+        logger.warning("%s: not compacted: %s", partition.tp, reason)
+        self.problems[partition] = reason
         self.failures += 1
         self._spared = {spared: until for spared, until in self._spared.items() if until > self.clock.now()}
         self._spared[partition] = self.clock.now() + FAILURE_BACKOFF_S
 
     def on_done(self, partition: Partition, done: CleanedLog) -> None:
         """Add a finished pass to the counters, and log its result."""
+        if done.skipped and done.bytes_kept >= done.bytes_read:  # otherwise the next pass has more room
+            self.back_off_after_failure(partition, "the disk has no room for the remaining records of a segment")
+            return
+        self.problems.pop(partition, None)
         self.passes += 1
         self.unreadable += done.unreadable
         if done.unreadable:
@@ -242,11 +263,13 @@ class _Runner:
         """Plan a pass over the partition's log, or return None if it needs none any more."""
         owner = self._owner
         wall_ms, may_expire = owner.clock.read()
-        if not owner.holds(partition) or not partition.compaction.urgency(wall_ms):  # deleted meanwhile, or its settings changed
-            return None
+        if not owner.holds(partition) or not partition.compaction.urgency(wall_ms, is_disk_low=owner.space.is_low):
+            return None  # it was deleted meanwhile, or its settings changed
         map_bytes = int(owner.setting("log.cleaner.dedupe.buffer.size")) // max(1, owner.threads)
         load = float(owner.setting("log.cleaner.io.buffer.load.factor"))
-        return partition.compaction.begin(wall_ms, map_bytes=map_bytes, map_load=load, may_expire=may_expire)
+        return partition.compaction.begin(
+            wall_ms, map_bytes=map_bytes, map_load=load, may_expire=may_expire, free_bytes_min=owner.space.copy_floor
+        )
 
     async def _work(self, partition: Partition, cleaning: RunningPass) -> None:
         """Run the planned pass in the cleaner, and swap each new segment into the log."""
@@ -279,5 +302,4 @@ class _Runner:
         if partition.compaction.is_overtaken(cleaning) and not is_repeated:
             logger.debug("%s: the log was truncated, or lost segments, during its compaction", partition.tp)
         else:
-            logger.warning("%s: not compacted: %s", partition.tp, reason)
-            self._owner.back_off_after_failure(partition)
+            self._owner.back_off_after_failure(partition, str(reason))

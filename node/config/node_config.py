@@ -159,7 +159,8 @@ class NodeConfig(StreamsSettings):
         choices=("release", "keep"),
     )
     disk_free_min_bytes: int = setting(
-        "The node refuses records if its disk has fewer free bytes than this. -1: a twentieth of the disk, at most 1 GiB.",
+        "The node refuses records if its disk has fewer free bytes than this. Half of it, at most 64 MiB, is the floor for "
+        "offsets, and the size of the ballast. -1: a twentieth of the disk, from 128 MiB to 1 GiB, and at most a fifth.",
         -1,
         minimum=-1,
     )

@@ -281,6 +281,7 @@ class LedShard[ShardT: Shard](PartitionTask):
                 ErrorCode.coordinator_not_available,
                 f"{partition.tp} has {counted(len(partition.isr), 'replica')} in sync and needs {partition.min_insync_replicas}",
             )
+        self._leading.writes.check_floor(partition)
 
     def _limit_wait(self, answer: Answer) -> None:
         """Fail a request whose reply is left to a later operation if it still has none after PARKED_MAX_S."""

@@ -48,7 +48,7 @@ class Reporter:
         self,
         report: ReportName[T],
         kind: ResourceKind,
-        read: Callable[[ReportRequest], T | Awaitable[T] | None],
+        read: Callable[[ReportRequest], T | Awaitable[T | None] | None],
         shortened: Callable[[Object], Object] = lambda _: {},
     ) -> None:
         """Bind a report to the function `read`, which produces its value.

@@ -218,7 +218,7 @@ class Writes(PartitionListener):
 
         `new_bytes` is the size of users' new records, which must leave the disk's reserve (`disk_free_min_bytes`) free.
         `moved_bytes` is the size of records that are copied so that retention can delete their old segments; they may use part of
-        the reserve. Without either, the space is not checked: the reserve is kept for offsets and transactions.
+        the reserve. Without either, the space is not checked: a coordinator calls `check_floor` before it decides.
 
         Raises DiskFull, and whatever `append` raises.
         """
@@ -228,9 +228,17 @@ class Writes(PartitionListener):
         appended = None
         try:
             appended = append(now=self._clock.now(), wall_ms=self._agreed_clock.wall_ms())
+            if appended is not None and not new_bytes:
+                self._space.try_reserve(appended.size)
             return appended
         finally:  # a failed append may have found damage
             self._effects.perform(partition, () if appended is None else [appended])
+
+    def check_floor(self, partition: Partition) -> None:
+        """Raise COORDINATOR_NOT_AVAILABLE if the disk has no room for a coordinator's records. Another node may take over."""
+        if not self._space.is_above_floor():
+            self._hand_over(partition)
+            raise ClusterError(ErrorCode.coordinator_not_available, f"the disk of node {partition.node_id} is full")
 
     def delete_records(self, partition: Partition, before: Offset) -> None:
         """Raise the log start of a partition that is not tiered, and notify its followers. Raises ClusterError."""

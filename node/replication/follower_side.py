@@ -36,12 +36,14 @@ class FollowerSide(PartitionListener):
         ping_s: float,
         broker_epoch: Callable[[], BrokerEpoch] = lambda: -1,
         take_room: Callable[[int], bool] = lambda size: True,
+        is_above_floor: Callable[[], bool] = lambda: True,
         run_in_thread: RunInThread = _run_here,
     ) -> None:
         """Subscribe to the changes of the partitions.
 
         `broker_epoch` returns the epoch of this node's registration. `take_room` returns whether the disk has room for so many
-        bytes of records. `run_in_thread` decompresses large batches of topics that deduplicate.
+        bytes of records, and `is_above_floor` whether it has room for internal topics. `run_in_thread` decompresses large batches
+        of topics that deduplicate.
         """
         self._node_id = replicas.node_id
         throttle = Throttle("follower", replicas)
@@ -56,6 +58,7 @@ class FollowerSide(PartitionListener):
             broker_epoch,
             throttle,
             take_room,
+            is_above_floor=is_above_floor,
             run_in_thread=run_in_thread,
             on_idle=self._on_idle,
         )
@@ -98,7 +101,7 @@ class FollowerSide(PartitionListener):
         return leader in self._receivers and self._receivers[leader].is_connected
 
     def on_low_space(self) -> None:
-        """Request all leaders to pause their records until the disk has room again. Internal topics continue."""
+        """Request all leaders to pause their records until the disk has room. Internal topics continue above the floor."""
         for receiver in self._receivers.values():
             receiver.pause_all()
 

@@ -72,6 +72,7 @@ class ReplicaReceiver:
         throttle: Throttle,
         take_room: Callable[[int], bool],
         *,
+        is_above_floor: Callable[[], bool],
         run_in_thread: RunInThread,
         on_idle: Callable[[ReplicaReceiver], None],
     ) -> None:
@@ -85,6 +86,7 @@ class ReplicaReceiver:
         self._broker_epoch = broker_epoch
         self._throttle = throttle
         self._take_room = take_room
+        self._is_above_floor = is_above_floor
         self._run_in_thread = run_in_thread
         self._on_idle = on_idle
         # All followed partitions, each with its number in messages; -1 until it has begun.
@@ -572,20 +574,20 @@ class ReplicaReceiver:
                 self._pause(partition, bucket.wait_s(now))
 
     def pause_all(self) -> None:
-        """Request the leader to pause all partitions except those of internal topics, because the disk is full."""
+        """Request the leader to pause all partitions for which the disk has no room."""
         self._pause_for_room(self._partitions.values())
 
     def _pause_for_room(self, partitions: Iterable[Partition]) -> None:
         for partition in partitions:
-            if not is_internal(partition.tp.topic) and self._handles.get(partition, -1) >= 0:
+            if not self._has_room_for(partition) and self._handles.get(partition, -1) >= 0:
                 self._pause(partition, NO_ROOM_S)
 
     def _has_room_for(self, partition: Partition) -> bool:
         """Return whether the free disk space permits the partition to receive records.
 
-        Records of internal topics are always accepted: they are small, and groups cannot work without them.
+        Records of internal topics may use the reserve, because groups cannot work without them.
         """
-        return is_internal(partition.tp.topic) or self._take_room(0)
+        return self._is_above_floor() if is_internal(partition.tp.topic) else self._take_room(0)
 
     def _pause(self, partition: Partition, wait_s: float) -> None:
         """Request the leader to stop sending the partition's records.

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
+from itertools import islice
 
 from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
 from quorumlog.metadata.features.restore import lost_replicas
@@ -13,6 +14,7 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.wire import reports
 from quorumlog.wire.reports import Compaction, CorruptRecords, NodeLocation, NodeReport, Verification
 
+from ..compaction.compactor import Compactor
 from ..config import NodeConfig, parse_address
 from ..controller.client import ControllerClient
 from ..controller.voter_addresses import VoterAddresses
@@ -28,6 +30,7 @@ from ..replication.node_health.disk_activity import DiskActivity
 from .events import events
 
 BALANCE_TIMEOUT_S = 5.0
+STALLED_MAX = 100
 CORRUPT_PARTITIONS_MAX, CORRUPT_RANGES_MAX = 20, 1_000  # in the report of a node, and of each partition in that of a topic
 
 
@@ -38,6 +41,7 @@ class CoreReports:
         self,
         config: NodeConfig,
         leading: Leading,
+        compactor: Compactor,
         scrubber: Scrubber,
         repairs: RangeRepairs,
         damage_reports: DamageReports,
@@ -46,6 +50,7 @@ class CoreReports:
         disk_activity: DiskActivity,
     ) -> None:
         self._config = config
+        self._compactor = compactor
         self._scrubber = scrubber
         self._repairs = repairs
         self._damage_reports = damage_reports
@@ -60,6 +65,7 @@ class CoreReports:
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(reports.COMPACTIONS, ResourceKind.TOPIC, self._compactions),
+            Reporter(reports.STALLED_COMPACTIONS, ResourceKind.BROKER, self._stalled_compactions),
             Reporter(reports.VERIFICATIONS, ResourceKind.TOPIC, self._verifications),
             Reporter(reports.CORRUPT_RECORDS, ResourceKind.TOPIC, self._corrupt_records_of_topic),
             Reporter(reports.CORRUPT_RECORDS, ResourceKind.BROKER, self._corrupt_records_of_node),
@@ -107,9 +113,14 @@ class CoreReports:
                 dirty_ratio=round(replica.compaction.dirty_stats(self._clock.wall_ms()).ratio, 4),
                 last_run_ms=replica.compaction.last_run_ms,
                 request_met=replica.compaction.request_met,
+                problem=self._compactor.problem_of(replica),
             )
             for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
+
+    def _stalled_compactions(self, _question: ReportRequest) -> list[reports.StalledCompaction]:
+        problems = islice(self._compactor.problems.items(), STALLED_MAX)
+        return [reports.StalledCompaction(*replica.tp, problem) for replica, problem in problems]
 
     def _verifications(self, question: ReportRequest) -> list[Verification]:
         return [

@@ -10,6 +10,7 @@ from typing import NoReturn
 
 import click
 
+from quorumlog.host.ballast import Ballast
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.ports import StorageError
 from quorumlog.host.store import RocksStore
@@ -34,6 +35,7 @@ def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealD
     with closing(RealDisk(data_dir, create=create)) as disk:
         if disk.exists(READY_DIRECTORY):
             raise StorageError(f"the replacement of the store {store_path} was interrupted. {rebuild_advice(data_dir)}")
+        Ballast(data_dir).release_if_needed()  # opening the store writes
         with closing(RocksStore(store_path, on_failed_sync=disk.on_failed_store_sync)) as store:
             yield disk, store
 

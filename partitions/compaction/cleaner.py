@@ -4,6 +4,9 @@ The first read stores the last offset of each key of the dirty part in an `Offse
 second read copies all segments up to that point without obsolete records, and merges small ones. The log itself is not changed:
 `swap.py` puts each finished file in place.
 
+A new segment is written before the old ones are deleted. If it does not fit on the disk, they are skipped: the later ones may
+free the room for the next pass.
+
 The work is a generator, so that its caller can throttle it. In production the caller is `node/compaction/child.py`.
 
 Example, with one record in each batch, and segments that together fit into one:
@@ -18,10 +21,11 @@ a=2 stays, because the active segment is not read. The deletion of b gets a dele
 Of offset 0 an empty batch stays, because it begins a leader epoch (`record_filter.py`).
 """
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
-from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError
+from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError, Volume
 from quorumlog.wire.batches import HEADER, NO_TIMESTAMP, BatchError, BatchHeader
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.record import record_slices
@@ -57,12 +61,17 @@ class Files(Protocol):
         """Make the names of the files in a directory durable."""
         ...
 
+    def free_bytes(self) -> float:
+        """Measure the free space of the disk. It is infinite if it is unknown."""
+        ...
+
 
 class FilesOfDisk:
     """The implementation of `Files` on a node's own disk."""
 
-    def __init__(self, disk: Disk) -> None:
+    def __init__(self, disk: Disk, volume: Callable[[], Volume] = Volume) -> None:
         self._disk = disk
+        self._volume = volume
 
     def open(self, path: str) -> DiskFile:
         if not self._disk.exists(path):
@@ -75,6 +84,10 @@ class FilesOfDisk:
 
     def sync_directory(self, path: str) -> None:
         self._disk.sync_directory(path)
+
+    def free_bytes(self) -> float:
+        free_bytes = self._volume().free_bytes
+        return math.inf if free_bytes < 0 else free_bytes
 
 
 def clean(job: CleaningJob, files: Files) -> Iterator[Step]:
@@ -98,6 +111,7 @@ class _Cleaning:
         self.end_offset = job.first_dirty  # all keys of the dirty part below this offset are in the map
         self.bytes_read = 0
         self.bytes_kept = 0
+        self.skipped = 0  # segments
 
     # --- the first read
 
@@ -160,20 +174,25 @@ class _Cleaning:
         """
         job = self.job
         record_filter = RecordFilter(job, self.seen, end_offset=self.end_offset)
-        for group in group_segments(job.sources, end_offset=self.end_offset, segment_bytes=job.segment_bytes):
+        group_bytes = int(min(job.segment_bytes, self.files.free_bytes() - job.free_bytes_min))  # a merged segment always fits
+        for group in group_segments(job.sources, end_offset=self.end_offset, segment_bytes=group_bytes):
             yield from self._copy_group(group, record_filter)
         yield CleanedLog(
-            self.end_offset,
+            job.first_dirty if self.skipped else self.end_offset,
             record_filter.records_read,
             record_filter.records_kept,
             self.bytes_read,
             self.bytes_kept,
             record_filter.unreadable,
             record_filter.first_unreadable,
+            self.skipped,
         )
 
     def _copy_group(self, group: Sequence[SourceSegment], record_filter: RecordFilter) -> Iterator[Step]:
-        """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment."""
+        """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment.
+
+        Without room for it, the segments are still read to their end, because the filter must see each transaction marker.
+        """
         writer = _Writer(self.job, group, self.files)
         try:
             step_bytes = 0
@@ -194,9 +213,14 @@ class _Cleaning:
             cleaned = writer.finish(record_filter.purged_to)
         finally:
             writer.close()
-        self.bytes_read += sum(source.size for source in group)
-        self.bytes_kept += cleaned.size
-        yield cleaned
+        size_before = sum(source.size for source in group)
+        self.bytes_read += size_before
+        self.bytes_kept += size_before if cleaned is None else cleaned.size
+        if cleaned is not None:
+            yield cleaned
+        elif writer.is_changed:
+            self.skipped += len(group)
+            record_filter.may_expire = False  # a later tombstone or marker may concern a record that now stays
 
     def _batches(self, source: SourceSegment) -> Iterator[tuple[BatchHeader, memoryview]]:
         """Yield each batch of a source segment with its header."""
@@ -217,6 +241,8 @@ class _Writer:
         self.markers_gone: list[int] = []
         self._group = group
         self._interval_bytes = job.index_interval_bytes
+        self._free_bytes_min = job.free_bytes_min
+        self._has_room = True
         self._files = files
         self._directory = job.directory
         self._file = files.create(f"{job.directory}/{cleaned_name(group[0].base_offset)}")
@@ -246,12 +272,14 @@ class _Writer:
         if self._pending_bytes >= WRITE_BYTES:
             self._write()
 
-    def finish(self, purged_to: Offset) -> CleanedGroup:
-        """Sync the new segment and its directory, and return its description.
+    def finish(self, purged_to: Offset) -> CleanedGroup | None:
+        """Sync the new segment and its directory, and return its description; None if the disk had no room for it.
 
         The store will soon refer to the file, and that must still be true after a power failure.
         """
         self._write()
+        if not self._has_room:
+            return None
         self._file.sync()
         self._files.sync_directory(self._directory)
         base_offset = self._group[0].base_offset
@@ -271,9 +299,13 @@ class _Writer:
         self._file.close()
 
     def _write(self) -> None:
-        """Write the buffered batches to the file, and sync it after each `SYNC_BYTES`."""
-        self._file.append(self._pending)
-        self._unsynced_bytes += self._pending_bytes
+        """Write the buffered batches to the file, and sync it after each `SYNC_BYTES`. Without room, empty the file instead."""
+        if self._has_room and self._files.free_bytes() - self._pending_bytes < self._free_bytes_min:
+            self._has_room = False
+            self._file.truncate(0)
+        if self._has_room:
+            self._file.append(self._pending)
+            self._unsynced_bytes += self._pending_bytes
         self._pending = []
         self._pending_bytes = 0
         if self._unsynced_bytes >= SYNC_BYTES:

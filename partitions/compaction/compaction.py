@@ -23,6 +23,9 @@ from ..status import ReplicaStatus
 from .job import CleanedGroup, CleanedLog, CleaningJob, DirtyStats, ProducerEnd, SourceSegment, measure_dirty
 
 REQUESTED = 3.0  # the urgency of an operator's request: higher than that of any dirty ratio
+# On a disk that refuses records, a log is compacted as soon as this much of it is dirty, its active segment included.
+LOW_DISK_RATIO = 0.1
+LOW_DISK_ROLL_BYTES_MIN = 64 << 10
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -82,11 +85,11 @@ class ReplicaCompaction:
         limit = min(self._limit, self._recent_from(wall_ms))
         return measure_dirty(self._log.segments, self._log.config, cleaned_to=cleaned_to, limit=limit, wall_ms=wall_ms)
 
-    def urgency(self, wall_ms: int) -> float:
+    def urgency(self, wall_ms: int, *, is_disk_low: bool = False) -> float:
         """Return the priority of this log for compaction: 0 if it is not due, and the highest value comes first.
 
         It is the share of uncompacted bytes, plus 1 if `max.compaction.lag.ms` is exceeded. An operator's request gives 3, once
-        all earlier records may be compacted. For such a request, the call may roll the active segment.
+        all earlier records may be compacted. For such a request, or on a low disk, the call may roll the active segment.
         """
         config = self._log.config
         if self._status.role is ReplicaRole.OFFLINE or not self._is_possible or not config.is_compacted or self.is_held:
@@ -94,8 +97,23 @@ class ReplicaCompaction:
         if self._is_requested:
             self._roll_for_request(wall_ms)
             return REQUESTED if self._limit >= self._request_end else 0.0
+        if is_disk_low:
+            self._roll_for_room(wall_ms)
         dirt = self.dirty_stats(wall_ms)
-        return dirt.ratio + dirt.is_overdue if dirt.is_due(config) else 0.0
+        is_due = dirt.is_due(config) or (is_disk_low and dirt.ratio > LOW_DISK_RATIO)
+        return dirt.ratio + dirt.is_overdue if is_due else 0.0
+
+    def obstacle(self) -> str:
+        """Return why an operator's request cannot be fulfilled now, or an empty text."""
+        if not self._is_requested:
+            return ""
+        if not self._is_possible:
+            return "the replica is damaged or closed"
+        if self.is_held:
+            return "the replica is being compared with the others"
+        if self._limit < self._request_end:
+            return f"the record at offset {self._limit} is not committed, is in an open transaction, or is delayed"
+        return ""
 
     def next_check_ms(self, wall_ms: int) -> float:
         """Return the earliest time at which a log that is not due can become due, unless its segments or settings change.
@@ -115,7 +133,9 @@ class ReplicaCompaction:
         """Whether an operator's request for a compaction is not fulfilled yet, and the replica is neither closed nor damaged."""
         return self._is_possible and self._is_requested
 
-    def begin(self, wall_ms: int, *, map_bytes: int, map_load: float, may_expire: bool = True) -> RunningPass:
+    def begin(
+        self, wall_ms: int, *, map_bytes: int, map_load: float, may_expire: bool = True, free_bytes_min: int = 0
+    ) -> RunningPass:
         """Plan a pass: select the segments, and collect all that the cleaner needs to know about the log."""
         log = self._log
         config = self._log.config
@@ -144,6 +164,7 @@ class ReplicaCompaction:
             aborted=tuple(log.aborted.between(log.start_offset, limit)),
             may_expire=may_expire,
             purge_delay_ms=CATCH_UP_MS if self._replica.is_fetched_below(limit) else 0,
+            free_bytes_min=free_bytes_min,
         )
         is_requested = self._is_requested and limit >= self._request_end
         request = config.quorumlog_compaction_request if is_requested else log.compaction.request_met
@@ -193,7 +214,7 @@ class ReplicaCompaction:
             return
         batch = WriteBatch()
         is_whole = not cleaning.segments or cleaned.end_offset >= cleaning.segments[-1].next_offset
-        request = cleaning.request if is_whole else log.compaction.request_met
+        request = cleaning.request if is_whole and not cleaned.skipped else log.compaction.request_met
         changed = replace(log.compaction, cleaned_to=cleaned.end_offset, last_run_ms=wall_ms, request_met=request)
         log.set_compaction(changed, batch)
         log.store.write(batch)
@@ -249,6 +270,13 @@ class ReplicaCompaction:
     def _is_requested(self) -> bool:
         request = self._log.config.quorumlog_compaction_request
         return request > 0 and request != self.request_met
+
+    def _roll_for_room(self, wall_ms: int) -> None:
+        """Roll the active segment if it is a large part of the log, and all closed segments may be compacted."""
+        log = self._log
+        is_large = log.active.size >= max(LOW_DISK_ROLL_BYTES_MIN, LOW_DISK_RATIO * log.size)
+        if is_large and self.dirty_stats(wall_ms).end_offset >= log.active.base_offset:
+            log.roll(wall_ms)
 
     def _roll_for_request(self, wall_ms: int) -> None:
         """Roll the active segment once for each request, so that all records from before the request can be compacted."""

@@ -56,6 +56,7 @@ class CleaningJob:
     may_expire: bool = True  # False while `now_ms` is unconfirmed: tombstones and markers stay, and get no delete horizon
     purge_delay_ms: int = 0  # tombstones and markers stay for this long after their delete horizon
     batch_bytes_max: int = sys.maxsize  # of the node; see `batch_memory.py`
+    free_bytes_min: int = 0  # the pass leaves so much of the disk free
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +78,7 @@ class CleanedGroup:
 class CleanedLog:
     """The result of a finished pass of compaction: the offset up to which each key occurs once, and the totals.
 
-    `end_offset` is lower than planned if not all keys fitted into the map.
+    `end_offset` is lower than planned if not all keys fitted into the map, or a new segment did not fit on the disk.
     """
 
     end_offset: Offset
@@ -87,6 +88,7 @@ class CleanedLog:
     bytes_kept: int
     unreadable: int = 0  # batches that were kept unchanged, because their records cannot be read
     first_unreadable: int = -1  # the offset of the first one
+    skipped: int = 0  # segments that stay as they are, because the disk had no room for their remaining records
 
 
 @dataclass(frozen=True, slots=True)

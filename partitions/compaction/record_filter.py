@@ -36,6 +36,7 @@ class RecordFilter:
 
     def __init__(self, job: CleaningJob, seen: OffsetMap, *, end_offset: Offset) -> None:
         self._job = job
+        self.may_expire = job.may_expire  # whether tombstones and markers get a delete horizon, and are removed after it
         self._last_offsets = seen
         self._end_offset = end_offset  # the map covers only the records below this offset
         self.transactions = CleanedTransactions(job.aborted)
@@ -75,7 +76,7 @@ class RecordFilter:
                 return None
             return batch if header.is_control or not slices else emptied(header)
         has_deletions = is_idle_marker or (not header.is_control and not all(has_value for _, _, has_value, _, _ in kept))
-        if has_deletions and self._job.may_expire and header.delete_horizon_ms == NO_TIMESTAMP:
+        if has_deletions and self.may_expire and header.delete_horizon_ms == NO_TIMESTAMP:
             return _with_horizon(header, data, kept, self._job.now_ms + self._job.delete_retention_ms)
         if len(kept) == len(slices):
             return batch
@@ -92,7 +93,7 @@ class RecordFilter:
         The batch is also reported to the tracker of transactions, so batches must come in the order of the log.
         """
         job = self._job
-        is_past_horizon = job.may_expire and NO_TIMESTAMP < header.delete_horizon_ms <= job.now_ms - job.purge_delay_ms
+        is_past_horizon = self.may_expire and NO_TIMESTAMP < header.delete_horizon_ms <= job.now_ms - job.purge_delay_ms
         if header.is_control:
             is_idle = self.transactions.is_idle(header, slices[0][1] if slices else None)
             return ([] if is_idle and is_past_horizon else slices), is_idle

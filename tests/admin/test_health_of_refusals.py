@@ -6,6 +6,7 @@ from confluent_kafka import Producer
 from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.errors import Unavailable
+from quorumlog.admin.observer import Observer
 from quorumlog.testing import Cluster
 from quorumlog.wire import reports
 from tests.support.waiting import wait_until
@@ -40,6 +41,25 @@ def test_a_full_disk_is_unhealthy(cluster, admin):
     cluster.fill_disk(1)
     assert error_of(cluster, topic) is not None
     assert check_health(admin).reasons == ["node 1 refuses records, because its disk is almost full; see `quorumlog disk usage`"]
+
+
+def test_a_wait_for_a_compaction_says_why_it_waits(cluster, admin):
+    topic = cluster.create_topic(configs={"cleanup.policy": "compact"})
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "open", "log_level": 0})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    producer.produce(topic, b"value", b"key")
+    assert producer.flush(30) == 0
+    notes = []
+
+    def abort(message):
+        notes.append(message)
+        producer.abort_transaction(30)
+
+    admin.logs.wait_for_compaction(topic, admin.logs.compact(topic), Observer(notify=abort))
+    assert notes == [
+        f"{topic}-0 on node 1 waits: the record at offset 0 is not committed, is in an open transaction, or is delayed"
+    ]
 
 
 @pytest.mark.slow

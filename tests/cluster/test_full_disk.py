@@ -1,20 +1,25 @@
 """Tests of full disks under real nodes: the nodes keep running, and producers wait until space is freed."""
 
+import errno
 import json
 import os
 import time
 import urllib.request
 from collections.abc import Iterator
+from dataclasses import astuple
 from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin import Admin
+from quorumlog.admin.diagnosis.disks import read_usage
+from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster
 from tests.cluster.images import Images
 from tests.cluster.leaders import metric
-from tests.support.events import create_topic
+from tests.support.events import create_topic, numbered, produce_all, read_all, synthetic_events
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts"), pytest.mark.timeout(240)]
@@ -62,7 +67,7 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
             sent += 1
         producer.poll(0.05)
     for local in cluster.nodes:  # a follower with a few more free blocks than its full leader would never fill up
-        (local.data_dir / "ballast").write_bytes(bytes(4 << 20))
+        (local.data_dir / "filler").write_bytes(bytes(4 << 20))
     wait_until(lambda: all(is_low(cluster, node) for node in NODES))
     producer.produce("events", b"waits for room", on_delivery=on_delivery)
     sent += 1
@@ -80,4 +85,35 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
         producer.poll(1.0)
     assert (errors, len(stored)) == ([], sent)
     assert sorted(stored) == list(range(sent))
+    assert all_nodes_run(cluster)
+
+
+def fill_completely(directory: Path) -> None:
+    """Write to the directory's disk as another program would, until not one more block fits."""
+    with (directory / "filler").open("ab", buffering=0) as filler:
+        for size in (4 << 20, 4096):
+            with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
+                while True:
+                    os.posix_fallocate(filler.fileno(), os.fstat(filler.fileno()).st_size, size)
+
+
+def test_killed_nodes_start_on_disks_that_another_program_has_filled(cluster: LocalCluster) -> None:
+    """The nodes serve reads, and accept records again after a topic is deleted, while the other program's files stay."""
+    for name, count, size in (("kept", 100, 100), ("old", 600, 100_000)):
+        create_topic(cluster.bootstrap_servers, name, partitions=1)
+        assert len(produce_all(cluster.bootstrap_servers, name, numbered(synthetic_events(count, size=size))).acknowledged) == count
+    for node in NODES:
+        cluster.kill(node)
+    for local in cluster.nodes:
+        fill_completely(local.data_dir)
+        cluster.start(local.node_id, wait=False)
+
+    assert len(read_all(cluster.bootstrap_servers, "kept")) == 100
+    with Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:
+        wait_until(lambda: sum("its disk is almost full" in reason for reason in check_health(admin).reasons) == 3)
+        admin.topics.delete("old")
+        wait_until(lambda: check_health(admin).healthy, timeout_s=TIMEOUT_S)
+        nodes = read_usage(admin).nodes
+    assert len(produce_all(cluster.bootstrap_servers, "kept", numbered(synthetic_events(1))).acknowledged) == 1
+    assert [(node.uses.ballast >> 20, sum(astuple(node.uses))) for node in nodes] == [(16, node.size) for node in nodes]
     assert all_nodes_run(cluster)

@@ -56,7 +56,7 @@ def test_damage_is_repaired_when_the_disk_has_room(follow, tmp_path):
             commit(cluster, topic, *VALUES, *[bytes(500_000)] * 80)
         intact = wait_equal(cluster, "orders", [0])[0]
         damaged = cluster.nodes[0]
-        (damaged.data_dir / "ballast").write_bytes(bytes(shutil.disk_usage(damaged.data_dir).free - (20 << 20)))
+        (damaged.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(damaged.data_dir).free - (20 << 20)))
         operator.sees_health("node 1 refuses records", status=1)
         garble(damaged, b"second")
         with Admin(cluster.bootstrap_servers) as admin:

@@ -37,11 +37,11 @@ def small_cluster(tmp_path):
 
 
 def fill_until_low(cluster, topic):
-    """Write 40 MiB of two-day-old records, and fill the disk with a ballast file until its free space is too low."""
+    """Write 40 MiB of two-day-old records, and fill the disk with a filler file until its free space is too low."""
     cluster.create_topic(topic, partitions=1)
     commit(cluster, topic, *[LARGE_VALUE] * 80, timestamp=int(time.time() - 2 * 86_400) * 1000)
     data_dir = cluster.nodes[0].data_dir
-    (data_dir / "ballast").write_bytes(bytes(shutil.disk_usage(data_dir).free - LEAST_FREE + MIB))
+    (data_dir / "filler").write_bytes(bytes(shutil.disk_usage(data_dir).free - LEAST_FREE + MIB))
 
 
 @pytest.mark.needs("mounts")
@@ -120,23 +120,23 @@ def test_a_shorter_retention_ends_the_growth(follow, small_cluster):
 def test_compaction_resumes_when_the_disk_has_room(follow, small_cluster):
     """Compaction that fails because the disk has no free inodes resumes once files are deleted.
 
-    The test exhausts inodes, because a pass does not even begin on a disk with too few free bytes.
+    The test exhausts inodes, because with too few free bytes the node would also refuse records.
     """
     with follow("CompactionFails", small_cluster, range_s=15) as operator:
         small_cluster.create_topic("prices", partitions=6, configs={"segment.bytes": MIB})
         for partition in range(6):
             commit(small_cluster, "prices", *[bytes(600_000)] * 3, key=b"apples", partition=partition)
-        ballast = small_cluster.nodes[0].data_dir / "ballast"
-        ballast.mkdir()
+        filler = small_cluster.nodes[0].data_dir / "filler"
+        filler.mkdir()
         with pytest.raises(OSError, match=f"Errno {errno.ENOSPC}"):
             for number in itertools.count():
-                (ballast / str(number)).touch()
+                (filler / str(number)).touch()
         operator.do("configs", "alter", "topic", "prices", "--set", "cleanup.policy=compact", "--yes")
         operator.sees_alert()
 
         assert "No space left" in small_cluster.log(1)
         operator.run("quorumlog topics describe TOPIC", fill={"TOPIC": "prices"}, shows="compact")
-        shutil.rmtree(ballast)
+        shutil.rmtree(filler)
 
         operator.sees("quorumlog_compaction_passes_total >= 6")
         operator.sees_recovery()

@@ -8,10 +8,12 @@ from typing import Any
 from unittest.mock import Mock
 from uuid import UUID
 
+from quorumlog.host.ports import Volume
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.node.clocks.agreed_clock import AgreedClock
 from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.compaction.compactor import FAILURE_BACKOFF_S, Compactor
+from quorumlog.node.replication.node_health.disk_space import DiskSpace
 from quorumlog.node.replication.schedule import ChangedPartitions
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
@@ -46,6 +48,8 @@ class CompactorHarness:
         self.damaged: list[Partition] = []
         self.tasks = Tasks(self.fatal.append)
         self.pause_s = 0.01
+        self.free_bytes = 1 << 29
+        self.space = DiskSpace(self.volume)
         self.changes = ChangedPartitions(self, LoopClock(), part_size=10)
         self.compactor = Compactor(
             self,  # type: ignore[arg-type]
@@ -53,10 +57,14 @@ class CompactorHarness:
             self.host.store,
             AgreedClock(LoopClock()),
             self.tasks,
-            make_cleaner=lambda: InlineCleaner(self.host.disk, lambda: self.pause_s),
+            make_cleaner=lambda: InlineCleaner(self.host.disk, lambda: self.pause_s, volume=self.volume),
             make_worker=lambda _: SlowWorker(random.Random(1), lambda: 0.001),
             setting=self.settings.__getitem__,
+            space=self.space,
         )
+
+    def volume(self) -> Volume:
+        return Volume(1 << 30, self.free_bytes)
 
     def subscribe(self, compactor: Compactor) -> None:
         """Ignore the subscription, because this harness emits no partition events."""
@@ -257,5 +265,37 @@ def test_a_partition_that_leaves_during_a_pass_is_neither_changed_nor_reported()
             await asyncio.sleep(10)
         assert partition.log.swaps == 0
         stage.compactor.back_off_after_failure.assert_not_called()
+
+    run_scenario(drive)
+
+
+def test_a_low_disk_has_the_active_segment_compacted() -> None:
+    async def drive(stage: CompactorHarness) -> None:
+        partition = stage.add(1, values=0, config=replace(COMPACT, segment_bytes=1 << 30, min_cleanable_dirty_ratio=0.5))
+        for _ in range(100):
+            put(partition, [(b"k", bytes(1000))])
+        stage.flush(partition)
+        stage.compactor.start()
+        await asyncio.sleep(5)
+        assert len(records(partition)) == 100
+        stage.free_bytes = stage.space.copy_floor + 5000
+        stage.space.check()
+        await asyncio.sleep(5)
+        assert len(records(partition)) == 1
+
+    run_scenario(drive)
+
+
+def test_a_pass_without_room_is_a_problem_until_one_succeeds() -> None:
+    async def drive(stage: CompactorHarness) -> None:
+        partition = stage.add(1, values=60)
+        stage.free_bytes = 0
+        stage.compactor.start()
+        await asyncio.sleep(30)
+        assert (stage.compactor.failures, len(records(partition))) == (1, 60)
+        assert "the disk has no room" in stage.compactor.problem_of(partition)
+        stage.free_bytes = 1 << 29
+        await asyncio.sleep(60)
+        assert (stage.compactor.problems, stage.compactor.passes) == ({}, 1)
 
     run_scenario(drive)

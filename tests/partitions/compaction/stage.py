@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from quorumlog.host.ports import Volume
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.compaction.cleaner import FilesOfDisk, clean
 from quorumlog.partitions.compaction.compaction import RunningPass
@@ -40,6 +41,7 @@ def compact(
     map_bytes: int = 1 << 20,
     between: Callable[[], None] = lambda: None,
     unfinished: Callable[[], None] = lambda: None,
+    free_bytes: int = -1,
 ) -> CleanedLog | None:
     """Run one compaction pass and return its result, or None if the log is damaged or changed during the pass.
 
@@ -48,7 +50,9 @@ def compact(
     host.store.sync()
     cleaning = partition.compaction.begin(wall_ms, map_bytes=map_bytes, map_load=0.9)
     try:
-        return _run(partition, host, cleaning, wall_ms, between, unfinished)
+        return _run(
+            partition, host, cleaning, wall_ms, between, unfinished, FilesOfDisk(host.disk, lambda: Volume(1 << 30, free_bytes))
+        )
     except DamagedBatch as bad:
         partition.compaction.on_damaged_batch(cleaning, bad)
         partition.compaction.abandon()
@@ -62,8 +66,9 @@ def _run(
     wall_ms: int,
     between: Callable[[], None],
     unfinished: Callable[[], None],
+    files: FilesOfDisk,
 ) -> CleanedLog | None:
-    for step in clean(cleaning.job, FilesOfDisk(host.disk)):
+    for step in clean(cleaning.job, files):
         between()
         match step:
             case CleanedGroup():

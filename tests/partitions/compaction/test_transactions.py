@@ -57,7 +57,7 @@ class Transactions:
         self.aborted.append(AbortedTransaction(producer_id, first_offset, last, 0))
         return last
 
-    def compact(self, wall_ms: int) -> CleanedLog:
+    def compact(self, wall_ms: int, free_bytes: int = -1) -> CleanedLog:
         close_segment(self.partition, self.host)
         gone: list[int] = []
 
@@ -70,7 +70,7 @@ class Transactions:
             patch.object(AbortedIndex, "between", lambda _self, _start, _end: iter(self.aborted)),
             patch.object(Log, "swap_in", swap_in),
         ):
-            done = compact(self.partition, self.host, wall_ms=wall_ms)
+            done = compact(self.partition, self.host, wall_ms=wall_ms, free_bytes=free_bytes)
         assert done is not None
         self.aborted = [transaction for transaction in self.aborted if transaction.last_offset not in gone]
         return done
@@ -95,6 +95,20 @@ def test_aborted_records_go_at_once_and_do_not_hide_older_ones() -> None:
         (6, b"b", b"v0"),
         (8, b"z", b"end"),
     ]
+
+
+def test_a_marker_in_a_segment_without_room_still_ends_its_transaction() -> None:
+    """Otherwise the producer's next transaction would count as aborted, and lose its records."""
+    log = Transactions()
+    first = log.records(7, 0, b"a")
+    put(log.partition, [(b"large", bytes(300))])
+    log.abort(7, first)
+    close_segment(log.partition, log.host)
+    log.records(7, 1, b"b")
+    log.mark(7, COMMIT)
+    with patch("quorumlog.partitions.compaction.cleaner.WRITE_BYTES", 1):
+        assert log.compact(2000, free_bytes=250).skipped == 1
+    assert b"b" in [record.key for record in records(log.partition)]
 
 
 def test_a_marker_outlives_its_records_until_its_delete_horizon() -> None:

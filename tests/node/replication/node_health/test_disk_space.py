@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
 
+from quorumlog.host.ballast import Ballast
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.requests import ReportDamage, ReportDamageReply
 from quorumlog.node.replication.isr_updates import IsrUpdates
@@ -56,8 +57,10 @@ def test_writes_stop_below_the_minimum_free_space_and_resume_at_a_quarter_more()
 
 
 def test_a_twentieth_is_kept_free_and_never_more_than_a_gibibyte() -> None:
-    """By default 5% of the disk is kept free, up to 1 GiB. A disk of unknown size always has room."""
-    assert DiskSpace(FakeVolume(100 * MIB, 5 * MIB)).least_free == 5 * MIB
+    """By default 5% of the disk is kept free, up to 1 GiB, and more of a small one. A disk of unknown size always has room."""
+    assert DiskSpace(FakeVolume(100 * MIB, 5 * MIB)).least_free == 20 * MIB
+    assert DiskSpace(FakeVolume(1000 * MIB, 5 * MIB)).least_free == 128 * MIB
+    assert DiskSpace(FakeVolume(4000 * MIB, 5 * MIB)).least_free == 200 * MIB
     assert DiskSpace(FakeVolume(1 << 42, 1 << 41)).least_free == BYTES_MAX
     assert DiskSpace(FakeVolume(-1, -1)).try_reserve(1 << 50)
     assert not DiskSpace(FakeVolume(100 * MIB, 0)).try_reserve(1)
@@ -70,6 +73,44 @@ def test_a_compaction_needs_room_for_what_it_writes() -> None:
     assert space.can_rewrite(40 * MIB)
     assert not space.can_rewrite(41 * MIB)
     assert DiskSpace().can_rewrite(1 << 50)
+
+
+class BallastedVolume:
+    """A disk of 20 GiB that counts a real ballast file, and of which `left` bytes would be free without it."""
+
+    def __init__(self, directory) -> None:
+        self.left = 10_000 * MIB
+        self.ballast = Ballast(str(directory))
+        self.space = DiskSpace(lambda: Volume(20 << 30, self.left - self.ballast.size), ballast=self.ballast)
+
+    def state_at(self, left_mib: int) -> tuple[int, bool, bool]:
+        """Return the MiB of the ballast, and whether records and offsets are accepted."""
+        self.left = left_mib * MIB
+        self.space.check()
+        return self.ballast.size // MIB, self.space.try_reserve(0), self.space.is_above_floor()
+
+
+def test_records_stop_first_then_offsets_and_then_the_ballast_is_released(tmp_path) -> None:
+    disk = BallastedVolume(tmp_path)
+    assert disk.state_at(1088) == (64, True, True)
+    assert disk.state_at(1087) == (64, False, True)
+    assert disk.state_at(127) == (64, False, False)
+    assert disk.state_at(64) == (0, False, True)  # another program has filled the disk, and groups can still work
+    assert disk.state_at(31) == (0, False, False)
+
+
+def test_records_are_accepted_again_only_when_the_ballast_is_back(tmp_path) -> None:
+    disk = BallastedVolume(tmp_path)
+    disk.state_at(64)
+    assert disk.state_at(1087) == (0, False, True)
+    assert disk.state_at(1343) == (64, False, True)
+    assert disk.state_at(1344) == (64, True, True)
+
+
+def test_a_ballast_that_cannot_be_made_is_logged_once(tmp_path, caplog) -> None:
+    disk = BallastedVolume(tmp_path / "missing")
+    assert disk.state_at(5000) == (0, True, True)
+    assert caplog.text.count("cannot keep a ballast") == 1
 
 
 def test_a_follower_without_room_has_its_leader_pause() -> None:

@@ -1,0 +1,55 @@
+"""Tests that offsets may use the reserve of a full disk, and never its floor."""
+
+import asyncio
+
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from tests.node.cluster import CLIENT, on_nodes
+
+
+async def commit(machine, offset):
+    topics = [{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": offset}]}]
+    response = await machine.ask_as(CLIENT, ApiKey.OFFSET_COMMIT, 5, {"group_id": "g", "topics": topics})
+    return ErrorCode(response["topics"][0]["partitions"][0]["error_code"])
+
+
+async def committed(machine):
+    response = await machine.ask_as(CLIENT, ApiKey.OFFSET_FETCH, 7, {"group_id": "g", "topics": None})
+    return response["topics"][0]["partitions"][0]["committed_offset"]
+
+
+@on_nodes(1)
+async def test_commits_are_refused_below_the_floor_and_offsets_can_still_be_read(cluster):
+    await cluster.create("t", [1])
+    await cluster.create(OFFSETS_TOPIC, [1])
+    node = cluster[1]
+    node.leave_free(1 << 19)
+    assert await commit(node, 1) == ErrorCode.none
+    node.leave_free((1 << 19) - 1)
+    assert await commit(node, 2) == ErrorCode.coordinator_not_available
+    assert await committed(node) == 1
+    node.leave_free(1 << 19)
+    assert await commit(node, 3) == ErrorCode.none
+
+
+@on_nodes(2)
+async def test_a_follower_below_the_floor_copies_no_offsets(cluster):
+    await cluster.create("t", [1])
+    await cluster.create(OFFSETS_TOPIC, [1, 2])
+    cluster[2].leave_free(0)
+    await asyncio.sleep(1)
+    assert await commit(cluster[1], 1) == ErrorCode.none
+    assert cluster[2].partition(OFFSETS_TOPIC).log_end_offset == 0
+    cluster[2].leave_free(1 << 19)
+    await asyncio.sleep(5)
+    assert cluster[2].partition(OFFSETS_TOPIC).log_end_offset == 1
+
+
+@on_nodes(2)
+async def test_a_coordinator_below_the_floor_hands_over_to_a_node_with_room(cluster):
+    await cluster.create("t", [1])
+    await cluster.create(OFFSETS_TOPIC, [1, 2])
+    cluster[1].leave_free(0)
+    assert await commit(cluster[1], 1) == ErrorCode.coordinator_not_available
+    await asyncio.sleep(2)
+    assert await commit(cluster[2], 1) == ErrorCode.none
