@@ -13,11 +13,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 
-# On these file systems syncfs makes the data durable, and reports failed writes (Linux 5.8, `errseq_t` of the super block). On
-# others it may do nothing (FUSE), or hide errors.
-_SUITABLE = {0xEF53: "ext4", 0x58465342: "xfs", 0x9123683E: "btrfs"}
+# On these file systems syncfs makes the data durable, and reports errors. On others it may do nothing (FUSE), or hide them.
+_EXT4 = 0xEF53
+_SUITABLE = {_EXT4: "ext4", 0x58465342: "xfs", 0x9123683E: "btrfs"}
 _TMPFS = 0x01021994
-_LINUX_MIN = (5, 8)
+_LINUX_MIN = (5, 17)  # earlier, syncfs ignores a failure inside the file system, such as one of its journal
+_EXT4_REPORTS_SHUTDOWN_FROM = (6, 13)  # earlier, syncfs succeeds on an ext4 that has shut down, and only fsync fails
 _SYNC_FILE_RANGE_WRITE = 2
 _STATFS_WORDS = 32  # more than any `struct statfs`, whose first word is the type
 
@@ -32,6 +33,7 @@ class FileSystem:
         self._fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self.device = os.fstat(self._fd).st_dev
         self.can_sync = _can_sync(self._fd)
+        self._hides_shutdown = _type_of(self._fd) == _EXT4 and _linux_version() < _EXT4_REPORTS_SHUTDOWN_FROM
         self.is_in_memory = _type_of(self._fd) == _TMPFS  # there is no device behind the page cache
 
     def sync(self) -> None:
@@ -39,6 +41,8 @@ class FileSystem:
         if _libc().syncfs(self._fd) != 0:
             error_number = ctypes.get_errno()
             raise OSError(error_number, os.strerror(error_number))
+        if self._hides_shutdown:
+            os.fsync(self._fd)
 
     def close(self) -> None:
         if self._fd >= 0:
@@ -70,10 +74,13 @@ def _libc() -> ctypes.CDLL:
 
 def _can_sync(fd: int) -> bool:
     """Return whether `syncfs` is reliable for this kernel and the descriptor's file system."""
+    return _linux_version() >= _LINUX_MIN and hasattr(_libc(), "syncfs") and _type_of(fd) in _SUITABLE
+
+
+def _linux_version() -> tuple[int, int]:
+    """Return the major and minor version of Linux, or zeros on another system."""
     release = re.match(r"(\d+)\.(\d+)", os.uname().release)
-    if os.uname().sysname != "Linux" or release is None or (int(release[1]), int(release[2])) < _LINUX_MIN:
-        return False
-    return hasattr(_libc(), "syncfs") and _type_of(fd) in _SUITABLE
+    return (int(release[1]), int(release[2])) if os.uname().sysname == "Linux" and release else (0, 0)
 
 
 def _type_of(fd: int) -> int | None:
