@@ -244,6 +244,13 @@ class KVStore(Protocol):
         """Make everything written so far durable. Blocks without holding the GIL."""
         ...
 
+    def wait_while_behind(self) -> None:
+        """Block for a limited time while the store's background work is behind the writes. Never call it on the event loop.
+
+        `write` does not wait for that work, so a node must slow its writers down with this call.
+        """
+        ...
+
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and values with start <= key < end, in ascending order."""
         ...

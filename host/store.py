@@ -2,6 +2,7 @@
 
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -14,6 +15,11 @@ from quorumlog.host.store_tables import TablePrefetcher
 
 OPEN_FILES_MAX = 56  # a compaction or a search may need a few more
 DELETED_SINGLY_MAX = 30  # keys of a range; more get a range deletion, which slows down later reads
+# The store is behind with so many full memtables, or tables of level 0. RocksDB's own limits are far higher, because it would
+# block the thread that writes, which is the event loop.
+FULL_MEMTABLES_BEHIND, MEMTABLES_MAX = 2, 32
+NEW_TABLES_BEHIND, NEW_TABLES_MAX = 20, 1000
+BEHIND_PAUSE_S, BEHIND_WAIT_MAX_S = 0.005, 5.0
 _OPTIONS_DIRECTORY = str(Path(__file__).with_name("store_options"))
 _MIB = 1024 * 1024
 _FIRST_PAGE_COUNT = 32  # many scans want one pair
@@ -48,6 +54,7 @@ class RocksStore:
         self._sync_lock = threading.Lock()
         self._written_count = 0  # batches written since the store was opened
         self._synced_count = 0  # those of them that are known to be durable; never more than `_written_count`
+        self._unchecked_bytes = 0  # written since the background work was last found to keep pace
         self._failure: StorageError | None = None
         self._closed = False
 
@@ -62,7 +69,9 @@ class RocksStore:
         with self._write_lock:
             self._check_not_failed()
             try:
-                self._db.write(_to_rocks(batch, self._db))
+                changes = _to_rocks(batch, self._db)
+                self._unchecked_bytes += changes.size_in_bytes()
+                self._db.write(changes)
             except Exception as error:
                 raise self._record_failure("write to", error) from error.with_traceback(None)  # its frames may have an iterator
             self._written_count += 1
@@ -84,6 +93,16 @@ class RocksStore:
                 self._on_failed_sync()
                 raise self._record_failure("sync", error) from error
             self._synced_count = covered
+
+    def wait_while_behind(self) -> None:
+        if self._unchecked_bytes < _MIB:
+            return
+        deadline = time.monotonic() + BEHIND_WAIT_MAX_S
+        while self._is_behind():
+            if time.monotonic() >= deadline:
+                return
+            time.sleep(BEHIND_PAUSE_S)
+        self._unchecked_bytes = 0
 
     def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and values with start <= key < end, in ascending order.
@@ -131,6 +150,11 @@ class RocksStore:
                 raise self._record_failure("close", error) from error
             finally:
                 self._witness.close()
+
+    def _is_behind(self) -> bool:
+        full_memtables = self._db.property_int_value("rocksdb.num-immutable-mem-table") or 0
+        new_tables = int(self._db.property_value("rocksdb.num-files-at-level0") or 0)
+        return full_memtables >= FULL_MEMTABLES_BEHIND or new_tables >= NEW_TABLES_BEHIND
 
     def _open(self, path: str) -> rocksdict.Rdict:
         mark_holes(path)
@@ -301,7 +325,9 @@ def _options() -> rocksdict.Options:
     options.set_paranoid_checks(True)
     options.set_write_buffer_size(8 * _MIB)
     options.set_target_file_size_base(8 * _MIB)  # a search for cold keys first reads whole tables (`store_tables.py`)
-    options.set_max_write_buffer_number(2)
+    options.set_max_write_buffer_number(MEMTABLES_MAX)
+    options.set_level_zero_slowdown_writes_trigger(NEW_TABLES_MAX)
+    options.set_level_zero_stop_writes_trigger(NEW_TABLES_MAX)
     options.set_max_total_wal_size(64 * _MIB)
     options.set_max_background_jobs(2)
     options.set_max_open_files(OPEN_FILES_MAX)

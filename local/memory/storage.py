@@ -230,6 +230,9 @@ class MemoryStore(_Access):
             return None
         return medium.keys[index], medium.values[medium.keys[index]]
 
+    def wait_while_behind(self) -> None:
+        """Return at once, because there is no background work."""
+
     def prefetcher(self, lowest: bytes, highest: bytes) -> None:
         """Return None, because all keys are in memory."""
 

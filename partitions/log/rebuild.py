@@ -151,6 +151,9 @@ class _StartKeeper:
     def floor(self, key: bytes, lowest: bytes) -> tuple[bytes, bytes] | None:
         return self._store.floor(key, lowest)
 
+    def wait_while_behind(self) -> None:
+        self._store.wait_while_behind()
+
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
         return self._store.prefetcher(lowest, highest)
 

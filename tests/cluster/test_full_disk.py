@@ -101,7 +101,8 @@ def test_killed_nodes_start_on_disks_that_another_program_has_filled(cluster: Lo
     """The nodes serve reads, and accept records again after a topic is deleted, while the other program's files stay."""
     for name, count, size in (("kept", 100, 100), ("old", 600, 100_000)):
         create_topic(cluster.bootstrap_servers, name, partitions=1)
-        assert len(produce_all(cluster.bootstrap_servers, name, numbered(synthetic_events(count, size=size))).acknowledged) == count
+        events = numbered(synthetic_events(count, size=size))
+        assert len(produce_all(cluster.bootstrap_servers, name, events).acknowledged) == count
     for node in NODES:
         cluster.kill(node)
     for local in cluster.nodes:

@@ -71,6 +71,9 @@ class SimStore:
             return None
         return self._keys[index], self._values[self._keys[index]]
 
+    def wait_while_behind(self) -> None:
+        """Return at once, because there is no background work."""
+
     def prefetcher(self, lowest: bytes, highest: bytes) -> Callable[[], None] | None:
         return None if self._is_cached(lowest) else lambda: self._cached.add(lowest[:-8])
 

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from quorumlog.host import store as store_module
 from quorumlog.host.ports import KVStore, StorageError, WriteBatch
 from quorumlog.host.store import RocksStore
 from quorumlog.host.store_integrity import StoreDamaged
@@ -489,3 +490,23 @@ def test_a_reopened_store_keeps_its_bloom_filter(tmp_path: Path) -> None:
     for _ in range(2):
         RocksStore(str(tmp_path)).close()
     assert "filter_policy=bloomfilter" in max(tmp_path.glob("OPTIONS-*")).read_text()
+
+
+def test_writes_go_on_while_the_store_is_behind_and_only_the_wait_blocks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    options = store_module._options()
+    options.set_min_write_buffer_number_to_merge(8)  # no flush begins, as on a disk that hangs
+    monkeypatch.setattr(store_module, "_options", lambda: options)
+    with closing(RocksStore(str(tmp_path))) as store:
+        for number in range(40):
+            store.write(WriteBatch([("put", bytes([number]), bytes(1 << 20))]))
+        assert store._db.property_int_value("rocksdb.num-immutable-mem-table") >= 3
+        assert store._db.property_int_value("rocksdb.actual-delayed-write-rate") == 0
+        pauses = []
+
+        def flush(pause_s: float) -> None:
+            pauses.append(pause_s)
+            store._db.flush()
+
+        monkeypatch.setattr(time, "sleep", flush)
+        store.wait_while_behind()
+        assert len(pauses) == 1

@@ -197,7 +197,8 @@ class Flusher:
     def _sync(self, journal_file: DiskFile | None, flushes: list[Flush], checkpoints: Collection[SyncedEnd]) -> None:
         """Sync the journal and the files of `flushes`, then write `checkpoints` to the store. Runs on the worker thread.
 
-        The order matters: recovery treats invalid bytes below a checkpoint as damage.
+        The order matters: recovery treats invalid bytes below a checkpoint as damage. While the store is behind, the round does
+        not end, so producers wait for their acknowledgments, and the event loop does not wait for the store.
         """
         began = self._clock.now()
         sync_together(flushes, journal_file)
@@ -208,3 +209,4 @@ class Flusher:
             self._store.write(batch)
         if flushes or journal_file is not None:
             self.durations.add(self._clock.now() - began)
+        self._store.wait_while_behind()

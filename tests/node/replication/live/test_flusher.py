@@ -20,6 +20,9 @@ class FakeStore:
     def write(self, batch: WriteBatch) -> None:
         self._events.append("write")
 
+    def wait_while_behind(self) -> None:
+        """Return at once, because there is no background work."""
+
     def sync(self) -> None:
         self._events.append("sync store")
 
