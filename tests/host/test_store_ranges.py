@@ -48,6 +48,11 @@ for number in range(1000):
 """
 
 
+class SizedBatch(WriteBatch):
+    def size_in_bytes(self) -> int:
+        return 0
+
+
 class RangeRecorder:
     """Stands in for a store's database, and notes the range deletions that reach it."""
 
@@ -56,7 +61,7 @@ class RangeRecorder:
         self._db = store._db
         self._batch_class = rocksdict.WriteBatch
         monkeypatch.setattr(store, "_db", self)
-        monkeypatch.setattr(rocksdict, "WriteBatch", lambda raw_mode: WriteBatch())
+        monkeypatch.setattr(rocksdict, "WriteBatch", lambda raw_mode: SizedBatch())
 
     def write(self, batch: WriteBatch) -> None:
         changes = self._batch_class(raw_mode=True)

@@ -160,7 +160,7 @@ class FakePartition:
             return None
         self.markers.append((producer_id, decision))
         self.log_end_offset += 1
-        return SimpleNamespace(base_offset=self.log_end_offset - 1)
+        return SimpleNamespace(base_offset=self.log_end_offset - 1, size=1)
 
 
 class MarkerWriterHarness:
