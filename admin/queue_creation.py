@@ -101,15 +101,14 @@ class QueueCreation:
         name = self._name
         tenants = Tenants(self._transport, self._topics, self._configs).visible()
         tenant = next((candidate for candidate in tenants if name.startswith(candidate.prefix)), None)
-        longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
         features = {**_deduplication(tenant), DELAY_ENABLE: True}
         level = Features(self._transport).level()
         if level < CONTENT_ALWAYS_COMPARED:
             features[BY_CONTENT] = True
-        of_jobs: Values = {**UNLIMITED, **self._retention(longest_ms, level=level), **features, **self._of_topic}
+        of_jobs: Values = {**UNLIMITED, **self._retention(_longest_ms(tenant), level=level), **features, **self._of_topic}
         if not of_jobs[DELAY_ENABLE]:  # a topic with this setting counts as one in which records may wait
             of_jobs = {key: value for key, value in of_jobs.items() if key != DELAY_ENABLE}
-        of_letters: Values = {**KEEPING_ALL, **UNLIMITED, RETENTION: longest_ms, TAKES_DEAD_LETTERS: True}
+        of_letters = dead_letter_settings(tenant)
 
         has_topic = self._exists(name, self._partitions or 1, of_jobs)
         settings = values_of(self._configs.describe(Resource.group(name)))
@@ -336,6 +335,15 @@ class QueueCreation:
         except PartialFailure as failure:
             if failure.code is not ErrorCode.non_empty_group:  # a worker that has joined begins at the start, too
                 raise next(iter(failure.errors.values())) from None
+
+
+def dead_letter_settings(tenant: Tenant | None) -> Values:
+    """Return the settings of a new dead-letter topic, which keeps each record for as long as its tenant allows."""
+    return {**KEEPING_ALL, **UNLIMITED, RETENTION: _longest_ms(tenant), TAKES_DEAD_LETTERS: True}
+
+
+def _longest_ms(tenant: Tenant | None) -> int:
+    return int((tenant.limits if tenant else {}).get(RETENTION_MAX, -1))
 
 
 def _deduplication(tenant: Tenant | None) -> Values:

@@ -226,7 +226,7 @@ def reset(
 def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
     """Delete groups and their committed offsets. The groups must not have members.
 
-    With --idle, a group stays if a member joins it, or if it commits, while the command runs.
+    With --idle, a script needs --yes. A group stays if a member joins it, or if it commits, while the command runs.
 
     \b
     quorumlog groups delete billing
@@ -259,10 +259,10 @@ def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool
 def _delete_idle(admin: Admin, idle_s: float, *, dry_run: bool, yes: bool, output: str) -> None:
     """Delete the groups that have been idle for this time, and print the result. Raises the error of groups that have failed."""
     idle = admin.groups.idle(idle_s)
-    if idle and output == "table" and (dry_run or will_ask(yes=yes)):
+    if idle and output == "table":
         _show_idle(idle, len(idle) if dry_run else SHOWN_MAX)
     action = f"delete {counted(len(idle), 'idle group')} with the committed offsets"
-    is_confirmed = bool(idle) and confirm_action(action, dry_run=dry_run, yes=yes, output=output)
+    is_confirmed = bool(idle) and confirm_action(action, dry_run=dry_run, yes=yes, output=output, also_scripts=True)
     gone, errors = partly(lambda: admin.groups.delete_idle(idle if is_confirmed else (), TERMINAL))
     if output != "table":
         rows = [{"group": one.group, "idle_since_ms": one.idle_since_ms, "deleted": gone.get(one.group, False)} for one in idle]

@@ -13,8 +13,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, if_permitted
 from quorumlog.admin.metadata import Topic
-from quorumlog.admin.needed import KEEPING_ALL
-from quorumlog.admin.queue_creation import check_group_settings
+from quorumlog.admin.queue_creation import check_group_settings, dead_letter_settings
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
@@ -246,11 +245,11 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
     is_continued = spec.start is None and not current.keys().isdisjoint(partitions)
     offsets = {} if is_continued else plan_reset(admin, spec.start or LATEST, partitions, current, round(time.time() * 1000))
     # The dead-letter topic of a tenant's subscription stays in the tenant's prefix.
-    prefix = next((tenant.prefix for tenant in admin.tenants.visible() if spec.name.startswith(tenant.prefix)), "")
+    tenant = next((tenant for tenant in admin.tenants.visible() if spec.name.startswith(tenant.prefix)), None)
+    prefix = tenant.prefix if tenant else ""
     dead_letter_topic = spec.dead_letters or f"{prefix}dlq.{spec.name.removeprefix(prefix)}"
     if spec.dead_letters is None:
-        of_letters = KEEPING_ALL | {"errors.deadletterqueue.group.enable": "true"}
-        admin.topics.create(dead_letter_topic, partitions=1, configs=of_letters, exist_ok=True)
+        admin.topics.create(dead_letter_topic, partitions=1, configs=dead_letter_settings(tenant), exist_ok=True)
     # A partition that is added later is read from its start.
     settings = {**spec.group_settings(), DEAD_LETTER_TOPIC: dead_letter_topic, "share.auto.offset.reset": "earliest"}
     admin.configs.alter(Resource.group(spec.name), settings)

@@ -46,7 +46,7 @@ class OffsetRetention:
             return None
         committed_ms = self._offsets.table.committed_ms(group.group_id)
         if isinstance(group, ClassicGroup) and not group.pending_joins:
-            return max(committed_ms, group.state_since_ms)
+            return max(committed_ms, group.state_since_ms) or None  # without a time it has no offsets, and a round deletes it
         if isinstance(group, ConsumerGroup | StreamsGroup) and group.empty_since_ms:
             return max(committed_ms, group.empty_since_ms)
         return None

@@ -10,6 +10,7 @@
 If the disk has no room, the append is refused, and the node tries to hand the partition's leadership to another replica.
 """
 
+import logging
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Protocol, Self
@@ -28,6 +29,10 @@ from ..measures.traffic import TrafficCounters
 from ..replication.effects import Effects, PartitionListener
 from ..replication.node_health.disk_space import DiskSpace
 from ..replication.replicas import Replicas
+
+logger = logging.getLogger(__name__)
+
+INVALID_LOGGED_EVERY_S = 60.0
 
 
 class DiskFull(ClusterError):
@@ -121,6 +126,7 @@ class Writes(PartitionListener):
         self._hand_over = hand_over
         self._choices: list[Callable[[Partition], WriteStep | None]] = []
         self._steps: dict[Partition, Sequence[WriteStep]] = {}  # an ordinary topic has none
+        self._logs_invalid_at = float("-inf")
         self.traffic = TrafficCounters()
         replicas.effects.subscribe(self)
 
@@ -196,8 +202,10 @@ class Writes(PartitionListener):
                 batch, acks=acks, now=now, wall_ms=wall_ms, guard=guard, has_room=has_room, is_pipelined=is_pipelined
             )
         except ClusterError as error:
-            for step in steps if error is batch.refusal else ():
-                step.on_refused(partition, batch)
+            if error is batch.refusal:
+                self._log_invalid(error)
+                for step in steps:
+                    step.on_refused(partition, batch)
             raise
         if not appended.duplicate:
             topic = partition.tp.topic
@@ -208,6 +216,13 @@ class Writes(PartitionListener):
             for step in steps:
                 step.on_accepted(partition, batch)
         return appended
+
+    def _log_invalid(self, error: ClusterError) -> None:
+        """Log why a batch is invalid, at most once per `INVALID_LOGGED_EVERY_S`. Most clients do not show the reason."""
+        now = self._clock.now()
+        if error.code is ErrorCode.invalid_record and now >= self._logs_invalid_at:
+            self._logs_invalid_at = now + INVALID_LOGGED_EVERY_S
+            logger.warning("a batch is refused: %s", error)
 
     # --- decisions
 

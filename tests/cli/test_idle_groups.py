@@ -10,6 +10,7 @@ from quorumlog.admin.diagnosis import groups as lags
 from quorumlog.admin.groups import Groups
 from quorumlog.testing import Cluster
 from tests.mirror.operating import acl, data, run, write
+from tests.support.waiting import wait_until
 
 DAY_S = 86_400
 ORDERS_0 = TopicPartition("orders", 0)
@@ -41,6 +42,17 @@ def test_a_preview_changes_nothing_and_the_command_deletes_what_it_has_shown(clu
     assert list(cluster.client.groups.all()) == ["recent"]
     assert "no group has been idle for 90 d" in run(cluster, "groups", "delete", "--idle", "90d").output
     assert data(cluster, "groups", "delete", "recent") == [{"group": "recent", "deleted": True}]
+
+
+def test_a_script_without_yes_deletes_nothing_and_sees_the_groups(cluster):
+    assert "old-6" in run(cluster, "groups", "delete", "--idle", "90d", status=1).output
+    assert len(cluster.client.groups.all()) == 8
+
+
+def test_a_group_whose_topic_was_deleted_is_not_shown_as_idle_since_1970(cluster):
+    cluster.delete_topic("orders")
+    wait_until(lambda: not cluster.client.groups.offsets("recent"))
+    assert "recent" not in [idle.group for idle in cluster.client.groups.idle(90 * DAY_S)]
 
 
 def test_a_group_that_commits_while_the_command_runs_stays(cluster):

@@ -79,6 +79,16 @@ def test_the_dead_letters_of_a_subscription_have_the_prefix(admin):
     assert admin.topics.find("beta.dlq.billing") is not None
 
 
+def test_a_default_retention_of_the_cluster_spares_the_dead_letters_of_a_subscription():
+    with (
+        Cluster(nodes=1, settings={"broker_settings": "log.retention.ms=86400000"}) as cluster,
+        Admin(cluster.bootstrap_servers) as own,
+    ):
+        cluster.create_topic("orders")
+        run(cluster.bootstrap_servers, "subscriptions create hook --topic orders --url http://127.0.0.1:1/never-pushed")
+        assert [own.configs.of_topic(topic)["retention.ms"] for topic in ("orders", "dlq.hook")] == ["86400000", "-1"]
+
+
 @pytest.mark.extended
 def test_an_acl_that_a_tenant_makes_void_gets_a_warning(admin):
     run(admin.at, "tenants alter acme --add-user ann")

@@ -32,6 +32,8 @@ CREATION_TIMEOUT_S = 5.0
 RETRY_S = 1.0
 LOG_INTERVAL_S = 60.0
 LAST_TIMEOUT_S = 2.0
+# The records have no keys, and no default of the cluster may delete them.
+OWN_SETTINGS = (ConfigEntry(CLEANUP_POLICY, "delete"), ConfigEntry("retention.ms", "-1"), ConfigEntry("retention.bytes", "-1"))
 PERMANENT_ERRORS = frozenset({ErrorCode.message_too_large, ErrorCode.invalid_record})  # a retry cannot succeed
 
 
@@ -121,7 +123,7 @@ class AuditTopic:
         Raises ClusterError and PeerGone.
         """
         if self._topic not in self._cluster.image.topics:
-            self._topic_auto_creator.create([NewTopic(self._topic, configs=(ConfigEntry(CLEANUP_POLICY, "delete"),))])  # keyless
+            self._topic_auto_creator.create([NewTopic(self._topic, configs=OWN_SETTINGS)])
         if not await self._cluster.wait_until(lambda image: self._topic in image.topics, CREATION_TIMEOUT_S):
             raise ClusterError(ErrorCode.unknown_topic_or_partition, "it does not exist")
         partition_count = len(self._cluster.image.topics[self._topic].partitions)

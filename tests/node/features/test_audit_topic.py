@@ -56,6 +56,18 @@ def test_events_reach_the_topic_and_cause_no_others() -> None:
     run(main())
 
 
+def test_a_default_retention_of_the_cluster_does_not_apply() -> None:
+    async def main() -> None:
+        stage = NodeHarness(**SETTINGS, broker_settings="log.retention.ms=1000")
+        await stage.start()
+        stage.node.audit.denied(ALICE, Operation.WRITE, ResourceType.TOPIC, "a")
+        await asyncio.sleep(120)
+        assert stage.node.replicas.partitions[TopicPartition("audit", 0)].config.retention_ms == -1
+        await stage.node.stop()
+
+    run(main())
+
+
 def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
     """A stopping node writes the events from its handover, and the pending counts of repeated events."""
 
