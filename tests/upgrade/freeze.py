@@ -423,7 +423,7 @@ def pack(directory: Path, archive: Path) -> None:
 
     def neutral(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
         name = Path(entry.name).name
-        if name in ("node-1.log", "node-1.toml", "LOG") or name.startswith("LOG.old"):
+        if name in ("node-1.log", "node-1.toml", "LOG", "ballast") or name.startswith("LOG.old"):
             return None
         return entry.replace(uid=0, gid=0, uname="", gname="", mtime=int(entry.mtime), deep=False)
 
