@@ -1,12 +1,21 @@
 """The identity and the state of the client on one connection."""
 
 from dataclasses import dataclass, field
+from enum import IntEnum
 from typing import Any
 
 from quorumlog.partitions.producers.unacknowledged import UnacknowledgedBatches
 
 from .principal import ANONYMOUS, Principal
 from .sasl.session import SaslSession
+
+
+class Reading(IntEnum):
+    """What is known about whether a client will read the response to its present fetch. See `node/kafka/memory/responses.py`."""
+
+    UNKNOWN = 0
+    IMPATIENT = 1  # the fetch does not wait for records, so the client may take an empty response for the end of the log
+    SHOWN = 2  # it has sent the fetch after the response to its previous one
 
 
 @dataclass(slots=True, eq=False)
@@ -28,6 +37,9 @@ class Client:
     tenant: str = ""  # the tenant of its user when it authenticated, whose share of the memory it uses; "" for none
     # No other request may start before the response to the present one; the connection resets it.
     is_pipelining_paused: bool = False
+    reading: Reading = Reading.UNKNOWN
+    is_probed: bool = False  # it has got a response without records, and has not yet shown that it reads
+    has_passed_probe: bool = False
     received_at: float = 0.0  # arrival time of the request that is being dispatched, by the node's clock
     # Its batches, if it is an idempotent producer.
     unacknowledged: UnacknowledgedBatches = field(default_factory=UnacknowledgedBatches)

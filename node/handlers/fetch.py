@@ -63,7 +63,7 @@ from ..kafka.api import Api, Call
 from ..kafka.fetch_sessions import NO_SESSION, FetchSession, ReadSummary, requested_partitions
 from ..kafka.large_requests import STRUCTS_AT_ONCE_MAX
 from ..kafka.last_fetches import LastFetch
-from ..kafka.memory.responses import SMALL_BYTES
+from ..kafka.memory.responses import SMALL_BYTES, begin_fetch
 from ..kafka.memory.waiting_fetches import FREE_PARTITIONS, THROTTLE_MAX_S
 from ..kafka.permissions import READ, TOPIC, RequiredPermission
 from ..kafka.services import RecordServices
@@ -224,6 +224,7 @@ class Fetch:
         self._request = call.message
         self._version = call.version
         self._client = call.client
+        begin_fetch(call.client, self._request.max_wait_ms)
         self._rack = ClosestReplica.of(services, self._request.rack_id, call.client.listener)
         bytes_max = min(self._request.max_bytes, services.config.fetch_bytes_max)
         self._bytes_max = services.throttling.fetch_bytes_max(call, bytes_max)
@@ -232,7 +233,7 @@ class Fetch:
         self._reserved_bytes = 0  # of the node's memory for responses, for records that are kept during pauses
         self._has_turn = False  # it has waited for that memory
         self._has_records = False  # in its final attempt
-        self._is_without_records = False  # it has waited in vain
+        self._is_without_records = False  # it has waited in vain, or its response is a probe
         self._prefetched = PrefetchedRanges()
         self._placeholders = Placeholders(for_old_client=call.version < SKIPS_CONTROL_FROM) if _gets_placeholders(call) else None
         self._with_entries = self._placeholders is None and _is_of_mirror(call)
@@ -356,6 +357,7 @@ class Fetch:
                     del attempt
                     misses = {}
                     await self._wait_for_memory(memory_deadline - now())
+                    is_last |= self._is_without_records
                     continue
                 is_worth_more = not cold_rounds or (attempt.has_unread and cold_rounds < COLD_ROUNDS)
                 if misses and not is_last and (is_worth_more or not self.is_enough(attempt)):
@@ -382,14 +384,15 @@ class Fetch:
         if attempt.size <= SMALL_BYTES:
             return False
         self._reserve(0)  # its own records are not in its way
-        must_wait = self._services.responses.must_wait(self._client.tenant, has_turn=self._has_turn)
+        must_wait = self._services.responses.must_wait(self._client, has_turn=self._has_turn)
         self._reserve(attempt.size if self.is_large else 0)  # a thread will build its response
         return must_wait
 
     async def _wait_for_memory(self, timeout_s: float) -> None:
         self._reserve(0)
         self._prefetched = PrefetchedRanges()  # they may leave the page cache meanwhile
-        self._has_turn = await self._services.responses.wait_for_turn(self._client.tenant, timeout_s)
+        responses = self._services.responses
+        self._has_turn = not await responses.try_probe(self._client) and await responses.wait_for_turn(self._client, timeout_s)
         self._is_without_records = not self._has_turn
 
     async def _attempt_in_turns(self) -> FetchAttempt:
@@ -409,7 +412,7 @@ class Fetch:
     def _reserve(self, size: int) -> None:
         """Set the bytes that this request takes from the room of other responses."""
         if size != self._reserved_bytes:
-            self._services.responses.reserve(self._client.tenant, size - self._reserved_bytes)
+            self._services.responses.reserve(self._client, size - self._reserved_bytes)
             self._reserved_bytes = size
 
     def _conclude(self, attempt: FetchAttempt) -> int:
@@ -453,7 +456,7 @@ class Fetch:
 
     def _room(self) -> int:
         """Return how many bytes of records the response may have, given the request's limit and the node's free memory."""
-        return 0 if self._is_without_records else min(self._bytes_max, self._services.responses.room(self._client.tenant))
+        return 0 if self._is_without_records else min(self._bytes_max, self._services.responses.room(self._client))
 
     def _read(self, attempt: FetchAttempt, item: WantedPartition) -> PartitionRead:
         """Read one partition within the remaining byte limit, add the result or the error to the attempt, and return it."""

@@ -26,6 +26,7 @@ from ..features.shares.reading import AcquiredRecords
 from ..features.shares.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession
 from ..features.shares.share_partition import SharePartition, Stored
 from ..kafka.api import Api, Call
+from ..kafka.memory.responses import begin_fetch
 from ..kafka.permissions import READ, READ_GROUP, TOPIC, RequiredPermission
 from ..kafka.services import ShareServices
 from ..tasks import wait_at_most
@@ -121,6 +122,7 @@ class ShareFetch:
         message = call.message
         self._services = services
         self._call = call
+        begin_fetch(call.client, message.max_wait_ms)
         self._session = session
         self._config = config
         self._acknowledged = acknowledged
@@ -168,9 +170,9 @@ class ShareFetch:
             return
         if self._services.shares.is_paused(self._config):
             return
-        tenant = self._call.client.tenant
-        room = min(self._bytes_max, self._services.responses.room(tenant))
-        self._lacks_memory = self._services.responses.must_wait(tenant, has_turn=self._has_turn)
+        client = self._call.client
+        room = min(self._bytes_max, self._services.responses.room(client))
+        self._lacks_memory = self._services.responses.must_wait(client, has_turn=self._has_turn)
         if self._lacks_memory:
             return
         for share in shares:
@@ -181,7 +183,7 @@ class ShareFetch:
 
     def _reserve(self, size: int) -> None:
         """Set the bytes that this request takes from the room of other responses."""
-        self._services.responses.reserve(self._call.client.tenant, size - self._reserved_bytes)
+        self._services.responses.reserve(self._call.client, size - self._reserved_bytes)
         self._reserved_bytes = size
 
     def _allow_time_for_each_job(self) -> None:
@@ -286,9 +288,9 @@ class ShareFetch:
                     if not await self._services.cold_reads.prefetch(self._cache_misses, self._prefetched):
                         return
                 elif self._lacks_memory and now() < memory_deadline:
-                    self._has_turn = await self._services.responses.wait_for_turn(
-                        self._call.client.tenant, memory_deadline - now()
-                    )
+                    if await self._services.responses.try_probe(self._call.client):
+                        return
+                    self._has_turn = await self._services.responses.wait_for_turn(self._call.client, memory_deadline - now())
                 elif now() >= deadline:
                     return
                 elif self._is_interrupted:

@@ -39,6 +39,7 @@ from .clients import ClientConnections
 from .discarding import DiscardingTransport
 from .dispatch import Dispatcher, EncodedResponse
 from .gate import Gate
+from .memory.responses import end_fetch
 from .throttling import QuotaOverdrawn
 from .waiting import Waiting
 
@@ -412,6 +413,8 @@ class KafkaConnection(asyncio.Protocol):
         elif not self._send_is_due:  # one commit often ends several requests, and each write wakes the client
             self._send_is_due = True
             self._loop.call_soon(self._run_scheduled_send)
+        if self.is_fetching and (self.client.reading or self.client.is_probed):
+            end_fetch(self.client, has_next=any(api_key in FETCH_APIS for api_key, _, _ in self._frames))
 
     def _run_scheduled_send(self) -> None:
         self._send_is_due = False

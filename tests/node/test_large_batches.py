@@ -51,13 +51,18 @@ async def test_a_stored_batch_beyond_the_memory_for_responses_is_fetched_by_one_
 
 @on_a_queue(topic=GENEROUS, response_bytes_total_max=str(MIB))
 async def test_members_of_a_share_group_get_such_batches_one_after_the_other(queue):
-    members = [await queue.member(name) for name in "abc"]
-    consumers = [Consumer(queue.node) for _ in members]
-    for member in members:
-        assert await member.fetch() == []
-    for member, consumer in zip(members, consumers, strict=True):
-        body = {"group_id": "workers", "member_id": member.name, "share_session_epoch": 1, "max_wait_ms": 5_000}
-        consumer.send(ApiKey.SHARE_FETCH, body | {"max_bytes": MIB, "max_records": 1, "min_bytes": 1})
-    await asyncio.gather(*(queue.produce(record_of(queue, 2 * MIB)) for _ in members))
-    responses = await asyncio.gather(*(consumer.receive() for consumer in consumers))
-    assert [len(response.responses[0].partitions[0].records) // MIB for response in responses] == [2, 2, 2]
+    async def fetch(name):
+        """Fetch until a response has records, and return their size."""
+        consumer = Consumer(queue.node)
+        body = {"group_id": "workers", "member_id": name, "max_wait_ms": 5_000, "max_bytes": MIB, "max_records": 1}
+        for epoch in (1, 2):  # the first response can be a probe
+            consumer.send(ApiKey.SHARE_FETCH, body | {"share_session_epoch": epoch})
+            if topics := (await consumer.receive()).responses:
+                return len(topics[0].partitions[0].records)
+        return 0
+
+    for name in "abc":
+        assert await (await queue.member(name)).fetch() == []
+    fetches = asyncio.gather(*map(fetch, "abc"))
+    await asyncio.gather(*(queue.produce(record_of(queue, 2 * MIB)) for _ in "abc"))
+    assert [size // MIB for size in await fetches] == [2, 2, 2]

@@ -86,7 +86,7 @@ class StandingFetch(Waiting[FetchResponse]):
         if watched.epoch != self._epoch or not watched.is_open or watched.changed_count > CHANGED_MAX:
             return None
         reads = {}
-        room = max(SMALL_BYTES, services.responses.room(self._call.client.tenant))
+        room = max(SMALL_BYTES, services.responses.room(self._call.client))
         room = min(self._call.message.max_bytes, services.config.fetch_bytes_max, room)
         room = services.throttling.fetch_bytes_max(self._call, room)
         for item in watched.changed:

@@ -124,6 +124,14 @@ async def commit_all(node, group):
     await commit(node, group, partitions=range(PARTITIONS))
 
 
+@on_nodes(1, memory_bytes=str(512 << 20))
+async def test_a_node_of_512_mib_has_room_for_100_000_idle_groups(cluster):
+    node = await prepare(cluster)
+    await commit_all(node, f"console-consumer-{UUID(int=1)}")
+    share = share_of(node, "group_bytes_total_max")
+    assert 100_000 * share.used < 0.9 * share.limit
+
+
 async def commit_with_metadata(node, group):
     await commit(node, group, "m" * 100, range(PARTITIONS))
 

@@ -17,6 +17,7 @@ from quorumlog.node.kafka.connection_limits import ConnectionLimits
 from quorumlog.node.kafka.delivery import Delivery
 from quorumlog.node.kafka.dispatch import EncodedResponse
 from quorumlog.node.kafka.large_requests import PAUSE_S
+from quorumlog.security.client import Client
 from quorumlog.wire.catalogue import FETCH, PRODUCE
 from tests.cluster.raw import framed, request_frame
 from tests.fakes import virtual_time
@@ -495,14 +496,14 @@ def test_clients_with_unread_responses_are_evicted_oldest_first() -> None:
     async def run() -> None:
         scene = ListenerHarness(lambda _frame: EncodedResponse((bytes(100_000),)), response_bytes_total_max=1 << 20)
         clients = scene.clients
-        rooms = [clients.responses.room("")]
+        rooms = [clients.responses.room(Client("10.0.0.1"))]
         reader, reading = scene.connect()
         stuck = [scene.connect() for _ in range(20)]
         for connection, transport in stuck:
             transport.stuck = True
             connection.data_received(request())
             reader.data_received(request())
-            rooms.append(clients.responses.room(""))
+            rooms.append(clients.responses.room(Client("10.0.0.1")))
             clients.responses._refreshed_at = float("-inf")  # as if REFRESH_S had passed
         assert clients.responses.bytes <= 1 << 20
         assert rooms[0] == 3 << 17

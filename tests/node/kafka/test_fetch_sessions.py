@@ -464,12 +464,12 @@ def test_paused_attempts_share_the_memory_for_responses() -> None:
             stage.change(index, end=1)
         fetches = [asyncio.create_task(stage.send(dict.fromkeys(stage.partitions, 0), epoch=-1)) for _ in range(10)]
         await asyncio.sleep(0)
-        assert stage.responses.room("") == 0
+        assert stage.responses.room(Client("10.0.0.1")) == 0
         fetches.pop(0).cancel()
         counts = [sum(len(part.records) for part in answer.topics[0].partitions) for answer in await asyncio.gather(*fetches)]
         assert min(counts) == 1
         assert sum(counts) <= ROOM // len(RECORD) + len(fetches)
-        assert stage.responses.room("") == ROOM
+        assert stage.responses.room(Client("10.0.0.1")) == ROOM
 
     run(main())
 
