@@ -315,7 +315,7 @@ class Node:
             ping_s=config.replication_ping_ms / 1000,
             broker_epoch=lambda: self.session.broker_epoch,
             take_room=self.space.try_reserve,
-            is_above_floor=self.space.is_above_floor,
+            has_last_room=self.space.has_last_room,
             run_in_thread=LargeRequests(self._workers["event ids"], host.clock.now).run,
         )
         self.space.on_low = self.follower_side.on_low_space

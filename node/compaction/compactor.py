@@ -267,8 +267,9 @@ class _Runner:
             return None  # it was deleted meanwhile, or its settings changed
         map_bytes = int(owner.setting("log.cleaner.dedupe.buffer.size")) // max(1, owner.threads)
         load = float(owner.setting("log.cleaner.io.buffer.load.factor"))
+        free_bytes_min = owner.space.last_floor if owner.space.is_low else owner.space.floor
         return partition.compaction.begin(
-            wall_ms, map_bytes=map_bytes, map_load=load, may_expire=may_expire, free_bytes_min=owner.space.copy_floor
+            wall_ms, map_bytes=map_bytes, map_load=load, may_expire=may_expire, free_bytes_min=free_bytes_min
         )
 
     async def _work(self, partition: Partition, cleaning: RunningPass) -> None:

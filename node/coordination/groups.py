@@ -80,24 +80,24 @@ class GroupCoordinator(Coordinator[LedGroups]):
 
     # --- operations
 
-    def submit(self, group_id: str, operation: Operation, *, logs: bool = True) -> Answer:
+    def submit(self, group_id: str, operation: Operation, *, logs: bool = True, keeps_floor: bool = False) -> Answer:
         """Let the group's shard decide now. The answer arrives when the decision is committed.
 
         The outcome is a ClusterError if the operation is refused, or if this node is not the group's coordinator. `logs` is False
-        for an operation that changes nothing.
+        for an operation that changes nothing. `keeps_floor` is True for one that commits offsets.
         """
         try:
-            return self.require_led_shard(group_id).submit(operation, logs=logs)
+            return self.require_led_shard(group_id).submit(operation, logs=logs, keeps_floor=keeps_floor)
         except ClusterError as error:
             return completed_future(error)
 
-    def submit_creating(self, group_id: str, operation: Operation) -> Answer:
+    def submit_creating(self, group_id: str, operation: Operation, *, keeps_floor: bool = False) -> Answer:
         """Submit an operation that may create the group, unless a new group would exceed a limit. See `submit`."""
-        return self.submit(group_id, partial(self._within_limit, group_id, operation))
+        return self.submit(group_id, partial(self._within_limit, group_id, operation), keeps_floor=keeps_floor)
 
     def submit_copy(self, group_id: str, operation: Operation) -> Answer:
         """Submit an operation of a mirror that may create the group. Only the node's memory limits that. See `submit`."""
-        return self.submit(group_id, partial(self._within_memory, group_id, operation))
+        return self.submit(group_id, partial(self._within_memory, group_id, operation), keeps_floor=True)
 
     def check_not_fenced(self) -> None:
         """Raise POLICY_VIOLATION if a standby has fenced this cluster, so that it would not get a committed offset."""
@@ -135,7 +135,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
 
         try:
             led = self.require_led_shard(group_id)
-            return led.submit(checked)
+            return led.submit(checked, keeps_floor=True)
         except ClusterError as error:
             return completed_future(error)
 

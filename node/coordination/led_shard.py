@@ -208,13 +208,18 @@ class LedShard[ShardT: Shard](PartitionTask):
 
     # --- serving
 
-    def submit(self, operation: Callable[[ShardT, Waiter], ShardResult], *, logs: bool = True) -> Answer:
+    def submit(
+        self, operation: Callable[[ShardT, Waiter], ShardResult], *, logs: bool = True, keeps_floor: bool = False
+    ) -> Answer:
         """Run an operation on the shard now, append its records, and return a future of its reply.
 
-        The future is done when the records are committed. `logs` is False for an operation that appends nothing. Raises
+        The future is done when the records are committed. `logs` is False for an operation that appends nothing.
+        `keeps_floor` is True for one that stops first on a full disk: it commits offsets, or begins a transaction. Raises
         ClusterError if the shard cannot serve.
         """
         self._check_serves()
+        if keeps_floor:
+            self._leading.writes.check_room(self.partition, keeps_floor=True)
         if logs:
             self._check_writable()
             self._catch_up()
@@ -281,7 +286,7 @@ class LedShard[ShardT: Shard](PartitionTask):
                 ErrorCode.coordinator_not_available,
                 f"{partition.tp} has {counted(len(partition.isr), 'replica')} in sync and needs {partition.min_insync_replicas}",
             )
-        self._leading.writes.check_floor(partition)
+        self._leading.writes.check_room(partition, keeps_floor=False)
 
     def _limit_wait(self, answer: Answer) -> None:
         """Fail a request whose reply is left to a later operation if it still has none after PARKED_MAX_S."""

@@ -139,7 +139,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
             requested = TransactionRequest(waiter, transactional_id, expected)
             return shard.init_producer(requested, timeout_ms=timeout_ms, unused_producer_id=spare_id, wall_ms=self.stamp_ms())
 
-        return await self._submit(transactional_id, init)
+        return await self._submit(transactional_id, init, keeps_floor=True)
 
     async def add_partitions(
         self,
@@ -160,7 +160,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
                 return shard.verify_partitions(requested, partitions)
             return shard.add_partitions(requested, partitions, self._clock.now(), self.stamp_ms())
 
-        return await self._submit(transactional_id, add, logs=not only_verify)
+        return await self._submit(transactional_id, add, logs=not only_verify, keeps_floor=not only_verify)
 
     async def end(self, transactional_id: str, producer: ProducerIdAndEpoch, *, is_commit: bool, client_version: int) -> Outcome:
         """Commit or abort a producer's transaction (EndTxn). The reply comes when the decision is committed; markers follow."""
@@ -189,13 +189,15 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         except ClusterError as error:
             raise ClusterError(ErrorCode.coordinator_not_available, f"no producer id is available: {error}") from error
 
-    async def _submit(self, transactional_id: str, operation: Operation, *, logs: bool = True) -> Outcome:
+    async def _submit(
+        self, transactional_id: str, operation: Operation, *, logs: bool = True, keeps_floor: bool = False
+    ) -> Outcome:
         """Run an operation on the shard of a transactional id, and return its outcome.
 
         If this node may have been deposed, a final refusal is replaced by NOT_COORDINATOR.
         """
         try:
-            outcome = await self.require_led_shard(transactional_id).submit(operation, logs=logs)
+            outcome = await self.require_led_shard(transactional_id).submit(operation, logs=logs, keeps_floor=keeps_floor)
         except ClusterError as error:
             outcome = error
         if _is_final_refusal(outcome) and not self._is_fresh():

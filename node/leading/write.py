@@ -233,7 +233,7 @@ class Writes(PartitionListener):
 
         `new_bytes` is the size of users' new records, which must leave the disk's reserve (`disk_free_min_bytes`) free.
         `moved_bytes` is the size of records that are copied so that retention can delete their old segments; they may use part of
-        the reserve. Without either, the space is not checked: a coordinator calls `check_floor` before it decides.
+        the reserve. Without either, the space is not checked: a coordinator calls `check_room` before it decides.
 
         Raises DiskFull, and whatever `append` raises.
         """
@@ -249,9 +249,12 @@ class Writes(PartitionListener):
         finally:  # a failed append may have found damage
             self._effects.perform(partition, () if appended is None else [appended])
 
-    def check_floor(self, partition: Partition) -> None:
-        """Raise COORDINATOR_NOT_AVAILABLE if the disk has no room for a coordinator's records. Another node may take over."""
-        if not self._space.is_above_floor():
+    def check_room(self, partition: Partition, *, keeps_floor: bool) -> None:
+        """Raise COORDINATOR_NOT_AVAILABLE if the disk has no room for a coordinator's records. Another node may take over.
+
+        Without `keeps_floor`, the records may use a part of the floor, as copies do.
+        """
+        if not (self._space.is_above_floor() if keeps_floor else self._space.has_last_room()):
             self._hand_over(partition)
             raise ClusterError(ErrorCode.coordinator_not_available, f"the disk of node {partition.node_id} is full")
 

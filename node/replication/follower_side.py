@@ -36,13 +36,13 @@ class FollowerSide(PartitionListener):
         ping_s: float,
         broker_epoch: Callable[[], BrokerEpoch] = lambda: -1,
         take_room: Callable[[int], bool] = lambda size: True,
-        is_above_floor: Callable[[], bool] = lambda: True,
+        has_last_room: Callable[[], bool] = lambda: True,
         run_in_thread: RunInThread = _run_here,
     ) -> None:
         """Subscribe to the changes of the partitions.
 
         `broker_epoch` returns the epoch of this node's registration. `take_room` returns whether the disk has room for so many
-        bytes of records, and `is_above_floor` whether it has room for internal topics. `run_in_thread` decompresses large batches
+        bytes of records, and `has_last_room` whether it has room for internal topics. `run_in_thread` decompresses large batches
         of topics that deduplicate.
         """
         self._node_id = replicas.node_id
@@ -58,7 +58,7 @@ class FollowerSide(PartitionListener):
             broker_epoch,
             throttle,
             take_room,
-            is_above_floor=is_above_floor,
+            has_last_room=has_last_room,
             run_in_thread=run_in_thread,
             on_idle=self._on_idle,
         )
@@ -101,7 +101,7 @@ class FollowerSide(PartitionListener):
         return leader in self._receivers and self._receivers[leader].is_connected
 
     def on_low_space(self) -> None:
-        """Request all leaders to pause their records until the disk has room. Internal topics continue above the floor."""
+        """Request all leaders to pause their records until the disk has room. Internal topics continue for longer."""
         for receiver in self._receivers.values():
             receiver.pause_all()
 

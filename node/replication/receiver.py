@@ -72,7 +72,7 @@ class ReplicaReceiver:
         throttle: Throttle,
         take_room: Callable[[int], bool],
         *,
-        is_above_floor: Callable[[], bool],
+        has_last_room: Callable[[], bool],
         run_in_thread: RunInThread,
         on_idle: Callable[[ReplicaReceiver], None],
     ) -> None:
@@ -86,7 +86,7 @@ class ReplicaReceiver:
         self._broker_epoch = broker_epoch
         self._throttle = throttle
         self._take_room = take_room
-        self._is_above_floor = is_above_floor
+        self._has_last_room = has_last_room
         self._run_in_thread = run_in_thread
         self._on_idle = on_idle
         # All followed partitions, each with its number in messages; -1 until it has begun.
@@ -587,7 +587,7 @@ class ReplicaReceiver:
 
         Records of internal topics may use the reserve, because groups cannot work without them.
         """
-        return self._is_above_floor() if is_internal(partition.tp.topic) else self._take_room(0)
+        return self._has_last_room() if is_internal(partition.tp.topic) else self._take_room(0)
 
     def _pause(self, partition: Partition, wait_s: float) -> None:
         """Request the leader to stop sending the partition's records.

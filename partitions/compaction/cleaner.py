@@ -23,6 +23,7 @@ Of offset 0 an empty batch stays, because it begins a leader epoch (`record_filt
 
 import math
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from typing import Protocol
 
 from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError, Volume
@@ -111,7 +112,7 @@ class _Cleaning:
         self.end_offset = job.first_dirty  # all keys of the dirty part below this offset are in the map
         self.bytes_read = 0
         self.bytes_kept = 0
-        self.skipped = 0  # segments
+        self.skipped: list[SourceSegment] = []
 
     # --- the first read
 
@@ -174,52 +175,71 @@ class _Cleaning:
         """
         job = self.job
         record_filter = RecordFilter(job, self.seen, end_offset=self.end_offset)
-        group_bytes = int(min(job.segment_bytes, self.files.free_bytes() - job.free_bytes_min))  # a merged segment always fits
+        group_bytes = int(min(job.segment_bytes, self._room()))  # a merged segment always fits
         for group in group_segments(job.sources, end_offset=self.end_offset, segment_bytes=group_bytes):
+            if sum(source.size for source in group) > self._room():  # a copy in vain would fill the disk for a while
+                trial_filter = record_filter.for_trial()
+                with closing(_Writer(job, group, self.files, has_room=False)) as trial:
+                    yield from self._filter_group(group, trial_filter, trial)
+                if not trial.is_changed or trial.size > self._room():
+                    record_filter = trial_filter
+                    self._keep_group(group, record_filter, is_skipped=trial.is_changed)
+                    continue
             yield from self._copy_group(group, record_filter)
         yield CleanedLog(
-            job.first_dirty if self.skipped else self.end_offset,
+            max(job.first_dirty, self.skipped[0].base_offset) if self.skipped else self.end_offset,
             record_filter.records_read,
             record_filter.records_kept,
             self.bytes_read,
             self.bytes_kept,
             record_filter.unreadable,
             record_filter.first_unreadable,
-            self.skipped,
+            len(self.skipped),
         )
 
-    def _copy_group(self, group: Sequence[SourceSegment], record_filter: RecordFilter) -> Iterator[Step]:
-        """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment.
+    def _room(self) -> float:
+        return self.files.free_bytes() - self.job.free_bytes_min
 
-        Without room for it, the segments are still read to their end, because the filter must see each transaction marker.
-        """
-        writer = _Writer(self.job, group, self.files)
-        try:
-            step_bytes = 0
-            for source in group:
-                for header, batch in self._batches(source):
-                    remaining = record_filter.compact_batch(header, batch, is_last=header.next_offset == group[-1].next_offset)
-                    step_bytes += header.size
-                    if remaining is not None:
-                        step_bytes += len(remaining)
-                        writer.add(remaining)
-                    elif header.is_control:
-                        writer.markers_gone.append(header.base_offset)
-                    writer.is_changed |= remaining is not batch
-                    if step_bytes >= STEP_BYTES:
-                        yield step_bytes
-                        step_bytes = 0
-            yield step_bytes
+    def _copy_group(self, group: Sequence[SourceSegment], record_filter: RecordFilter) -> Iterator[Step]:
+        """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment."""
+        with closing(_Writer(self.job, group, self.files)) as writer:
+            yield from self._filter_group(group, record_filter, writer)
             cleaned = writer.finish(record_filter.purged_to)
-        finally:
-            writer.close()
-        size_before = sum(source.size for source in group)
-        self.bytes_read += size_before
-        self.bytes_kept += size_before if cleaned is None else cleaned.size
-        if cleaned is not None:
-            yield cleaned
-        elif writer.is_changed:
-            self.skipped += len(group)
+        if cleaned is None:  # others have used the room meanwhile
+            self._keep_group(group, record_filter, is_skipped=writer.is_changed)
+            return
+        self.bytes_read += sum(source.size for source in group)
+        self.bytes_kept += cleaned.size
+        yield cleaned
+
+    def _filter_group(self, group: Sequence[SourceSegment], record_filter: RecordFilter, writer: _Writer) -> Iterator[int]:
+        """Give the writer what remains of each batch. Yields the bytes of each step.
+
+        It goes on if the writer has no room, because the filter must see each transaction marker.
+        """
+        step_bytes = 0
+        for source in group:
+            for header, batch in self._batches(source):
+                remaining = record_filter.compact_batch(header, batch, is_last=header.next_offset == group[-1].next_offset)
+                step_bytes += header.size
+                if remaining is not None:
+                    step_bytes += len(remaining)
+                    writer.add(remaining)
+                elif header.is_control:
+                    writer.markers_gone.append(header.base_offset)
+                writer.is_changed |= remaining is not batch
+                if step_bytes >= STEP_BYTES:
+                    yield step_bytes
+                    step_bytes = 0
+        yield step_bytes
+
+    def _keep_group(self, group: Sequence[SourceSegment], record_filter: RecordFilter, *, is_skipped: bool) -> None:
+        """Count segments that stay as they are. `is_skipped` means that they have obsolete records."""
+        size = sum(source.size for source in group)
+        self.bytes_read += size
+        self.bytes_kept += size
+        if is_skipped:
+            self.skipped += group
             record_filter.may_expire = False  # a later tombstone or marker may concern a record that now stays
 
     def _batches(self, source: SourceSegment) -> Iterator[tuple[BatchHeader, memoryview]]:
@@ -236,20 +256,21 @@ class _Cleaning:
 class _Writer:
     """The writer of one compacted segment and its index, which replaces a group of source segments."""
 
-    def __init__(self, job: CleaningJob, group: Sequence[SourceSegment], files: Files) -> None:
+    def __init__(self, job: CleaningJob, group: Sequence[SourceSegment], files: Files, *, has_room: bool = True) -> None:
+        """Create the new segment's file. Without `has_room`, nothing is written to it, and the batches are only measured."""
         self.is_changed = len(group) > 1
         self.markers_gone: list[int] = []
         self._group = group
         self._interval_bytes = job.index_interval_bytes
         self._free_bytes_min = job.free_bytes_min
-        self._has_room = True
+        self._has_room = has_room
         self._files = files
         self._directory = job.directory
         self._file = files.create(f"{job.directory}/{cleaned_name(group[0].base_offset)}")
         self._pending: list[Buffer] = []
         self._pending_bytes = 0
         self._unsynced_bytes = 0
-        self._size = 0
+        self.size = 0
         self._max_timestamp = NO_TIMESTAMP
         self._blocks: list[tuple[int, bytes]] = []  # of the index; they take a tenth of the memory of their entries
         self._entries: list[IndexEntry] = []  # those that are in no block yet
@@ -258,14 +279,14 @@ class _Writer:
     def add(self, batch: Buffer) -> None:
         """Buffer a batch for the new segment, index it if the index interval has passed, and write the buffer if it is full."""
         header = BatchHeader._make(HEADER.unpack_from(batch))
-        if self._size > 0 and self._bytes_since_entry >= self._interval_bytes:
-            self._entries.append(IndexEntry(header.base_offset, self._size, self._max_timestamp))
+        if self.size > 0 and self._bytes_since_entry >= self._interval_bytes:
+            self._entries.append(IndexEntry(header.base_offset, self.size, self._max_timestamp))
             self._bytes_since_entry = 0
             if len(self._entries) == BLOCK_ENTRIES:
                 self._blocks += encode_blocks(self._group[0].base_offset, self._entries)
                 self._entries = []
         self._bytes_since_entry += header.size
-        self._size += header.size
+        self.size += header.size
         self._max_timestamp = max(self._max_timestamp, header.newest_timestamp)
         self._pending.append(bytes(batch))  # a view would keep a whole chunk
         self._pending_bytes += header.size
@@ -286,7 +307,7 @@ class _Writer:
         return CleanedGroup(
             base_offset=base_offset,
             next_offset=self._group[-1].next_offset,
-            size=self._size,
+            size=self.size,
             max_timestamp=self._max_timestamp,
             created_ms=self._group[-1].created_ms,
             index_blocks=(*self._blocks, *encode_blocks(base_offset, self._entries)),

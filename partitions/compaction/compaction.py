@@ -96,7 +96,10 @@ class ReplicaCompaction:
             return 0.0
         if self._is_requested:
             self._roll_for_request(wall_ms)
-            return REQUESTED if self._limit >= self._request_end else 0.0
+            if self._limit >= self._request_end:
+                return REQUESTED
+            if not is_disk_low:
+                return 0.0
         if is_disk_low:
             self._roll_for_room(wall_ms)
         dirt = self.dirty_stats(wall_ms)

@@ -16,7 +16,9 @@ because they tell a replica that has missed removed entries to forget the earlie
 A batch whose records cannot be read is kept and counted. It must not stop the compaction of the whole log.
 """
 
+import copy
 from collections.abc import Sequence
+from typing import Self
 
 from quorumlog.wire.batches import DELETE_HORIZON, NO_TIMESTAMP, BatchError, BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
@@ -47,6 +49,12 @@ class RecordFilter:
         self.records_kept = 0
         self.unreadable = 0  # batches that are kept because their records cannot be read
         self.first_unreadable = -1  # the offset of the first one
+
+    def for_trial(self) -> Self:
+        """Return a filter that continues from here, and leaves this one unchanged."""
+        trial = copy.copy(self)
+        trial.transactions = copy.deepcopy(self.transactions)
+        return trial
 
     def compact_batch(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
         """Return what compaction keeps of a batch: the same object if it is unchanged, a rewritten batch, or None.

@@ -5,8 +5,9 @@ disk of 20 GiB or more, which also has a ballast of 64 MiB:
 
     free space                        stops
     below the reserve     1 GiB       records of users. A leader refuses them, and a follower asks its leaders to pause
-    below the floor       64 MiB      groups and transactions
-    below half of it      32 MiB      copies, as of a compaction or a repair. The ballast is released, which halves the floor
+    below the floor       64 MiB      commits of offsets, and new transactions
+    below half of it      32 MiB      all other records of coordinators, also on followers, and copies, as of a compaction.
+                                      The ballast is released, which halves the floor
 
 The rest is for the store, the metadata quorum and transaction markers, so that topics and records can always be deleted. Records
 are accepted again when the free space is a quarter above the reserve, and the ballast is back.
@@ -59,12 +60,12 @@ class DiskSpace:
 
     @property
     def floor(self) -> int:
-        """The bytes that each request of a client leaves free."""
+        """The bytes that commits of offsets and new transactions leave free."""
         return self._full_floor - self._missing_ballast // 2
 
     @property
-    def copy_floor(self) -> int:
-        """The bytes that a copy leaves free. It may go below the floor, because the way out of a full disk can need one."""
+    def last_floor(self) -> int:
+        """The bytes that copies and coordinators leave free. It is lower, because the way out of a full disk can need them."""
         return self.floor // 2
 
     @property
@@ -82,12 +83,16 @@ class DiskSpace:
         return not self.is_low
 
     def is_above_floor(self) -> bool:
-        """Return whether groups and transactions may be written. Their bytes must be counted with `try_reserve`."""
+        """Return whether offsets and new transactions may be written. Their bytes must be counted with `try_reserve`."""
         return not self.is_low or self.free >= self.floor
+
+    def has_last_room(self) -> bool:
+        """Return whether internal topics may take records, so that groups keep their members and transactions can end."""
+        return not self.is_low or self.free >= self.last_floor
 
     def can_rewrite(self, size: int) -> bool:
         """Return whether the disk has room for a copy of `size` bytes, such as a repair writes."""
-        return self.free < 0 or size <= self.free - self.copy_floor
+        return self.free < 0 or size <= self.free - self.last_floor
 
     def check(self) -> None:
         """Measure the free space, adjust the ballast, and update `is_low`. Call `on_low` if the space has just become low."""
@@ -113,7 +118,7 @@ class DiskSpace:
         """Return a message that describes the lack of disk space, or None if there is enough."""
         if not self.is_low:
             return None
-        refused = "records" if self.is_above_floor() else "records, offsets and transactions"
+        refused = "records" if self.is_above_floor() else "records, offsets and new transactions"
         return (
             f"the disk has {self.free // MIB} MiB free of {self.total // MIB}, least {self.least_free // MIB} "
             f"(disk_free_min_bytes): {refused} are refused. Records need {(self._resumes_at + self._missing_ballast) // MIB} MiB"
@@ -148,4 +153,5 @@ class DiskSpace:
             if not self._has_ballast_failed:
                 logger.warning("cannot keep a ballast, so this node may not start on a full disk: %s", error)
             self._has_ballast_failed = True
-        self.free += size_before - ballast.size
+        if ballast.size != size_before:
+            self.total, self.free = self._volume()

@@ -278,7 +278,7 @@ def test_a_low_disk_has_the_active_segment_compacted() -> None:
         stage.compactor.start()
         await asyncio.sleep(5)
         assert len(records(partition)) == 100
-        stage.free_bytes = stage.space.copy_floor + 5000
+        stage.free_bytes = stage.space.last_floor + 5000
         stage.space.check()
         await asyncio.sleep(5)
         assert len(records(partition)) == 1

@@ -32,15 +32,32 @@ async def test_commits_are_refused_below_the_floor_and_offsets_can_still_be_read
     assert await commit(node, 3) == ErrorCode.none
 
 
+@on_nodes(1)
+async def test_below_the_floor_a_transaction_can_end_and_a_group_can_be_deleted(cluster):
+    for topic in ("t", OFFSETS_TOPIC, "__transaction_state"):
+        await cluster.create(topic, [1])
+    node = cluster[1]
+    await commit(node, 1)
+    begin = {"transactional_id": "x", "transaction_timeout_ms": 60_000}
+    given = await node.ask_as(CLIENT, ApiKey.INIT_PRODUCER_ID, 2, begin)
+    producer = {"transactional_id": "x", "producer_id": given["producer_id"], "producer_epoch": given["producer_epoch"]}
+    added = producer | {"topics": [{"name": "t", "partitions": [0]}]}
+    await node.ask_as(CLIENT, ApiKey.ADD_PARTITIONS_TO_TXN, 1, {f"v3_and_below_{name}": value for name, value in added.items()})
+    node.leave_free(1 << 18)
+    assert (await node.ask_as(CLIENT, ApiKey.END_TXN, 1, producer | {"committed": True}))["error_code"] == 0
+    assert (await node.ask_as(CLIENT, ApiKey.DELETE_GROUPS, 1, {"groups_names": ["g"]}))["results"][0]["error_code"] == 0
+    assert (await node.ask_as(CLIENT, ApiKey.INIT_PRODUCER_ID, 2, begin))["error_code"] == ErrorCode.coordinator_not_available
+
+
 @on_nodes(2)
-async def test_a_follower_below_the_floor_copies_no_offsets(cluster):
+async def test_a_follower_copies_offsets_down_to_half_the_floor(cluster):
     await cluster.create("t", [1])
     await cluster.create(OFFSETS_TOPIC, [1, 2])
     cluster[2].leave_free(0)
     await asyncio.sleep(1)
     assert await commit(cluster[1], 1) == ErrorCode.none
     assert cluster[2].partition(OFFSETS_TOPIC).log_end_offset == 0
-    cluster[2].leave_free(1 << 19)
+    cluster[2].leave_free(1 << 18)
     await asyncio.sleep(5)
     assert cluster[2].partition(OFFSETS_TOPIC).log_end_offset == 1
 

@@ -42,6 +42,27 @@ def test_a_segment_without_obsolete_records_needs_no_room():
     assert partition.compaction.cleaned_to == 20
 
 
+def test_nothing_is_written_for_a_segment_that_cannot_fit(monkeypatch):
+    monkeypatch.setattr("quorumlog.partitions.compaction.cleaner.WRITE_BYTES", 1)
+    monkeypatch.setattr("quorumlog.partitions.compaction.cleaner.STEP_BYTES", 1)
+    host, partition = log_of([[(b"%d" % (number % 9), bytes(1000)) for number in range(10)]])
+    sizes = []
+
+    def measure():
+        paths = (f"{partition.log.directory}/{name}" for name in host.disk.list(partition.log.directory))
+        sizes.extend(len(host.disk.read_file(path)) for path in paths if path.endswith(".cleaned"))
+
+    assert compact(partition, host, free_bytes=5000, between=measure).skipped == 1
+    assert set(sizes) == {0}
+
+
+def test_the_log_counts_as_compacted_up_to_the_first_skipped_segment():
+    """Tombstones before that segment expire, and a backup learns from `cleaned_to` that it may have missed them."""
+    host, partition = log_of([[(b"gone", b"v"), (b"gone", None)], [(b"large", bytes(5000))] * 2])
+    assert compact(partition, host, free_bytes=2000).skipped == 1
+    assert partition.compaction.cleaned_to == 2
+
+
 def test_a_tombstone_stays_while_its_value_is_in_a_skipped_segment():
     host, partition = log_of([[(b"gone", b"v"), (b"large", bytes(5000))], [(b"gone", None), (b"k", b"v")]])
     for wall_ms in (1000, 2000, 3000):
