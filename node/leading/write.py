@@ -142,6 +142,8 @@ class Writes(PartitionListener):
         Return None if the batch needs the slower `inspect`. Raises ClusterError.
         """
         batch = partition.appender.inspect_if_small(records, wall_ms=write_round.wall_ms, bytes_max=DECOMPRESSED_AT_ONCE_MAX)
+        if batch is not None and batch.refusal is not None:
+            self._log_invalid(batch.refusal)
         if partition in self._steps:
             for step in self._steps[partition]:
                 batch = batch and step.examine(partition, batch)
@@ -155,6 +157,8 @@ class Writes(PartitionListener):
     ) -> InspectedBatch:
         """Validate a producer's batch in a worker thread, and then run each step's slow check and preparation."""
         batch = await run_in_thread(partial(partition.appender.inspect, records, wall_ms=self._clock.wall_ms()))
+        if batch.refusal is not None:
+            self._log_invalid(batch.refusal)
         for step in self._steps.get(partition, ()):
             batch = await step.examine_slowly(partition, batch)
         for step in self._steps.get(partition, ()):
@@ -202,10 +206,8 @@ class Writes(PartitionListener):
                 batch, acks=acks, now=now, wall_ms=wall_ms, guard=guard, has_room=has_room, is_pipelined=is_pipelined
             )
         except ClusterError as error:
-            if error is batch.refusal:
-                self._log_invalid(error)
-                for step in steps:
-                    step.on_refused(partition, batch)
+            for step in steps if error is batch.refusal else ():
+                step.on_refused(partition, batch)
             raise
         if not appended.duplicate:
             topic = partition.tp.topic
@@ -220,7 +222,7 @@ class Writes(PartitionListener):
     def _log_invalid(self, error: ClusterError) -> None:
         """Log why a batch is invalid, at most once per `INVALID_LOGGED_EVERY_S`. Most clients do not show the reason."""
         now = self._clock.now()
-        if error.code is ErrorCode.invalid_record and now >= self._logs_invalid_at:
+        if now >= self._logs_invalid_at:
             self._logs_invalid_at = now + INVALID_LOGGED_EVERY_S
             logger.warning("a batch is refused: %s", error)
 

@@ -114,13 +114,13 @@ class DelayedRecords(NodeFeature, WriteStep, PartitionListener):
     def examine(self, partition: Partition, batch: InspectedBatch) -> InspectedBatch | None:
         """Return the batch, or None if it must wait for other nodes' clocks or for a search of the records that it cancels."""
         is_ready = batch.split is None or (self.clocks.is_known.is_set() and not _cancels_by_key(partition, batch))
-        return self._reported(batch) if is_ready else None
+        return batch if is_ready else None
 
     async def examine_slowly(self, partition: Partition, batch: InspectedBatch) -> InspectedBatch:
         """Wait a limited time for other nodes' clocks if the batch has delayed records or cancellations, and return it."""
         if batch.split is not None:
             await wait_at_most(self.clocks.is_known, TIMEOUT_S)
-        return self._reported(batch)
+        return batch
 
     async def prepare(self, partition: Partition, batch: InspectedBatch) -> InspectedBatch:
         """Search all partitions of the topic for the records that the batch cancels by key, and return the batch with them.

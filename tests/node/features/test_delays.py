@@ -289,7 +289,7 @@ def test_each_refusal_is_logged_once(caplog):
     @on_nodes(1)
     async def refuse(cluster):
         await cluster.create("t", [1], settings=DELAYS | {"quorumlog.schema.validation": "id"})
-        for wrong, cause in ((later(), "because of its schemas"), (later(after_ms="soon"), "with delayed records")):
+        for wrong, cause in ((later(), "because of its schemas"), (later(after_ms="soon"), "deliver-after-ms")):
             caplog.clear()
             assert await cluster[1].produce("t", [wrong]) == ErrorCode.invalid_record
             assert [cause in line for line in caplog.messages if "refused" in line] == [True]

@@ -79,7 +79,9 @@ class FakeGroupCoordinator:
     def check_not_fenced(self) -> None:
         pass
 
-    def submit_creating(self, group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult]) -> Answer:
+    def submit_creating(
+        self, group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult], *, keeps_floor: bool = False
+    ) -> Answer:
         return self.submit(group_id, operation)
 
     def submit(self, _group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult], *, logs: bool = True) -> Answer:
