@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.configs import ALL_BROKERS, Resource
+from quorumlog.admin.configs import ALL_BROKERS, Resource, values_of
 from quorumlog.admin.errors import (
     AdminError,
     InvalidInput,
@@ -28,6 +28,7 @@ from quorumlog.admin.topics import Watermarks
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import IDENTITY
+from quorumlog.metadata.features.delays import DELAY_ENABLE
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
 from quorumlog.metadata.mirror_omissions import omitted_topics
@@ -340,6 +341,7 @@ def _compare_topic(admin: Admin, source: Admin, topic: Topic, local_topic: Topic
     losses = []
     common_ends = []
     copied = 0
+    has_deleted_more = False
     continues = len(local_topic.partitions) <= count
     with observer.progress(f"comparing {topic.name}", len(local_topic.partitions)) as advance:
         for partition, here in sorted(local_watermarks.items()):
@@ -353,6 +355,7 @@ def _compare_topic(admin: Admin, source: Admin, topic: Topic, local_topic: Topic
             if common_end < here.end:
                 losses.append(LostRange(partition, common_end, here.end, "diverged"))
             common_ends.append(common_end)
+            has_deleted_more |= here.start > there.start
             continues &= common_end == 0 or common_end >= there.start
             continues &= diverged is None or (takeover is not None and (common_end == 0 or here.start < common_end))
             if tombstones_from_ms is not None and here.start < here.end < there.end:
@@ -361,18 +364,25 @@ def _compare_topic(admin: Admin, source: Admin, topic: Topic, local_topic: Topic
             advance(1)
     has_diverged = any(loss.cause == "diverged" for loss in losses)
     saves_tail = has_diverged and takeover is not None
-    if not continues or (has_diverged and not _can_truncate(admin, topic.name)):
+    if not continues or (has_diverged and not _can_truncate(admin, topic.name, has_deleted_more=has_deleted_more)):
         return PlannedTopic(topic.name, count, everything, "replace", losses, saves_tail=saves_tail)
     return PlannedTopic(
         topic.name, count, everything - copied, "continue", losses, common_ends if has_diverged else (), saves_tail
     )
 
 
-def _can_truncate(admin: Admin, topic: str) -> bool:
-    """Return whether a topic can lose its tail alone. Compaction may have used the tail, and a bucket may have it."""
-    settings = if_permitted(lambda: admin.configs.of_topic(topic))
-    if settings is None:
+def _can_truncate(admin: Admin, topic: str, *, has_deleted_more: bool) -> bool:
+    """Return whether a topic can lose its tail alone. Compaction may have used the tail, and a bucket may have it.
+
+    `has_deleted_more` means that a log starts later here than in the source. Delayed records that still wait in the deleted part
+    may then have been moved into the tail.
+    """
+    described = if_permitted(lambda: admin.configs.describe(Resource.topic(topic)))
+    if described is None:
         return False
+    if has_deleted_more and DELAY_ENABLE in described and not described[DELAY_ENABLE].is_default:
+        return False
+    settings = values_of(described)
     return "compact" not in settings["cleanup.policy"] and settings[REMOTE_ENABLE] != "true"
 
 

@@ -70,6 +70,7 @@ def split(workload: str, first: int, last: int, *, nightly_to: int) -> list[obje
         at_night("switch", "2..13"),  # the roles of a pair change, and clients stay at both clusters
         *split("outages", 2, 5, nightly_to=60),  # a second fault strikes during an outage of all nodes
         at_night("keyed-outages", "2..40"),  # the same with compaction, transactions, groups and old snapshots
+        at_night("everything", "20..20"),  # the old primary has moved waiting records into the tail that a failback removes
         at_night("absences", "655168735..655168735"),  # a snapshot is older than the expiry of a stored producer
         at_night("absences", "2..40"),  # a node is down for days, and the others compact what it has missed
         at_night("mirror", "2..3"),  # one cluster copies another one, and both fail
