@@ -326,7 +326,7 @@ def _explained(error: Refused | None, group: str) -> Refused | None:
     """Add the possible causes to a POLICY_VIOLATION of OffsetCommit, whose response has no message."""
     if error is None or error.code is not ErrorCode.policy_violation:
         return error
-    causes = "its coordinator or tenant has too many groups (see `quorumlog groups delete --idle`), or the cluster is fenced"
+    causes = "its coordinator or tenant has too many groups (see `quorumlog groups delete --idle 90d`), or the cluster is fenced"
     return Refused(error.code, f"group {group!r} is refused: {causes}")
 
 
