@@ -22,8 +22,9 @@ Of offset 0 an empty batch stays, because it begins a leader epoch (`record_filt
 """
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
+from dataclasses import replace
 from typing import Protocol
 
 from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError, Volume
@@ -99,7 +100,13 @@ def clean(job: CleaningJob, files: Files) -> Iterator[Step]:
     """
     work = _Cleaning(job, files)
     yield from work.map_keys()
-    yield from work.copy()
+    done = yield from work.copy()
+    # After a skip, the next pass would fill its map with the same keys, and never reach the segments that could free the room.
+    while done.skipped and (rest := tuple(source for source in job.sources if source.base_offset >= work.end_offset)):
+        work = _Cleaning(replace(job, sources=rest, first_dirty=rest[0].base_offset, may_expire=False), files)
+        yield from work.map_keys()
+        done = done.with_totals_of((yield from work.copy()))
+    yield done
 
 
 class _Cleaning:
@@ -168,10 +175,10 @@ class _Cleaning:
 
     # --- the second read
 
-    def copy(self) -> Iterator[Step]:
+    def copy(self) -> Generator[Step, None, CleanedLog]:
         """Rewrite the segments up to `end_offset` without obsolete records.
 
-        Yields the bytes of each step, each new segment, and finally the totals.
+        Yields the bytes of each step, and each new segment. Returns the totals.
         """
         job = self.job
         record_filter = RecordFilter(job, self.seen, end_offset=self.end_offset)
@@ -186,7 +193,7 @@ class _Cleaning:
                     self._keep_group(group, record_filter, is_skipped=trial.is_changed)
                     continue
             yield from self._copy_group(group, record_filter)
-        yield CleanedLog(
+        return CleanedLog(
             max(job.first_dirty, self.skipped[0].base_offset) if self.skipped else self.end_offset,
             record_filter.records_read,
             record_filter.records_kept,

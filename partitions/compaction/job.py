@@ -90,6 +90,19 @@ class CleanedLog:
     first_unreadable: int = -1  # the offset of the first one
     skipped: int = 0  # segments that stay as they are, because the disk had no room for their remaining records
 
+    def with_totals_of(self, later: CleanedLog) -> CleanedLog:
+        """Return this result with the counts of the work on later segments added. The end offset stays."""
+        return CleanedLog(
+            self.end_offset,
+            self.records_read + later.records_read,
+            self.records_kept + later.records_kept,
+            self.bytes_read + later.bytes_read,
+            self.bytes_kept + later.bytes_kept,
+            self.unreadable + later.unreadable,
+            self.first_unreadable if self.unreadable else later.first_unreadable,
+            self.skipped + later.skipped,
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class DirtyStats:

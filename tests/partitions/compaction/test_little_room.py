@@ -63,6 +63,13 @@ def test_the_log_counts_as_compacted_up_to_the_first_skipped_segment():
     assert partition.compaction.cleaned_to == 2
 
 
+def test_segments_behind_one_that_is_skipped_and_fills_the_map_are_compacted():
+    many_keys = [(b"%d" % max(0, number - 1), bytes(100)) for number in range(200)]
+    host, partition = log_of([many_keys, [(b"k", bytes(1000))] * 50])
+    done = compact(partition, host, free_bytes=2000, map_bytes=1024)
+    assert (done.skipped, partition.compaction.cleaned_to, len(records(partition))) == (1, 0, 201)
+
+
 def test_a_tombstone_stays_while_its_value_is_in_a_skipped_segment():
     host, partition = log_of([[(b"gone", b"v"), (b"large", bytes(5000))], [(b"gone", None), (b"k", b"v")]])
     for wall_ms in (1000, 2000, 3000):
@@ -74,12 +81,22 @@ PAIRS = st.tuples(st.sampled_from([b"a", b"b", b"c", b"d"]), st.sampled_from([No
 
 
 @settings(max_examples=examples(quick=20, rest=200))
-@given(st.lists(st.lists(PAIRS, min_size=1, max_size=5), max_size=5), st.lists(st.integers(0, 1500), max_size=4))
-def test_no_amount_of_room_changes_a_value(segments, rooms):
+@given(
+    st.lists(st.lists(PAIRS, min_size=1, max_size=5), max_size=5),
+    st.lists(st.integers(0, 1500), max_size=4),
+    st.sampled_from([48, 1 << 20]),
+)
+def test_no_amount_of_room_changes_a_value(segments, rooms, map_bytes):
     host, partition = log_of(segments)
     expected = last_values(records(partition))
     for number, free_bytes in enumerate([*rooms, -1]):
-        compact(partition, host, wall_ms=1000 * (number + 1), free_bytes=free_bytes)
+        compact(
+            partition,
+            host,
+            wall_ms=1000 * (number + 1),
+            free_bytes=free_bytes,
+            map_bytes=map_bytes if free_bytes >= 0 else 1 << 20,
+        )
         assert last_values(records(partition)) == expected
     keys = [record.key for record in records(partition)]
     assert len(keys) == len(set(keys))
