@@ -249,6 +249,9 @@ class SimDisk:
         """Return the file's size in bytes, including unsynced data."""
         return len(self._files[_normal(path)].live)
 
+    def used_bytes(self) -> int:
+        return sum(len(content.live) for content in self._files.values())
+
     def unsynced_bytes(self, path: str) -> int:
         """Return the number of bytes at the end of the file that a power cut could lose."""
         content = self._files[_normal(path)]

@@ -7,13 +7,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
+from quorumlog.node.replication.node_health.disk_space import BYTES_MAX, FLOOR_MAX
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.wire.batches import HEADER, HEADER_SIZE, BatchHeader
 from quorumlog.wire.levels import SUPPORTED, Levels
 from tests.fakes.disk import SECTOR_BYTES
-from tests.sim.machine import FIRST_PORT, Machine
+from tests.sim.machine import FIRST_PORT, VOLUME_BYTES, Machine
 from tests.sim.pipe import Direction
 from tests.sim.plan import (
     BALANCE,
@@ -22,6 +23,8 @@ from tests.sim.plan import (
     CHANGE_VOTERS,
     DECOMMISSION,
     DRAIN,
+    FULL_DISK,
+    FULL_DISKS,
     HANDOVER,
     HUNG_DISK,
     JOURNAL_FULL,
@@ -58,6 +61,7 @@ HUNG_SYNC_S = (2.5, 4.0)
 STUTTER_RESTS_S, STUTTER_RUNS_S = 0.8, 0.05
 OVERLOAD_RUNS_S, OVERLOAD_WAITS_S = (0.002, 0.02), (0.005, 0.06)
 OVERLOAD_BURST_S, OVERLOAD_BURST_CHANCE = (0.2, 0.7), 0.04
+SPACE_LIMITS = (BYTES_MAX, FLOOR_MAX, FLOOR_MAX // 2, FLOOR_MAX // 2)  # the reserve, the floor, and the limit of compaction
 LOSS = 0.2
 EPOCH_BYTES = range(12, 16)  # of a batch header
 WALL_JUMP_MS = 3_600_000
@@ -432,6 +436,26 @@ def _slow_syncs(world: SimulatedCluster, machines: list[Machine], sync_s: tuple[
     return lambda: set_all(world.plan.options.sync_s)
 
 
+def _full_disk(_world: SimulatedCluster, victim: Machine, _other: Machine, fault: Fault) -> End:
+    return _fill([victim], fault)
+
+
+def _full_disks(world: SimulatedCluster, _victim: Machine, _other: Machine, fault: Fault) -> End:
+    return _fill(list(world.machines.values()), fault)
+
+
+def _fill(machines: list[Machine], fault: Fault) -> End:
+    """Leave so little space that the nodes are at one of their limits, or reach it with their next writes."""
+
+    def leave_free(size: int) -> None:
+        for machine in machines:
+            machine.leave_free(size)
+
+    rng = random.Random(fault.chance)
+    leave_free(rng.choice(SPACE_LIMITS) + rng.choice((-1, 300, 2_000, 10_000)))
+    return lambda: leave_free(VOLUME_BYTES // 2)
+
+
 def _failing_disk(operation: str, error: int) -> Callable[[SimulatedCluster, Machine, Machine, Fault], End]:
     def fail(world: SimulatedCluster, victim: Machine, _other: Machine, _fault: Fault) -> End:
         victim.is_damaged = True
@@ -621,6 +645,8 @@ STRIKES: dict[str, Callable[[SimulatedCluster, Machine, Machine, Fault], End]] =
     SICK_DISK: _sick_disk,
     SICK_DISKS: _sick_disks,
     HUNG_DISK: _hung_disk,
+    FULL_DISK: _full_disk,
+    FULL_DISKS: _full_disks,
     SICK_LINKS: _sick_links,
     "restart": _restart,
     "cut one way": _cut_one_way,

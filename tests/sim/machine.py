@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from quorumlog.host.ports import StorageError
+from quorumlog.host.ports import StorageError, Volume
 from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.config import NodeConfig, load_config
 from quorumlog.node.machine import Host
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from tests.sim.world import SimulatedCluster
 
 WALL_START_MS = 1_700_000_000_000
+VOLUME_BYTES = 20 << 30
 FIRST_PORT = 19192  # for other nodes
 
 
@@ -49,6 +50,7 @@ class Machine:
         self._offset_s = _nth(options.clock_offsets_s, node_id, 0.0)
         self._rate = _nth(options.clock_rates, node_id, 1.0)
         self.cpu_waited_s = 0.0
+        self._capacity: int | None = None  # what the files may take; None until a fault fills the disk
         self.clock = NodeClock(world.loop, WALL_START_MS + _nth(options.wall_offsets_ms, node_id, 0))
         self._life: asyncio.Task[None] | None = None
         self.format()
@@ -137,7 +139,8 @@ class Machine:
             rng,
             make_worker=lambda _name: SlowWorker(rng, self.draw_sync_s),
             make_driver=make_driver,
-            make_cleaner=lambda: InlineCleaner(self.disk, self.draw_sync_s),
+            make_cleaner=lambda: InlineCleaner(self.disk, self.draw_sync_s, volume=self.volume),
+            volume=self.volume,
             levels=self.levels,
             object_store=self._world.objects,
             cpu_waited_s=lambda: self.cpu_waited_s,
@@ -166,6 +169,13 @@ class Machine:
             overrides |= {"authorization": "acl", "allow_everyone_if_no_acl_found": "true", "auto_create_topics": "true"}
             overrides["super_users"] = "User:ANONYMOUS"
         return load_config(environment={}, overrides=overrides)
+
+    def volume(self) -> Volume:
+        """Return the size and the free space of the disk. Writes use that space up, and deletions add to it."""
+        return Volume() if self._capacity is None else Volume(VOLUME_BYTES, max(0, self._capacity - self.disk.used_bytes()))
+
+    def leave_free(self, size: int) -> None:
+        self._capacity = self.disk.used_bytes() + size
 
     def draw_sync_s(self) -> float:
         """Return a random duration for one fsync, in seconds."""

@@ -175,6 +175,7 @@ BUSY_MAX_S = 1.0
 STUTTER, SICK_DISK, SICK_LINKS, SICK_DISKS = "stutter", "sick disk", "sick links", "sick disks of all"
 OVERLOAD = "overload"  # of one machine that all nodes share
 STARVATION = "starvation"  # of one node: it stutters, and its machine counts that as waits for a CPU
+FULL_DISK, FULL_DISKS = "full disk", "full disks"
 HUNG_DISK = "hung disk"  # a sync takes longer than a session timeout
 OBJECT_FAULTS = (
     "objects down",

@@ -32,6 +32,8 @@ from tests.sim.outages.drawing import draw_keyed_outages_plan, draw_outages_plan
 from tests.sim.outages.world import OutageWorld
 from tests.sim.plan import (
     FAULTS_BEGIN_S,
+    FULL_DISK,
+    FULL_DISKS,
     OLDER_COPY,
     OVERLOAD,
     REPLACE_VOTER_DISK,
@@ -273,6 +275,16 @@ def draw_tiering_plan(seed: int) -> Plan:
     return replace(plan, options=options, faults=tuple(sorted(faults, key=lambda fault: fault.at_s)), workload=workload)
 
 
+def draw_full_disks_plan(seed: int) -> Plan:
+    """Return the seed's plan of another workload, in which the disk of one node, or of all, is also full at times."""
+    rng = random.Random(f"{seed} plan with full disks")
+    drawings = (draw_compaction_plan, draw_compaction_plan, draw_transactions_plan, draw_delays_plan, draw_shares_plan, draw_plan)
+    plan = rng.choice(drawings)(seed)
+    filled = (draw_fault(rng, rng.choice((FULL_DISK, FULL_DISKS)), plan.heal_at_s) for _ in range(rng.randint(1, 3)))
+    lasting = (replace(fault, lasts_s=round(min(fault.lasts_s + 2.0, plan.heal_at_s - fault.at_s), 4)) for fault in filled)
+    return replace(plan, faults=tuple(sorted((*plan.faults, *lasting), key=lambda fault: fault.at_s)))
+
+
 def draw_everything_plan(seed: int) -> Plan:
     """Return the seed's random simulation plan with mixed topic features and a disaster recovery drill."""
     rng, plan = _base_plan(seed, "everything", draw_everything_settings, LASTS_S)
@@ -294,6 +306,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "voters": draw_voters_plan,
     "sick": draw_sick_plan,
     "tiering": draw_tiering_plan,
+    "full-disks": draw_full_disks_plan,
     "mirror": draw_mirror_plan,
     "everything": draw_everything_plan,
     "failover": draw_failover_plan,

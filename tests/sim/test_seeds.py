@@ -65,6 +65,7 @@ def split(workload: str, first: int, last: int, *, nightly_to: int) -> list[obje
         at_night("scrub", "2..6"),  # closed segments rot, and at the end every replica is intact
         at_night("voters", "2..8"),  # an operator adds and removes voters of the metadata quorum
         at_night("tiering", "2..5"),  # topics are tiered, and the object store fails
+        at_night("full-disks", "2..20"),  # disks reach the reserve, the floor, or the limit of compaction
         at_night("sick", "2..9"),  # one node is slow, and commits do not wait for it
         at_night("failover", "2..20"),  # exactly-once services continue at a standby
         at_night("switch", "2..13"),  # the roles of a pair change, and clients stay at both clusters
