@@ -110,6 +110,7 @@ from .replication.schedule import ChangedPartitions
 from .reports.comparisons import comparison_reporters
 from .reports.core import CoreReports, address_reporter, log_levels_reporter, variables_reporter
 from .reports.disk_uses import disk_uses_reporter
+from .reports.stalled_work import stalled_work_reporter
 from .reports.transactions import overdue_transactions_reporter
 from .tasks import Tasks, background_task
 
@@ -160,6 +161,7 @@ class Node:
         self.failure_detector = FailureDetector(self.cluster, self.peers)
         self.machine = MetadataMachine(config.cluster_id, on_image=self._on_image, supported=host.levels)
         self.addresses = VoterAddresses(config.node_id, config.peer_address, config.voter_addresses, self.peers, host.store)
+        self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes, ballast=host.ballast)
         self.has_quorum = config.is_voter or config.quorum_learner or has_raft_log(host.store)
         self.controller = self._make_quorum() if self.has_quorum else None
         voters = sorted(config.voter_addresses)
@@ -168,7 +170,6 @@ class Node:
         )
         driver = self.quorum if self.has_quorum else None
         self.quorum_view = QuorumView(config.node_id, driver, self.cluster, self.controller_client, self.peers, self.addresses)
-        self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes, ballast=host.ballast)
         self._workers = {name: host.make_worker(name) for name in WORKERS}
         self._clocks = Clocks(config.node_id, host.clock, self.peers, self.cluster)
         self._clock_agreement = Agreement(is_only_machine=False)
@@ -266,6 +267,7 @@ class Node:
             first_users=first_users(host.store),
             quorum_heartbeat_s=config.raft_heartbeat_ms / 1000,
             is_restarting=lambda: not self.replicas.is_registered,
+            has_room=self.space.is_above_floor,
         )
         self.controller_server = ControllerServer(controller, self.cluster, self.peers, self.failure_detector)
         self.publisher = MetadataPublisher(
@@ -535,6 +537,7 @@ class Node:
                 log_levels_reporter(self.log_levels),
                 address_reporter(self.addresses),
                 disk_uses_reporter(self.space, host.occupied, self._workers["disk uses"]),
+                stalled_work_reporter(self.compactor, self.retention),
                 variables_reporter(host.unknown_variables),
                 final_ends_reporter(self.leading, transactions, self._is_fresh),
                 *self.features.reporters(),

@@ -1,4 +1,6 @@
-"""Computes when `Partition.roll_if_old` or `Partition.apply_retention` next has work, if the partition does not change."""
+"""Computes when `Partition.roll_if_old` or `Partition.apply_retention` next has work, and what keeps retention from it."""
+
+from quorumlog.wire.ids import Offset
 
 from .log.retention import kept_until_ms, retained_from
 from .partition import Partition, ReplicaRole
@@ -35,3 +37,25 @@ def next_expiry_ms(partition: Partition) -> float:
             return AT_ONCE  # the log exceeds `retention.bytes`
         times += [kept_until_ms(segment, config) for segment in (first, active) if segment.size > 0 or segment is not active]
     return min(times)
+
+
+def retention_obstacle(partition: Partition, wall_ms: int) -> str:
+    """Return why retention cannot delete a segment that exceeds the topic's limits, or an empty text.
+
+    A tiered partition has none: its segments wait for their upload, which has its own report.
+    """
+    log = partition.log
+    if not partition.has_retention or partition.config.remote_storage_enable:
+        return ""
+
+    def retained(kept_from: Offset) -> Offset:
+        return retained_from(log.segments, partition.config, size=log.size, high_watermark=kept_from, wall_ms=wall_ms)
+
+    wanted = retained(log.end_offset)
+    if wanted == log.segments[0].base_offset:
+        return ""
+    if partition.damage is not None:
+        return "the replica is damaged"
+    if retained(partition.kept_from) < wanted:
+        return f"the record at offset {partition.kept_from} is not committed, or is delayed and cannot be moved"
+    return ""

@@ -374,9 +374,10 @@ class DiskUses:
 
 
 @dataclass(frozen=True, slots=True)
-class StalledCompaction:
-    """A log whose last compaction has failed."""
+class StalledWork:
+    """Background work on a log that makes no progress."""
 
+    work: str  # compaction or retention
     topic: str
     partition: int
     problem: str
@@ -395,7 +396,7 @@ DAMAGE = ReportName[dict[str, int]]("quorumlog.node.damage")
 OVERDUE_TRANSACTIONS = ReportName[list[OverdueTransaction]]("quorumlog.node.overdue.transactions")  # the most overdue ones
 DISK_ACTIVITY = ReportName[DiskActivityReport]("quorumlog.node.disk.activity")
 DISK_USES = ReportName[DiskUses]("quorumlog.node.disk.uses")
-STALLED_COMPACTIONS = ReportName[list[StalledCompaction]]("quorumlog.node.stalled.compactions")  # some of them
+STALLED_WORK = ReportName[list[StalledWork]]("quorumlog.node.stalled.work")  # for some of the logs
 SET_ASIDE = ReportName[list[SetAside]]("quorumlog.node.set.aside")
 LOST_REPLICAS = ReportName[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic
 PROBATIONS = ReportName[dict[str, str]]("quorumlog.node.probations")  # the evidence, by node id

@@ -29,6 +29,7 @@ from .copies import missing_copy_warnings
 from .leftovers import missing_voter_warnings, throttle_warnings
 from .log_faults import log_faults
 from .shared_domains import crowded_partitions, partition_warnings, quorum_warnings, shared_domains
+from .stalled_work import late_upload_warnings, stalled_work_warnings
 from .state import Condition, PartitionState, State, read_state
 
 __all__ = ["ContendedDisk", "Health", "MirrorLag", "check_health"]
@@ -127,7 +128,8 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     warnings += _failing_subscriptions(admin, state)
     warnings += _hung_workers(admin, state)
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
-    warnings += [] if state.complaint else _stalled_compactions(admin, sorted(state.up))
+    warnings += [] if state.complaint else stalled_work_warnings(admin, sorted(state.up))
+    warnings += late_upload_warnings(stores)
     warnings += [] if state.complaint else _overdue_comparisons(admin, sorted(state.up))
     warnings += [] if state.complaint else if_permitted(lambda: _shared_domains(admin, state)) or []
     warnings += [] if state.complaint else if_permitted(lambda: missing_voter_warnings(admin, state)) or []
@@ -194,16 +196,6 @@ def _waiting_counts(admin: Admin, state: State, topic: Resource) -> list[reports
         leaders, lambda node: admin.configs.state(topic, reports.WAITING_COUNTS.name, node=node, timeout_s=TIMEOUT_S)
     )
     return [typed(reports.Waiting, entry) for entries in by_node.values() for entry in entries or ()]
-
-
-def _stalled_compactions(admin: Admin, nodes: Iterable[int]) -> list[str]:
-    """Return a warning for each node that fails to compact logs, with the cause for the first one."""
-    warnings = []
-    for node, report in node_states(admin, nodes, reports.STALLED_COMPACTIONS.name).items():
-        stalled = msgspec.convert(report, list[reports.StalledCompaction])
-        names = join_limited([f"{log.topic}-{log.partition}" for log in stalled])
-        warnings.append(f"node {node} cannot compact {names}: {stalled[0].problem}")
-    return warnings
 
 
 def _overdue_comparisons(admin: Admin, nodes: Iterable[int]) -> list[str]:

@@ -30,12 +30,13 @@ from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import UNKNOWN_QUORUM, Controller, ControllerConfig, ControllerResult
+from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.links.groups import QuorumMembers
 from quorumlog.metadata.receipts import Origin
 from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import BrokerChange
 from quorumlog.metadata.replicas.requests import DescribeBalance, DescribeBalanceReply
-from quorumlog.metadata.requests import BrokerHeartbeat, Done, Request
+from quorumlog.metadata.requests import BrokerHeartbeat, CreatePartitions, CreateTopics, Done, Request
 from quorumlog.metadata.subjects import Touch, touched_by_records, touched_by_request
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.ports import ProposeOutcome
@@ -73,6 +74,7 @@ class ActiveController:
         first_users: AlterCredentials = NO_USERS,
         quorum_heartbeat_s: float = NEVER,
         is_restarting: Callable[[], bool] = lambda: False,
+        has_room: Callable[[], bool] = lambda: True,
     ) -> None:
         """Create an inactive controller. `first_users` are created if it becomes the first controller of a new cluster."""
         self._cluster = cluster
@@ -82,6 +84,7 @@ class ActiveController:
         self._new_uuid = new_uuid
         self._first_users = first_users
         self._is_restarting = is_restarting  # this node's own broker has yet to register
+        self._has_room = has_room  # the disk is above its floor
         self._punctual_s = config.session_timeout_s / 4 - quorum_heartbeat_s
         self._heartbeat_at: dict[NodeId, float] = {}  # the arrival of each broker's last heartbeat
         self._term: Term | None = None  # in which this node leads the quorum; None if it does not
@@ -161,6 +164,8 @@ class ActiveController:
                 may_overwrite=origin.may_overwrite,
                 uncommitted=self._in_flight.values(),
             )
+        if _adds_user_partitions(request) and not self._has_room():  # the rest of the disk is for the way out
+            raise ClusterError(ErrorCode.policy_violation, "the controller's disk is full; see `quorumlog disk usage`")
         return controller.decide(request, self._clock.now(), origin)
 
     async def on_process_gone(self, node_id: NodeId) -> None:
@@ -359,3 +364,7 @@ def _fail(committed: asyncio.Future[int]) -> None:
     if not committed.done():
         committed.set_exception(ClusterError(ErrorCode.not_controller, "the controller changed before the request was committed"))
         committed.exception()  # read it here, so that asyncio does not log it if the request has gone
+
+
+def _adds_user_partitions(request: Request) -> bool:
+    return isinstance(request, CreateTopics | CreatePartitions) and not all(is_internal(topic.name) for topic in request.topics)

@@ -1,13 +1,25 @@
 """Applies retention at intervals, to the partitions that have changed or have something that expires."""
 
+from typing import NamedTuple
+
 from quorumlog.host.sleep import sleep
-from quorumlog.partitions.expiry import next_expiry_ms
+from quorumlog.partitions.expiry import next_expiry_ms, retention_obstacle
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.pausable import Pausable
 
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
+
+STALLED_AFTER_S = 600.0
+
+
+class _Obstacle(NamedTuple):
+    """The reason for which retention has not deleted a log's first segment, and the time since which it has had one."""
+
+    first_segment: Segment
+    since: float
+    reason: str
 
 
 class Retention:
@@ -17,10 +29,21 @@ class Retention:
         self._replicas = replicas
         self._changes = changes
         self._schedule = PartitionSchedule(changes)
+        self._obstacles: dict[Partition, _Obstacle] = {}
+
+    def problems(self) -> dict[Partition, str]:
+        """Return the partitions in which retention has been held up for `STALLED_AFTER_S`, each with the reason."""
+        stalled_before = self._changes.clock.now() - STALLED_AFTER_S
+        return {
+            partition: obstacle.reason
+            for partition, obstacle in self._obstacles.items()
+            if obstacle.since <= stalled_before and not partition.status.is_retired
+        }
 
     async def run(self, interval_s: float) -> None:
         while True:
             await sleep(interval_s)
+            self._obstacles = {partition: kept for partition, kept in self._obstacles.items() if not partition.status.is_retired}
             async for part in self._schedule.in_parts():
                 await self._replicas.slices.run(self._apply_singly(part))
 
@@ -37,8 +60,18 @@ class Retention:
         self._replicas.apply_retention(ends_before)
         for partition, ends in ends_before.items():
             self._schedule.postpone(partition, next_expiry_ms(partition))
+            self._note_obstacle(partition)
             if _end_segments(partition) != ends:
                 self._changes.note(partition)  # it is smaller, or has a closed segment to compact
+
+    def _note_obstacle(self, partition: Partition) -> None:
+        """Record what holds up the partition's retention now. The time counts from the last deletion."""
+        clock = self._changes.clock
+        earlier = self._obstacles.pop(partition, None)
+        if reason := retention_obstacle(partition, clock.wall_ms()):
+            first = partition.log.segments[0]
+            since = earlier.since if earlier is not None and earlier.first_segment is first else clock.now()
+            self._obstacles[partition] = _Obstacle(first, since, reason)
 
 
 def _end_segments(partition: Partition) -> tuple[Segment, Segment]:

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
-from itertools import islice
 
 from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
 from quorumlog.metadata.features.restore import lost_replicas
@@ -30,7 +29,6 @@ from ..replication.node_health.disk_activity import DiskActivity
 from .events import events
 
 BALANCE_TIMEOUT_S = 5.0
-STALLED_MAX = 100
 CORRUPT_PARTITIONS_MAX, CORRUPT_RANGES_MAX = 20, 1_000  # in the report of a node, and of each partition in that of a topic
 
 
@@ -65,7 +63,6 @@ class CoreReports:
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(reports.COMPACTIONS, ResourceKind.TOPIC, self._compactions),
-            Reporter(reports.STALLED_COMPACTIONS, ResourceKind.BROKER, self._stalled_compactions),
             Reporter(reports.VERIFICATIONS, ResourceKind.TOPIC, self._verifications),
             Reporter(reports.CORRUPT_RECORDS, ResourceKind.TOPIC, self._corrupt_records_of_topic),
             Reporter(reports.CORRUPT_RECORDS, ResourceKind.BROKER, self._corrupt_records_of_node),
@@ -117,10 +114,6 @@ class CoreReports:
             )
             for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
-
-    def _stalled_compactions(self, _question: ReportRequest) -> list[reports.StalledCompaction]:
-        problems = islice(self._compactor.problems.items(), STALLED_MAX)
-        return [reports.StalledCompaction(*replica.tp, problem) for replica, problem in problems]
 
     def _verifications(self, question: ReportRequest) -> list[Verification]:
         return [

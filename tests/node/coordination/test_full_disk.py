@@ -70,3 +70,16 @@ async def test_a_coordinator_below_the_floor_hands_over_to_a_node_with_room(clus
     assert await commit(cluster[1], 1) == ErrorCode.coordinator_not_available
     await asyncio.sleep(2)
     assert await commit(cluster[2], 1) == ErrorCode.none
+
+
+@on_nodes(1)
+async def test_below_the_floor_topics_can_be_deleted_and_not_created(cluster):
+    await cluster.create("old", [1])
+    node = cluster[1]
+    node.leave_free(0)
+    new = {"topics": [{"name": "new", "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1000}
+    (refused,) = (await node.ask_as(CLIENT, ApiKey.CREATE_TOPICS, 7, new))["topics"]
+    assert (refused["error_code"], "disk is full" in refused["error_message"]) == (ErrorCode.policy_violation, True)
+    await cluster.create(OFFSETS_TOPIC, [1])
+    await node.ask_as(CLIENT, ApiKey.DELETE_TOPICS, 4, {"topic_names": ["old"], "timeout_ms": 1000})
+    assert list(node.node.cluster.image.topics) == [OFFSETS_TOPIC]
