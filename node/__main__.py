@@ -13,7 +13,7 @@ import click
 # What a user calls these commands: `quorumlog` turns into this program, whose help must not name another one.
 USERS_NAMES = {"run": "node", "restore": "recover"} | {name: name for name in ("format", "rebuild", "voters", "log", "doctor")}
 
-# The objects of imports and of batches are hardly ever garbage in cycles: search for cycles seldom.
+# The objects of imports and of batches are hardly ever garbage in cycles: search for cycles seldom. See host/garbage.py.
 GC_THRESHOLDS = (20_000, 5, 200)
 
 # Formatting three nodes must not wait for three gRPC stacks to load.

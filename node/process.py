@@ -20,6 +20,7 @@ from quorumlog.host.cpu import read_waited_s
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.disk_counters import DiskCounters
 from quorumlog.host.disk_uses import occupied_by_path
+from quorumlog.host.garbage import collect_old_garbage
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import release_freed_memory, tune_malloc
@@ -178,6 +179,7 @@ async def _serve(
             refusal = ignored_rules.check(node.cluster.image, others)
         if is_registered and refusal is None:
             await _open_to_clients(config, node, certificates)
+            tasks.spawn(collect_old_garbage(config.memory_bytes, read_used_bytes), "collect garbage")
             is_open.set()
             await stop.wait()
         logger.info("stopping")
