@@ -10,8 +10,8 @@ that is why it was replaced.
 
 from collections import Counter, deque
 from collections.abc import Iterator
-from dataclasses import replace
-from itertools import islice
+from dataclasses import dataclass, field, replace
+from itertools import chain, islice
 
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.levels import FEATURE
@@ -48,10 +48,11 @@ from .records import (
     TruncationRecord,
     UnregisterBroker,
 )
-from .replay import replay
+from .replay import replay, replay_all
 from .replica_index import ReplicaIndex
 
 RECORDS_KEPT_MAX = 5_000
+PARTS = 50  # of the history; each has one image
 RECORDS_PER_ENTRY_MAX = 200  # that become events of their own
 EVENTS_PER_PAGE = 200
 OF_ACCESS = (AclRecord, CredentialRecord, QuotaRecord, TokenRecord)  # the audit log has these
@@ -103,11 +104,34 @@ class Page(Value, frozen=True):
     is_last: bool
 
 
+@dataclass(slots=True)
+class _Part:
+    """Consecutive entries of the history, with the image before the first one. The later images are replayed when needed.
+
+    An image for each entry would take several times the memory of the entries, and more with each topic of the cluster.
+    """
+
+    before: Image
+    entries: list[tuple[int, int, tuple[Record, ...] | Voters]] = field(default_factory=list)  # index, time, content
+    records: int = 0
+
+    @property
+    def last_index(self) -> int:
+        return self.entries[-1][0]
+
+    def replayed(self) -> Iterator[HistoryEntry]:
+        image = self.before
+        for position, (index, time_ms, content) in enumerate(self.entries, start=1):
+            yield HistoryEntry(index, time_ms, image, content)
+            if position < len(self.entries) and not isinstance(content, Voters):  # only the last entry can be large
+                image = _without_access(replay_all(image, content, index, time_ms))
+
+
 class EventHistory:
     """A bounded buffer of the latest metadata log entries, from which cluster events are derived. The cluster view owns it."""
 
     def __init__(self) -> None:
-        self._entries: deque[HistoryEntry] = deque()
+        self._parts: deque[_Part] = deque()
         self._records = 0
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
@@ -116,30 +140,35 @@ class EventHistory:
         `records` None means that a snapshot has replaced the image. Then the history is cleared.
         """
         if records is None:
-            self._entries.clear()
+            self._parts.clear()
             self._records = 0
         elif shown := tuple(record for record in records if not isinstance(record, NO_EVENTS)):
-            self._add(HistoryEntry(image.index, image.time_ms, _without_access(old), shown))
+            self._add(image.index, image.time_ms, old, shown)
 
     def on_voters(self, index: int, time_ms: int, image: Image, voters: Voters) -> None:
-        self._add(HistoryEntry(index, time_ms, _without_access(image), voters))
+        self._add(index, time_ms, image, voters)
 
-    def _add(self, entry: HistoryEntry) -> None:
-        self._entries.append(entry)
-        self._records += _size(entry)
-        while self._records > RECORDS_KEPT_MAX and len(self._entries) > 1:
-            self._records -= _size(self._entries.popleft())
+    def _add(self, index: int, time_ms: int, before: Image, content: tuple[Record, ...] | Voters) -> None:
+        size = 1 if isinstance(content, Voters) else len(content)
+        if not self._parts or self._parts[-1].records + size > RECORDS_KEPT_MAX // PARTS:
+            self._parts.append(_Part(_without_access(before)))
+        part = self._parts[-1]
+        part.entries.append((index, time_ms, content))
+        part.records += size
+        self._records += size
+        while self._records > RECORDS_KEPT_MAX and len(self._parts) > 1:
+            self._records -= self._parts.popleft().records
 
     def page(self, from_index: int) -> Page:
         """Return one page of events, from the log entries at and after `from_index`."""
-        first_time_ms = self._entries[0].time_ms if self._entries else 0
+        first_time_ms = self._parts[0].entries[0][1] if self._parts else 0
         events: list[tuple[HistoryEntry, Event]] = []
-        for entry in self._entries:
+        for entry in chain.from_iterable(part.replayed() for part in self._parts if part.last_index >= from_index):
             if entry.index >= from_index:
                 if len(events) >= EVENTS_PER_PAGE:
                     return Page(tuple(events), entry.index, first_time_ms, is_last=False)
                 events += [(entry, event) for event in events_of(entry)]
-        next_index = self._entries[-1].index + 1 if self._entries else from_index
+        next_index = self._parts[-1].last_index + 1 if self._parts else from_index
         return Page(tuple(events), max(next_index, from_index), first_time_ms, is_last=True)
 
 
@@ -149,11 +178,6 @@ def _without_access(image: Image) -> Image:
     It keeps no old versions of the index either, which events do not need.
     """
     return replace(image, access=NO_ACCESS, receipts=Receipts(), replica_index=NO_INDEX)
-
-
-def _size(entry: HistoryEntry) -> int:
-    """Return the number of records in an entry. A change of the voters counts as one."""
-    return 1 if isinstance(entry.content, Voters) else len(entry.content)
 
 
 def events_of(entry: HistoryEntry) -> Iterator[Event]:

@@ -178,6 +178,22 @@ def test_changes_that_are_no_events_are_not_kept(monkeypatch: pytest.MonkeyPatch
         old, image = image, replay_all(image, records, number)
         history.on_image(old, image, records)
     assert [entry.index for entry, _ in history.page(0).events] == [3]
-    (entry,) = history._entries
+    (entry,) = {entry.index: entry for entry, _ in history.page(0).events}.values()
     assert entry.content == (change(1, isr=(1, 2)),)
     assert not entry.before.access.tokens and image.access.tokens
+
+
+def test_few_images_are_kept_and_the_others_are_replayed() -> None:
+    """An old image for each entry would take more memory with each topic of the cluster. The events do not depend on them."""
+    history, image = EventHistory(), given()
+    expected = []
+    for number in range(1, 301):
+        records = (change(number, isr=(1, 2 + number % 2)),)
+        expected += [(number, event) for event in events_of(HistoryEntry(number, 0, image, records))]
+        old, image = image, replay_all(image, records, number)
+        history.on_image(old, image, records)
+    assert len(history._parts) == 3
+    for first in (1, 150, 201, 300):
+        page = history.page(first)
+        shown = [(entry.index, event) for entry, event in page.events]
+        assert shown == [(index, event) for index, event in expected if first <= index < page.next_index] != []
