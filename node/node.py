@@ -202,10 +202,11 @@ class Node:
             hand_over=self.isr_updates.on_full,
             agreed_clock=self.agreed_clock,
         )
+        self.cluster.subscribe(self.leading.writes.traffic.on_image)
         self.forwarder = Forwarder(config.node_id, self.leading, self.peers)
         self._make_group_coordinator()
         self._cold_reads = ColdReads([self._workers[name] for name in READERS_FOR_CLIENTS])
-        self._authorizer = Authorizer(lambda: self.cluster.image, config.access_policy)
+        self._authorizer = Authorizer(lambda: self.cluster.image, config.access_policy, now=host.clock.now)
         self.features = self._make_features()
         self.audit = self.features.audit_log
         self._authorizer.on_denied = self.audit.denied

@@ -37,6 +37,7 @@ IMPLIED_BY: Mapping[Operation, frozenset[Operation]] = {
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.ALTER_CONFIGS}),
 }
 REMEMBERED_MAX = 100_000  # decisions, about 50 MB
+REMEMBERED_S = 600.0  # otherwise the names of deleted topics and groups would fill the cache
 NAME_REMEMBERED_MAX = 250  # characters
 
 Question = tuple[str, str, Operation, ResourceType, str]  # principal, host, operation, resource type, resource name
@@ -203,10 +204,12 @@ class Authorizer:
     image: Callable[[], Image]
     policy: AccessPolicy = AccessPolicy()
     on_denied: Callable[[Client, Operation, ResourceType, str], None] = lambda *_: None
+    now: Callable[[], float] = lambda: 0.0
     _acls: PersistentMap[Acl, bool] = field(default_factory=PersistentMap)
     _tenants: PersistentMap[str, PersistentMap[str, str]] = field(default_factory=PersistentMap)
     _rules: AclIndex = field(default_factory=AclIndex)
     _remembered: dict[Question, bool] = field(default_factory=dict)
+    _remembered_until: float = 0.0  # the first new decision after this time clears the cache
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """Apply the ACL changes in `records` to the index, and clear the cached decisions.
@@ -239,8 +242,10 @@ class Authorizer:
         principal_filter = None if self.policy.allow_without_acl else question[0]
         is_allowed = self._decide(self._current_rules().for_resource(resource_type, name, principal_filter), question).is_allowed
         if len(name) <= NAME_REMEMBERED_MAX:  # clients choose names, and groups can have very long ones
-            if len(self._remembered) >= REMEMBERED_MAX:
+            now = self.now()
+            if len(self._remembered) >= REMEMBERED_MAX or now >= self._remembered_until:
                 self._remembered.clear()
+                self._remembered_until = now + REMEMBERED_S
             self._remembered[question] = is_allowed
         return is_allowed
 

@@ -93,12 +93,16 @@ class Reserve:
         self._at = now
         return self._taken_s - self._burst_s
 
+    def is_full(self, now: float) -> bool:
+        """Return whether the reserve has refilled, so that a new one would do the same."""
+        return now - self._at >= self._taken_s
+
 
 @dataclass(slots=True)
 class QuotaUsage:
     """The quota usage of all clients that have a limit, with a cache of their limits.
 
-    The node owns it. If there are too many clients, the least recently active one is forgotten.
+    The node owns it. The least recently active client is forgotten if its reserve is full again, or if there are too many.
     """
 
     quotas: Quotas = field(default_factory=PersistentMap)
@@ -132,6 +136,9 @@ class QuotaUsage:
         """
         reserve = self._used.get((key, limit.sharers))
         if reserve is None:
+            for _ in range(2):  # more than are added, so that the table shrinks
+                if self._used and next(iter(self._used.values())).is_full(now):
+                    self._used.popitem(last=False)
             reserve = Reserve(BURST_OF_MUTATIONS_S if key == CONTROLLER_MUTATION_RATE else BURST_S)
             self._used[key, limit.sharers] = reserve
             if len(self._used) > REMEMBERED_MAX:

@@ -6,6 +6,9 @@ Appends and the handlers of fetches add to the counts directly, which saves a ca
 from collections import defaultdict
 from collections.abc import Callable
 
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.records import Record, RemoveTopic
+
 
 class TrafficCounters:
     """Counters of the bytes and records that clients produce and fetch, by topic. The node's `Writes` owns them."""
@@ -15,6 +18,15 @@ class TrafficCounters:
         self.records_in: defaultdict[str, int] = defaultdict(int)
         self.bytes_out: defaultdict[str, int] = defaultdict(int)
         self.refused: defaultdict[str, int] = defaultdict(int)  # records that the topic does not accept
+
+    def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+        """Drop the counts of the topics that a change of the metadata has deleted, also if nobody reads the metrics."""
+        if records is None:
+            self.forget(image.topic)
+        for record in records or ():
+            if isinstance(record, RemoveTopic) and record.topic_id in old.topic_names:
+                for counts in (self.bytes_in, self.records_in, self.bytes_out, self.refused):
+                    counts.pop(old.topic_names[record.topic_id], None)
 
     def forget(self, is_known: Callable[[str], object]) -> None:
         """Drop the counts of deleted topics."""

@@ -39,6 +39,10 @@ class Deletions:
         """Take over the deletion of the segments that fall below the partition's log start."""
         partition.log.obsolete.on_added = partial(self._on_obsolete, partition)
 
+    def forget(self, partition: Partition) -> None:
+        """Undo `watch` for a closed partition, which is then in no reference cycle, and is freed at once."""
+        partition.log.obsolete.on_added = lambda: None
+
     async def delete_directories(self, deletion: Pausable[None]) -> None:
         """Run the deletion of whole logs to its end, after any earlier one."""
         async with self._directories_lock:

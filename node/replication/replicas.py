@@ -376,6 +376,7 @@ class Replicas:
     async def _open_when_idle(self, partition: Partition) -> None:
         await self.effects.before_deletion(partition)
         partition.close()
+        self._deletions.forget(partition)
         key = (partition.topic_id, partition.tp.partition)
         self._deleting.discard(key)
         self._reopening.discard(partition)
@@ -397,6 +398,8 @@ class Replicas:
             part = self._idle[:DELETED_AT_ONCE_MAX]
             self._idle = self._idle[DELETED_AT_ONCE_MAX:]
             await self._deletions.delete_directories(self._begin_deletion(part))
+            for partition in part:
+                self._deletions.forget(partition)
             keys = [(partition.topic_id, partition.tp.partition) for partition in part]
             self._deleting.difference_update(keys)
             if self.image is not None and not self._is_closing:

@@ -110,3 +110,20 @@ def test_the_number_of_tracked_addresses_is_bounded(monkeypatch: pytest.MonkeyPa
     assert len(long.sharers.ip or "") <= NAME_LENGTH_MAX
     assert len(usage._used) <= 10
     assert len(usage._limits) <= 10
+
+
+def test_a_client_is_forgotten_when_its_reserve_is_full_again() -> None:
+    """Clients that come and go leave nothing, and one that is still in debt is remembered."""
+    usage = QuotaUsage(PersistentMap({QuotaEntity(ip=EACH): PersistentMap({CONNECTION_CREATION_RATE: 1.0})}))
+
+    def connect(ip: str, count: int, now: float) -> float:
+        limit = usage.limit(CONNECTION_CREATION_RATE, ip)
+        assert limit is not None
+        return usage.use(CONNECTION_CREATION_RATE, limit, count, now)
+
+    for number in range(100):
+        connect(f"10.0.1.{number}", 1, now=2.0 * number)
+    assert len(usage._used) == 1
+    wait_s = connect("10.0.0.1", 100, now=200.0)
+    connect("10.0.0.2", 1, now=210.0)
+    assert connect("10.0.0.1", 0, now=210.0) == wait_s - 10 > 0
