@@ -10,6 +10,7 @@ The host (clock, disk, store, peers) is an argument, so that the same node runs 
 import asyncio
 import logging
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 from uuid import UUID
 
@@ -188,7 +189,13 @@ class Node:
         self.replica_comparer = self._make_replica_comparer()
         self.session = self._make_session(identity)
         self._make_links()
-        self.readiness = Readiness(config.node_id, self.session, lambda: self.cluster.image, self.peers.broken_links)
+        self.readiness = Readiness(
+            config.node_id,
+            self.session,
+            lambda: self.cluster.image,
+            self.peers.broken_links,
+            is_disk_low=lambda: self.space.is_low,
+        )
         self.isr_updates = self._make_isr_updates()
         if config.replica_delay_max_ms:
             self.replicas.effects.subscribe(self._make_slow_nodes())
@@ -298,7 +305,7 @@ class Node:
             flush_worker=self._flush_worker,
             store_worker=host.make_worker("store"),
             read_workers=[self._workers[name] for name in READERS_FOR_REPLICAS],
-            settings=partition_settings(config),
+            settings=replace(partition_settings(config), segment_bytes_max=self.space.segment_bytes_max),
             broker_defaults=config.broker_defaults,
             incarnation_id=self._incarnation_id,
             tasks=self._tasks,

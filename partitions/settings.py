@@ -22,4 +22,5 @@ class PartitionSettings:
     event_id_bytes_total_max: int = 128 << 20
     producer_bytes_total_max: int = 128 << 20
     decompressed_bytes_max: int = 64 << 20  # the limit for one stored batch whose records are read; equal on all nodes
+    segment_bytes_max: int = sys.maxsize  # what the size of the node's disk allows, whatever `segment.bytes` says
     batch_bytes_max: int = sys.maxsize  # what the node's memory allows for a new batch, also after decompression

@@ -93,12 +93,13 @@ def opening_log(
         recovered = empty_log_state(location, derived, wall_ms)
     else:
         pending = unsaved or PendingSyncs(location.disk, location.store)
+        # Only the topic's limit holds for the existing segments: they may have been written on a larger disk.
         recovered = yield from recover(
             location, derived, pending, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms, leader_epoch=leader_epoch
         )
         if unsaved is None or recovered.must_reset:
             pending.save()
-    log = Log(location, config, recovered, journal or Journal(location.disk), wall_ms)
+    log = Log(location, config, recovered, journal or Journal(location.disk), wall_ms, settings)
     if recovered.must_reset:
         log.reset(log.start_offset, clears_torn_tail=False)
     if log.compaction.purged_to == UNKNOWN_PURGES and recovered.damage is None:
@@ -109,7 +110,15 @@ def opening_log(
 class Log:
     """The record batches of one partition on this node, stored as a sequence of segment files. Its partition owns it."""
 
-    def __init__(self, location: Location, config: TopicConfig, recovered: RecoveredLog, journal: Journal, wall_ms: int) -> None:
+    def __init__(
+        self,
+        location: Location,
+        config: TopicConfig,
+        recovered: RecoveredLog,
+        journal: Journal,
+        wall_ms: int,
+        settings: PartitionSettings,
+    ) -> None:
         self.location = location
         self.disk = location.disk
         self.directory = location.directory
@@ -119,7 +128,8 @@ class Log:
         self.epochs = derived.epochs
         self.aborted = derived.aborted
         self.config = config
-        self.segment_bytes = segment_bytes_max(config)
+        self._settings = settings
+        self.segment_bytes = min(segment_bytes_max(config), settings.segment_bytes_max)
         # The first offset that may be read; it can lie inside a segment or a batch.
         self.start_offset = recovered.report.log_start_offset
         self.end_offset = recovered.report.log_end_offset  # the offset of the next record; those below it may not be synced yet
@@ -147,7 +157,7 @@ class Log:
 
     def apply_config(self, config: TopicConfig) -> None:
         self.config = config
-        self.segment_bytes = segment_bytes_max(config)
+        self.segment_bytes = min(segment_bytes_max(config), self._settings.segment_bytes_max)
         self.derived.apply_config(config)
         self._small_room = 0
         self._update_roll_time()

@@ -14,6 +14,7 @@ are accepted again when the free space is a quarter above the reserve, and the b
 """
 
 import logging
+import sys
 from collections.abc import Callable
 
 from quorumlog.host.ballast import Ballast
@@ -25,6 +26,7 @@ MIB = 1 << 20
 AUTOMATIC = -1
 BYTES_MAX = 1 << 30  # of the default reserve
 FLOOR_MAX = 64 * MIB  # enough for the store to flush its tables and to merge some
+SEGMENTS_OF_FULL_DISK_MIN = 100
 
 
 def default_reserve(total: int) -> int:
@@ -74,6 +76,11 @@ class DiskSpace:
         if self.total < 0:
             return -1
         return 0 if self.is_low else max(0, self.free - self.least_free)
+
+    @property
+    def segment_bytes_max(self) -> int:
+        """The largest segment that suits the disk. Only whole segments are deleted, and a compaction needs room to copy one."""
+        return sys.maxsize if self.total < 0 else max(MIB, self.total // SEGMENTS_OF_FULL_DISK_MIN)
 
     def try_reserve(self, size: int) -> bool:
         """Count `size` bytes against the free space, and return whether records of users may be written."""

@@ -71,6 +71,15 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
     assert stage.reason() == ""
 
 
+def test_a_node_with_a_full_disk_waits_only_for_internal_topics(monkeypatch) -> None:
+    stage = ReadinessHarness(BEHIND)
+    stage.readiness = Readiness(3, stage.session, lambda: stage.image, is_disk_low=lambda: True)  # type: ignore[arg-type]
+    with monkeypatch.context() as patch:
+        patch.setattr("quorumlog.node.controller.readiness.is_internal", lambda topic: topic == "events")
+        assert "catching up" in stage.reason()
+    assert stage.reason() == ""
+
+
 def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:
     """A ready node stays ready if a replica lags, but must catch up again after its session has lapsed."""
     stage = ReadinessHarness(WHOLE)
