@@ -12,7 +12,15 @@ from .result import FaultResult, Result
 WIDTH, LEFT, RIGHT = 1200, 84, 1180
 LANE, PANEL, GAP = 24, 120, 40
 LETTER_WIDTH = 6.5
-COLORS = {"kill": "#9c2f5f", "stop": "#2f6690", "pause": "#94600a", "isolate": "#6a4c93", "cut": "#2a7f62", "outage": "#52606d"}
+COLORS = {
+    "kill": "#9c2f5f",
+    "stop": "#2f6690",
+    "pause": "#94600a",
+    "isolate": "#6a4c93",
+    "fill": "#b3441e",
+    "cut": "#2a7f62",
+    "outage": "#52606d",
+}
 RECOVERY_OPACITY = 0.3
 LEADER_LANE = 18
 NODE_COLORS = ("#a8d5c2", "#f3d9a0", "#b9cdf0", "#e8bfd6", "#d3dd9c", "#f2bfa5", "#cfc4ec")

@@ -11,7 +11,7 @@ from quorumlog.admin.wording import counted, ids_text
 
 from .errors import ChaosError
 from .messages import LoadPlan, Survey
-from .targets.target import CUT, FAULTS, Target
+from .targets.target import CUT, FAULTS, FILL, Target
 
 REPLICAS = 3
 PARTITIONS_PER_NODE = 2
@@ -81,7 +81,7 @@ class Plan:
         reasons = {}
         for kind in (kind for kind in dict.fromkeys([*FAULTS, *self.kinds]) if kind not in injected):
             if kind not in self.target.possible_kinds:
-                reasons[kind] = "not possible with this target"
+                reasons[kind] = self.target.why_impossible(kind)
             elif kind not in self.kinds:
                 reasons[kind] = "not in --faults"
             else:
@@ -104,6 +104,8 @@ class Plan:
         if self.kinds and (absent := sorted(self.target.actions.keys() - self.cluster.addresses.keys())):
             raise ChaosError(f"node {absent[0]} of {self.target.name} is not in service: repair or remove it first")
         possible = self.target.possible_kinds
+        if FILL in self.kinds and FILL not in possible:
+            raise ChaosError(f"the disks of {self.target.name} cannot be filled: {self.target.why_impossible(FILL)}")
         if unknown := [kind for kind in self.kinds if kind not in possible]:
             raise ChaosError(f"there is no fault {unknown[0]!r} for {self.target.name}, only {', '.join(possible)}")
         nodes = len(self.cluster.addresses)

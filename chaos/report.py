@@ -34,6 +34,8 @@ def plan_rows(plan: Plan) -> list[tuple[str, str]]:
         ("settings", " ".join(f"{key}={value}" for key, value in load.topic_settings.items())),
         ("faults", faults if plan.kinds else "none: the run only verifies"),
     ]
+    if plan.target and plan.target.obstacles:
+        rows.append(("left out", left_out_text(plan.target.obstacles)))
     if plan.max_pause_s is not None:
         rows.append(("pauses", f"at most {plan.max_pause_s:g} s"))
     return rows
@@ -70,7 +72,7 @@ def report_page(plan: Plan, operations: Sequence[Operation], result: Result, *, 
             *(f"<p><strong>Violated:</strong> {escape(difference)}</p>" for difference in result.replicas.differences),
             f"<p><strong>Replicas:</strong> {escape(result.replicas_text)}</p>",
             *(f"<p><strong>Too slow:</strong> {pause}</p>" for pause in result.long_pauses),
-            f"<p><strong>Faults left out:</strong> {left_out_text(result.left_out)}</p>" if result.left_out else "",
+            f"<p><strong>Faults left out:</strong> {escape(left_out_text(result.left_out))}</p>" if result.left_out else "",
             *(f"<p><strong>Incomplete:</strong> {escape(gap)}</p>" for gap in result.gaps),
             *(f"<p><strong>To repair:</strong> {escape(repair)}</p>" for repair in result.repairs),
             '<dl class="numbers">',

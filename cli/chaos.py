@@ -25,7 +25,8 @@ from quorumlog.chaos.remote import RemoteLoad
 from quorumlog.chaos.report import left_out_text, plan_rows, report_page
 from quorumlog.chaos.result import HELD, INCONCLUSIVE, TOO_SLOW, VIOLATED, Result, judge
 from quorumlog.chaos.run import Run
-from quorumlog.chaos.targets.commands import commands_target
+from quorumlog.chaos.targets.checks import with_obstacles
+from quorumlog.chaos.targets.commands import commands_target, with_filling
 from quorumlog.chaos.targets.compose import compose_target
 from quorumlog.chaos.targets.helm import helm_target
 from quorumlog.chaos.targets.local import local_target
@@ -76,6 +77,8 @@ class Options:
     namespace: str | None
     stop: str | None
     start: str | None
+    fill: str | None
+    free: str | None
     duration: float
     seed: int | None
     faults: list[str] | None
@@ -118,6 +121,8 @@ def parse_faults(text: str) -> list[str]:
 @click.option("--namespace", metavar="NAME", help="The namespace of the Helm release.")
 @click.option("--stop", metavar="COMMAND", help="Target: your shell command that stops node {node}, whose host is {host}.")
 @click.option("--start", metavar="COMMAND", help="Your shell command that starts that node again, and then exits.")
+@click.option("--fill", metavar="COMMAND", help="Your shell command that fills the disk of node {node}, with any target or none.")
+@click.option("--free", metavar="COMMAND", help="Your shell command that frees that disk, and starts the node if it has exited.")
 @click.option("--duration", type=Seconds(min=1), default="2m", show_default=True, help="How long the load runs.")
 @click.option("--seed", type=click.IntRange(0, 2**53), metavar="NUMBER", help="Repeat the faults of the run with this seed.")
 @click.option(
@@ -193,9 +198,11 @@ def _check_usage(options: Options) -> None:
         raise click.UsageError("give only one of --local, --compose, --helm and --stop")
     if (options.stop is None) != (options.start is None):
         raise click.UsageError("give --stop and --start together")
+    if (options.fill is None) != (options.free is None):
+        raise click.UsageError("give --fill and --free together")
     if options.namespace and not options.helm:
         raise click.UsageError("--namespace needs --helm")
-    if not targets and (options.faults or options.nodes_down > 1 or options.whole_hosts):
+    if not targets and options.fill is None and (options.faults or options.nodes_down > 1 or options.whole_hosts):
         raise click.UsageError("faults need a target: --local, --compose, --helm, or --stop and --start")
     if options.whole_hosts and options.nodes_down > 1:
         raise click.UsageError("give only one of --whole-hosts and --nodes-down")
@@ -264,6 +271,10 @@ def _is_starting(target: Target, cluster: Survey, *, with_faults: bool) -> bool:
 def _plan(options: Options, target: Target | None, cluster: Survey) -> Plan:
     if options.stop is not None and options.start is not None:
         target = commands_target(cluster.addresses, stop=options.stop, start=options.start, hosts=cluster.hosts)
+    if options.fill is not None and options.free is not None:
+        target = with_filling(target, cluster.addresses, fill=options.fill, free=options.free, hosts=cluster.hosts)
+    if target is not None:
+        target = with_obstacles(target, ALL_FAULTS if options.faults is None else options.faults)
     replicas = min(REPLICAS, len(cluster.addresses))
     load = LoadPlan(
         name=PREFIX + secrets.token_hex(4),

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import psutil
 
+from quorumlog.host.mounts import parse_mounts
+
 PROCESS = Path("/proc/self")
 MEMORY_LIMITS = ("memory.max", "memory.high", "memory.limit_in_bytes")  # the last one is of cgroup v1
 
@@ -54,14 +56,9 @@ def _groups(process: Path, controller: str) -> Iterator[Path]:
 
 def _mounts(process: Path, controller: str | None) -> Iterator[tuple[Path, Path]]:
     """Yield (mounted cgroup, mount point) for each mount of a cgroup v1 controller, or of v2 if `controller` is None."""
-    for line in _text(process / "mountinfo").splitlines():
-        mount, _, source = (part.split(" ") for part in line.partition(" - "))
-        if (source[0] == "cgroup" and controller in source[-1].split(",")) if controller else source[0] == "cgroup2":
-            yield _unescaped(mount[3]), _unescaped(mount[4])
-
-
-def _unescaped(path: str) -> Path:
-    return Path(re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), path))
+    for mount in parse_mounts(_text(process / "mountinfo")):
+        if (mount.kind == "cgroup" and controller in mount.options) if controller else mount.kind == "cgroup2":
+            yield mount.root, mount.point
 
 
 def _numbers(group: Path, *files: str) -> list[int]:

@@ -1,7 +1,7 @@
 """`quorumlog chaos` in the service `chaos` of docker-compose.yml.
 
 Change here: the first process of its container (`__main__.py`), the commands of Docker that the image has (`docker.py`), and
-the program that cuts a link (`cut.py`).
+the programs that cut a link (`cut.py`) and fill a disk (`fill.py`).
 """
 
 SOCKET = "/docker.sock"

@@ -51,6 +51,9 @@ def perform(words: Sequence[str]) -> bytes:
         case ["run", "--rm", "--user=0", "--cap-drop=ALL", "--cap-add=NET_ADMIN", network, image, *command]:
             host = {"CapDrop": ["ALL"], "CapAdd": ["NET_ADMIN"], "NetworkMode": network.removeprefix("--network=")}
             return _run({"Image": image, "Cmd": command, "User": "0", "HostConfig": host})
+        case ["run", "--rm", "--network=none", user, volumes, image, *command]:
+            host = {"NetworkMode": "none", "VolumesFrom": [volumes.removeprefix("--volumes-from=")]}
+            return _run({"Image": image, "Cmd": command, "User": user.removeprefix("--user="), "HostConfig": host})
         case ["exec", name, *command]:
             return _execute(name, command)
     raise DockerError(f"the image does not have the command `docker {' '.join(words)}`")

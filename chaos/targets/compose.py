@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import tempfile
 from dataclasses import dataclass
 from itertools import combinations
@@ -16,7 +17,7 @@ from quorumlog.chaos.programs import run_program
 from quorumlog.node.config.kafka.given import read_variables
 from quorumlog.node.config.kafka.images import IN_IMAGE
 
-from .target import Action, Target
+from .target import FILL, Action, Target
 
 PROJECT = "com.docker.compose.project"
 KAFKA_NAMES = {
@@ -25,6 +26,7 @@ KAFKA_NAMES = {
     "KAFKA_ADVERTISED": ("advertised.listeners",),
 }
 CUT_PROGRAM = ("python", "-m", "quorumlog.chaos.container.cut")
+FILL_PROGRAM = ("python", "-m", "quorumlog.chaos.container.fill")
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +154,7 @@ def _actions(container: Container) -> dict[str, Action]:
         "kill": Action(("docker", "kill", name), ("docker", "start", name)),
         "stop": Action(("docker", "stop", name), ("docker", "start", name)),
         "pause": Action(("docker", "pause", name), ("docker", "unpause", name)),
+        FILL: _filling(container),
     }
     networks = container.networks
     if len(networks) == 1 and "host" not in networks:
@@ -165,6 +168,16 @@ def _actions(container: Container) -> dict[str, Action]:
             ("docker", "network", "disconnect", network, name), ("docker", "network", "connect", *options, network, name)
         )
     return actions
+
+
+def _filling(container: Container) -> Action:
+    """Return the action that fills a node's disk. It runs in a container of its own, because the node's may exit."""
+    config = container.fields["Config"]
+    options = ("--rm", "--network=none", f"--user={config['User']}", f"--volumes-from={container.name}")
+    program = ("docker", "run", *options, config["Image"], *FILL_PROGRAM)
+    directory = container.setting("DATA_DIR")
+    undo = f"{shlex.join([*program, 'free', directory])} && docker start {container.name}"
+    return Action((*program, "fill", directory), ("sh", "-c", undo), check=(*program, "check", directory))
 
 
 def _cuts(nodes: dict[int, Container]) -> dict[tuple[int, int], Action]:

@@ -82,7 +82,7 @@ class WheelChaosRun:
         environment = {"COMPOSE_PROJECT_NAME": project, "QUORUMLOG_IMAGE": IMAGE}
         result = json.loads(run([*line, "--yes", "--output=json", "--duration=3m"], STEP_S, environment))
         report = (ROOT / result["report"]).replace(REPORTS / f"{self._part}-image.html")
-        assert not result["left_out"], result
+        assert result["left_out"].keys() == {"fill"} and "only a part of a file system" in result["left_out"]["fill"], result
         cut = [*line, "--yes", "--output=json", "--duration=45s", "--faults=cut"]
         (ROOT / json.loads(run(cut, STEP_S, environment))["report"]).unlink()
         assert report.stat().st_uid == ROOT.stat().st_uid

@@ -1,6 +1,7 @@
 """Tests that the load and the faults reach the same Compose project, from the host or the image, with a fake Docker."""
 
 import json
+import shlex
 import signal
 import socketserver
 import subprocess
@@ -32,7 +33,13 @@ def container(project, service, *variables, port=0):
     return {
         "Name": f"/{project}-{service}",
         "State": {"Status": "running"},
-        "Config": {"Labels": {compose.PROJECT: project}, "Hostname": service, "Image": "quorumlog:test", "Env": variables},
+        "Config": {
+            "Labels": {compose.PROJECT: project},
+            "Hostname": service,
+            "Image": "quorumlog:test",
+            "Env": variables,
+            "User": "quorumlog",
+        },
         "NetworkSettings": {"Networks": {project: endpoint}, "Ports": {"kafka": [{"HostPort": str(port)}]}},
     }
 
@@ -76,7 +83,7 @@ def test_the_image_performs_each_fault_in_its_own_project(engine, monkeypatch):
     monkeypatch.setenv("COMPOSE_PROJECT_NAME", "other")
     target = compose.compose_target("", needs_servers=True)
     assert target.servers.addresses == "node-1:9092,node-2:9092"
-    for action in target.actions[2].values():
+    for action in (target.actions[2][kind] for kind in ("kill", "stop", "pause", "isolate")):
         docker.perform(action.inject[1:])
         docker.perform(action.undo[1:])
     endpoint = {"Aliases": ["node-2"], "IPAMConfig": {"IPv4Address": "192.0.2.1"}}
@@ -85,6 +92,18 @@ def test_the_image_performs_each_fault_in_its_own_project(engine, monkeypatch):
         ("/networks/ours/disconnect", {"Container": "ours-node-2"}),
         ("/networks/ours/connect", {"Container": "ours-node-2", "EndpointConfig": endpoint}),
     ]
+
+
+def test_the_image_fills_a_disk_as_the_nodes_user_and_starts_the_node_afterwards(engine, monkeypatch):
+    engine.containers["ours-node-2"]["Config"]["Env"] += ("QUORUMLOG_DATA_DIR=/data",)
+    action = compose.compose_target("ours", needs_servers=False).actions[2]["fill"]
+    free, start = (shlex.split(line) for line in action.undo[-1].split(" && "))
+    monkeypatch.setattr(docker, "_run", lambda settings: settings)
+    for verb, words in (("check", action.check), ("fill", action.inject), ("free", free)):
+        settings = docker.perform(words[1:])
+        assert (settings["Cmd"][-2:], settings["User"]) == ([verb, "/data"], "quorumlog")
+        assert settings["HostConfig"] == {"NetworkMode": "none", "VolumesFrom": ["ours-node-2"]}
+    assert start == ["docker", "start", "ours-node-2"]
 
 
 @pytest.mark.parametrize(

@@ -132,7 +132,7 @@ def test_the_manuals_max_pause_example_ends_as_too_slow(tmp_path):
     fault = next(fault for fault in result["faults"] if fault["fault"] == "pause")
     assert fault["write_pause_s"] > result["long_pauses"][0]["limit_s"]
     assert fault["fault_s"] >= 6 and fault["recovery_s"] > 0
-    assert result["left_out"].keys() == {"kill", "stop", "isolate"}
+    assert result["left_out"].keys() == {"kill", "stop", "isolate", "fill"}
     assert result["node_versions"] == dict.fromkeys("123", result["version"])
     undone_at = fault["at_s"] + fault["fault_s"]
     leaders = {change["partition"]: change["leader"] for change in result["leaders"] if change["at_s"] < undone_at}

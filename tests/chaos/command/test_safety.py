@@ -119,7 +119,8 @@ def test_the_wait_before_a_fault_restarts_after_an_outage(monkeypatch, recovered
 @pytest.mark.parametrize(("duration_s", "reason"), [(5, "needs a longer --duration"), (600, "the run ended early")])
 def test_a_run_names_the_faults_that_it_has_left_out(monkeypatch, duration_s, reason):
     course, _ = perform(monkeypatch, replace(PLAN, duration_s=duration_s), recovered_at=1000)
-    assert course.left_out == dict.fromkeys(["kill", "pause", "isolate"], "not possible with this target") | {"stop": reason}
+    impossible = dict.fromkeys(["kill", "pause", "isolate"], "not possible with this target")
+    assert course.left_out == impossible | {"fill": "this target needs --fill and --free", "stop": reason}
 
 
 @pytest.mark.slow

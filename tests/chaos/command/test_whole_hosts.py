@@ -44,7 +44,7 @@ def test_a_command_runs_once_for_a_host_unless_it_names_the_node():
     ("addresses", "start", "hosts", "reason"),
     [
         (ADDRESSES, "start {host}", None, "or give --whole-hosts"),
-        (ADDRESSES, "start {node}", HOSTS, "--start must start one"),
+        (ADDRESSES, "start {node}", HOSTS, "--start must do that, too"),
         ({node: f"proxy.invalid:{node}" for node in ADDRESSES}, "start {host}", HOSTS, "cannot tell them apart"),
     ],
 )
