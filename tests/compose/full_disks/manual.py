@@ -1,0 +1,43 @@
+"""Runs the commands of the manual's section on full disks, and no others."""
+
+import shlex
+import subprocess
+import sys
+from collections.abc import Mapping
+
+from tests.compose.stack import ROOT
+from tests.runbook.pages import commands_in
+
+PAGE = ROOT / "docs" / "operations" / "disks.md"
+TIMEOUT_S = 400
+
+
+def documented_commands() -> set[str]:
+    """Return the commands of the page's introduction, and of its section on full disks."""
+    introduction, _, rest = PAGE.read_text(encoding="utf-8").partition("\n## Full disks\n")
+    return commands_in(introduction + rest.partition("\n## ")[0])
+
+
+class Manual:
+    """An operator on the host, who has only the page."""
+
+    def __init__(self, bootstrap_servers: str) -> None:
+        self._bootstrap_servers = bootstrap_servers
+        self.unused = documented_commands()
+
+    def run(self, command: str, *options: str, values: Mapping[str, object] | None = None, status: int = 0) -> str:
+        """Run a command of the page with `values` in place of its examples, check its status, and return its output."""
+        assert command in documented_commands(), f"the page does not have `{command}`"
+        self.unused.discard(command)
+        words = [str((values or {}).get(word, word)) for word in shlex.split(command)] + list(options)
+        done = subprocess.run(
+            [sys.executable, "-P", "-m", *words, "--bootstrap-server", self._bootstrap_servers],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+            check=False,
+        )
+        print(f"$ {shlex.join(words)}\n{'' if 'json' in options else done.stdout}{done.stderr}", flush=True)
+        assert done.returncode == status, f"`{command}` has the status {done.returncode}"
+        return done.stdout
