@@ -135,6 +135,7 @@ def test_compaction_resumes_when_the_disk_has_room(follow, small_cluster):
         operator.sees_alert()
 
         assert "No space left" in small_cluster.log(1)
+        operator.run("quorumlog cluster health", shows="makes no progress")
         operator.run("quorumlog topics describe TOPIC", fill={"TOPIC": "prices"}, shows="compact")
         shutil.rmtree(filler)
 
