@@ -1,5 +1,6 @@
 """Tests of the runbook entries about corrupt records, replicas that differ, and committed records that a new leader lacks."""
 
+import os
 import shutil
 
 import pytest
@@ -47,7 +48,7 @@ def test_damage_is_repaired_when_the_node_with_the_copy_runs(follow):
 @pytest.mark.needs("mounts")
 def test_damage_is_repaired_when_the_disk_has_room(follow, tmp_path):
     with (
-        Images(tmp_path, [tmp_path / "cluster" / "node-1"], image_bytes=160 << 20),
+        Images(tmp_path, [tmp_path / "cluster" / "node-1"], image_bytes=5 << 30),  # sparse; it allows a segment of 40 MB
         LocalCluster(nodes=3, directory=tmp_path / "cluster", settings={"disk_free_min_bytes": 32 << 20}) as cluster,
         follow("DamagedRecords", cluster) as operator,
     ):
@@ -56,7 +57,8 @@ def test_damage_is_repaired_when_the_disk_has_room(follow, tmp_path):
             commit(cluster, topic, *VALUES, *[bytes(500_000)] * 80)
         intact = wait_equal(cluster, "orders", [0])[0]
         damaged = cluster.nodes[0]
-        (damaged.data_dir / "filler").write_bytes(bytes(shutil.disk_usage(damaged.data_dir).free - (20 << 20)))
+        with (damaged.data_dir / "filler").open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(damaged.data_dir).free - (20 << 20))
         operator.sees_health("node 1 refuses records", status=1)
         garble(damaged, b"second")
         with Admin(cluster.bootstrap_servers) as admin:
