@@ -77,7 +77,7 @@ def gather_leaders(stage: Stage) -> None:
 
 
 def roll_and_delete_segments(stage: Stage, _number: int) -> int:
-    """In each partition, write a batch that begins a segment, and delete the segment before it."""
+    """Roll a segment in each partition of `ROLLED` by writing a batch, and delete the segment before it."""
     offsets = produce(stage.admin, dict.fromkeys(places_of(ROLLED), batch_of(stage)))
     stage.admin.topics.delete_records(offsets)
     return len(offsets)

@@ -1,8 +1,8 @@
 """Tests of full disks under real nodes: the nodes keep running, and producers wait until space is freed."""
 
-import errno
 import json
 import os
+import shutil
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -17,6 +17,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.disks import read_usage
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster
+from tests.chaos.disks import allocate_all
 from tests.cluster.images import Images
 from tests.cluster.leaders import metric
 from tests.support.events import create_topic, numbered, produce_all, read_all, synthetic_events
@@ -88,15 +89,6 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
     assert all_nodes_run(cluster)
 
 
-def fill_completely(directory: Path) -> None:
-    """Write to the directory's disk as another program would, until not one more block fits."""
-    with (directory / "filler").open("ab", buffering=0) as filler:
-        for size in (4 << 20, 4096):
-            with pytest.raises(OSError, check=lambda error: error.errno == errno.ENOSPC):
-                while True:
-                    os.posix_fallocate(filler.fileno(), os.fstat(filler.fileno()).st_size, size)
-
-
 def test_killed_nodes_start_on_disks_that_another_program_has_filled(cluster: LocalCluster) -> None:
     """The nodes serve reads, and accept records again after a topic is deleted, while the other program's files stay."""
     for name, count, size in (("kept", 100, 100), ("old", 600, 100_000)):
@@ -106,7 +98,9 @@ def test_killed_nodes_start_on_disks_that_another_program_has_filled(cluster: Lo
     for node in NODES:
         cluster.kill(node)
     for local in cluster.nodes:
-        fill_completely(local.data_dir)
+        with (local.data_dir / "filler").open("wb") as filler:
+            allocate_all(filler.fileno(), local.data_dir)
+        assert shutil.disk_usage(local.data_dir).free < 4096
         cluster.start(local.node_id, wait=False)
 
     assert len(read_all(cluster.bootstrap_servers, "kept")) == 100

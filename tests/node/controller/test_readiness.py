@@ -21,10 +21,10 @@ class FakeSession:
 class ReadinessHarness:
     """A harness with node 3's `Readiness`, a fake broker session, and a replaceable image."""
 
-    def __init__(self, *partitions: PartitionState) -> None:
+    def __init__(self, *partitions: PartitionState, is_disk_low: bool = False) -> None:
         self.session = FakeSession()
         self.show(*partitions)
-        self.readiness = Readiness(3, self.session, lambda: self.image)  # type: ignore[arg-type]
+        self.readiness = Readiness(3, self.session, lambda: self.image, is_disk_low=lambda: is_disk_low)  # type: ignore[arg-type]
 
     def show(self, *partitions: PartitionState) -> None:
         self.image: Image = image_of(partitions=partitions)
@@ -72,8 +72,7 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
 
 
 def test_a_node_with_a_full_disk_waits_only_for_internal_topics(monkeypatch) -> None:
-    stage = ReadinessHarness(BEHIND)
-    stage.readiness = Readiness(3, stage.session, lambda: stage.image, is_disk_low=lambda: True)  # type: ignore[arg-type]
+    stage = ReadinessHarness(BEHIND, is_disk_low=True)
     with monkeypatch.context() as patch:
         patch.setattr("quorumlog.node.controller.readiness.is_internal", lambda topic: topic == "events")
         assert "catching up" in stage.reason()
