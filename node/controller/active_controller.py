@@ -28,15 +28,15 @@ from uuid import UUID
 from quorumlog.host.ports import NEVER, Clock
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
+from quorumlog.metadata.additions import is_addition
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import UNKNOWN_QUORUM, Controller, ControllerConfig, ControllerResult
-from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.links.groups import QuorumMembers
 from quorumlog.metadata.receipts import Origin
 from quorumlog.metadata.recent_changes import StaleRequest
 from quorumlog.metadata.records import BrokerChange
 from quorumlog.metadata.replicas.requests import DescribeBalance, DescribeBalanceReply
-from quorumlog.metadata.requests import BrokerHeartbeat, CreatePartitions, CreateTopics, Done, Request
+from quorumlog.metadata.requests import BrokerHeartbeat, Done, Request
 from quorumlog.metadata.subjects import Touch, touched_by_records, touched_by_request
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.ports import ProposeOutcome
@@ -164,7 +164,7 @@ class ActiveController:
                 may_overwrite=origin.may_overwrite,
                 uncommitted=self._in_flight.values(),
             )
-        if _adds_user_partitions(request) and not self._has_room():  # the rest of the disk is for the way out
+        if not self._has_room() and is_addition(request, controller.image):  # the rest of the disk is for the way out
             raise ClusterError(ErrorCode.policy_violation, "the controller's disk is full; see `quorumlog disk usage`")
         return controller.decide(request, self._clock.now(), origin)
 
@@ -364,7 +364,3 @@ def _fail(committed: asyncio.Future[int]) -> None:
     if not committed.done():
         committed.set_exception(ClusterError(ErrorCode.not_controller, "the controller changed before the request was committed"))
         committed.exception()  # read it here, so that asyncio does not log it if the request has gone
-
-
-def _adds_user_partitions(request: Request) -> bool:
-    return isinstance(request, CreateTopics | CreatePartitions) and not all(is_internal(topic.name) for topic in request.topics)

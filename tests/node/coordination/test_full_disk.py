@@ -83,3 +83,21 @@ async def test_below_the_floor_topics_can_be_deleted_and_not_created(cluster):
     await cluster.create(OFFSETS_TOPIC, [1])
     await node.ask_as(CLIENT, ApiKey.DELETE_TOPICS, 4, {"topic_names": ["old"], "timeout_ms": 1000})
     assert list(node.node.cluster.image.topics) == [OFFSETS_TOPIC]
+
+
+@on_nodes(1)
+async def test_below_the_floor_settings_can_be_changed_and_no_name_gets_its_first(cluster):
+    await cluster.create("old", [1])
+    node = cluster[1]
+
+    async def alter(resource_type, name, key, value):
+        change = {"name": key, "config_operation": 0, "value": value}
+        body = {"resources": [{"resource_type": resource_type, "resource_name": name, "configs": [change]}]}
+        return (await node.ask_as(CLIENT, ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"][0]["error_code"]
+
+    topic, group, timeout = 2, 32, "consumer.session.timeout.ms"
+    assert await alter(group, "known", timeout, "50000") == ErrorCode.none
+    node.leave_free(0)
+    assert await alter(group, "new", timeout, "50000") == ErrorCode.policy_violation
+    assert await alter(group, "known", timeout, "55000") == ErrorCode.none
+    assert await alter(topic, "old", "retention.ms", "1000") == ErrorCode.none
