@@ -1,5 +1,6 @@
 """`quorumlog stray`: the logs that a node has moved aside, and their records."""
 
+import shutil
 import time
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -14,13 +15,14 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import AliasedGroup
-from quorumlog.cli.options import admin_of, client_options
+from quorumlog.cli.options import admin_of, client_options, confirm_action, removal_options
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import notify, progress
 
 if TYPE_CHECKING:
     from quorumlog.node.storage.stray_records import StrayRecords
+    from quorumlog.node.storage.strays import Stray
 
 COLUMNS = ("topic", "partition", "size", "moved", "reason", "directory")
 REPLICAS = 3
@@ -29,7 +31,7 @@ FOREVER = {"retention.ms": "-1"}
 
 @click.group(cls=AliasedGroup)
 def stray() -> None:
-    """Show the logs that a node has set aside, and salvage their records.
+    """Show, salvage or delete the logs that a node has set aside.
 
     A node keeps the log of a partition that was deleted or moved while it was down, and committed records that a leader lacked.
     """
@@ -48,10 +50,43 @@ def list_strays(data_dir: Path, output: str) -> None:
     """
     from quorumlog.node.storage.strays import find_strays  # late: it imports the log
 
-    rows = [asdict(log) for log in find_strays(data_dir)]
-    if output == "table" and not rows:
+    logs = list(find_strays(data_dir))
+    if output == "table" and not logs:
+        click.echo(f"no stray logs in {data_dir}")
+    else:
+        _print_logs(logs, output)
+
+
+@stray.command("delete")
+@click.argument("data_dir", type=UserPath(exists=True, file_okay=False, path_type=Path))
+@click.argument("topics", nargs=-1, metavar="[TOPIC]...")
+@removal_options
+def delete_strays(data_dir: Path, topics: Sequence[str], dry_run: bool, yes: bool) -> None:
+    """Delete the stray logs of these topics, or all, in the data directory of a node. The node can be running.
+
+    \b
+    quorumlog stray delete /var/lib/quorumlog orders
+
+    They may be the last copies of their records. The command shows them and asks first; scripts need --yes.
+    """
+    from quorumlog.node.storage.strays import find_strays  # late: it imports the log
+
+    logs = [log for log in find_strays(data_dir) if not topics or log.topic in topics]
+    if unknown := sorted(set(topics).difference(log.topic for log in logs)):
+        raise click.ClickException(f"{data_dir} has no stray log of {', '.join(map(repr, unknown))}; nothing was deleted")
+    if not logs:
         click.echo(f"no stray logs in {data_dir}")
         return
+    _print_logs(logs, "table")
+    what = f"{counted(len(logs), 'stray log')} with {size_text(sum(log.size for log in logs))}"
+    if confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, also_scripts=True):
+        for log in logs:
+            shutil.rmtree(log.directory)
+        click.echo(f"deleted {what}")
+
+
+def _print_logs(logs: "Sequence[Stray]", output: str) -> None:
+    rows = [asdict(log) for log in logs]
     if output == "table":
         for row in rows:
             row["moved"] = time.strftime("%Y-%m-%d %H:%M", time.localtime(row["moved_ms"] / 1000))

@@ -59,7 +59,7 @@ def _damage(node: int, report: Any) -> Iterator[str]:
     if diverged := report.get("diverged"):
         yield (
             f"node {node} has committed records that their leader lacked, in {amount(diverged, 'log')} under stray/; "
-            "see `quorumlog stray list DATA_DIR` there, and delete them when they are salvaged"
+            "see `quorumlog stray list DATA_DIR` there, salvage them, and then run `quorumlog stray delete DATA_DIR`"
         )
 
 

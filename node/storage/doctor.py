@@ -94,7 +94,7 @@ class DirectoryCheck:
                 f"{counted(len(strays), 'log is', 'logs are')} set aside: the partition has left this node, or had two histories"
             )
             yield DoctorFinding(
-                NOTE, STRAYS_DIRECTORY, problem, "`quorumlog stray list DATA_DIR` shows them. Delete what you do not need."
+                NOTE, STRAYS_DIRECTORY, problem, "`quorumlog stray list DATA_DIR` shows them, and `stray delete` deletes them."
             )
 
     def _identity(self) -> Iterator[DoctorFinding]:

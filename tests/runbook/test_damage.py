@@ -165,7 +165,7 @@ def test_the_losing_records_of_an_unclean_election_are_salvaged(follow):
         (directory,) = (data_dir / "stray").glob("orders-0-*/")
         assert directory.name in listing
         operator.run("quorumlog stray salvage DIRECTORY --to NEW_TOPIC", fill={"DIRECTORY": directory, "NEW_TOPIC": "salvaged"})
-        shutil.rmtree(directory)
+        operator.run("quorumlog stray delete DATA_DIR TOPIC", "--yes", fill={"DATA_DIR": data_dir, "TOPIC": "orders"})
 
         operator.sees_recovery()
         assert (values_of(cluster, "orders"), values_of(cluster, "salvaged")) == ([b"both", b"new"], [b"only on 3"])

@@ -7,14 +7,13 @@ The nodes have their default settings. All parts use one cluster, so each fills 
 
 import argparse
 import json
-import shutil
 import signal
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 from urllib.request import urlopen
 
-from quorumlog.node.replication.strays import is_diverged
+from quorumlog.node.replication.strays import is_diverged, parse_stray_name
 from tests.chaos.command.running import ChaosProcess
 from tests.cluster.leaders import metric
 from tests.compose.__main__ import running
@@ -26,11 +25,12 @@ from tests.compose.stack import NODES, Stack, build_image, step
 from tests.support.events import create_topic
 from tests.support.waiting import wait_until
 
-PARTS = ("records", "retention", "compaction", "commits", "program", "program_again", "chaos")
+PARTS = ("records", "retention", "compaction", "commits", "absence", "program", "program_again", "chaos")
 MIB = 1 << 20
 WAIT_S = 180
 USAGE = "quorumlog disk usage"
 DELETE_TOPIC = "quorumlog topics delete old-topic"
+DELETE_STRAYS = "quorumlog stray delete /var/lib/quorumlog old-topic"
 
 
 class Fillings:
@@ -42,7 +42,7 @@ class Fillings:
         self._directory = directory
         self._servers = stack.bootstrap_servers
         self._group_count = 0
-        self.manual = Manual(self._servers)
+        self.manual = Manual(stack)
         create_topic(self._servers, "kept", partitions=PARTITIONS)
         self._kept = Ledger(self._servers, "kept")
         self._kept.produce(1000, per_second=1000)
@@ -99,6 +99,19 @@ class Fillings:
         self._recover()
         commits.verify()
         self._delete("wide")
+
+    def absence(self) -> None:
+        """A topic is deleted while one of the full nodes is down. That node keeps the records, until they are deleted there."""
+        self._new_records("old-topic").write_until(self._are_records_refused)
+        node = min(NODES, key=self._volumes.free_bytes)
+        self._stack.kill(node)
+        self.manual.run(DELETE_TOPIC)
+        self._stack.start(node)
+        wait_until(lambda: self._volumes.bytes_of(node, "stray") > DISK_BYTES // 2, timeout_s=WAIT_S)
+        self._stack.wait_until_healthy()
+        assert "disk is almost full" in self.manual.run("quorumlog cluster health", status=1)
+        self.manual.run_on(node, DELETE_STRAYS, "--yes")
+        self._recover()
 
     def program(self) -> None:
         """Another program takes the last block under running nodes. Its files stay, and a deleted topic is the way out."""
@@ -198,19 +211,18 @@ class Fillings:
 
     def _recover(self) -> None:
         """Wait as the page says, and check that the nodes have their ballast, take records, and have lost none."""
-        self._remove_stray_logs()
+        self._delete_reported_strays()
         self.manual.run("quorumlog cluster health --wait 300")
         assert all(self._volumes.bytes_of(node, "ballast") for node in NODES)
         self._kept.produce(100, per_second=1000)
         self._kept.verify()
 
-    def _remove_stray_logs(self) -> None:
-        """Remove what a node that has started late has set aside, as the page says. The parts check every acknowledged record."""
-        for point in self._volumes.points.values():
-            for path in point.glob("stray/*/"):
-                if is_diverged(path.name):
-                    print(f"  removing {path}")
-                    shutil.rmtree(path)
+    def _delete_reported_strays(self) -> None:
+        """Delete what a node that has started late has set aside. The parts check every acknowledged record."""
+        for node, point in self._volumes.points.items():
+            names = [path.name for path in point.glob("stray/*/") if is_diverged(path.name)]
+            for topic in {parse_stray_name(name)[0].topic for name in names}:
+                self.manual.run_on(node, DELETE_STRAYS, "--yes", values={"old-topic": topic})
 
     def _delete(self, topic: str) -> None:
         self.manual.run(DELETE_TOPIC, values={"old-topic": topic})
