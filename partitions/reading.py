@@ -18,7 +18,7 @@ from .producers.aborted import AbortedTransaction
 from .remote.reading import TieredTimeSearch, epoch_end, read_remote
 from .remote.tier import Tier
 from .replication.replica import ReplicaCore
-from .results import LEADER, Batches, CacheMiss, DivergingEpoch, ReadResult, ReplicaRole
+from .results import Batches, CacheMiss, DivergingEpoch, ReadResult, ReplicaRole
 from .settings import PartitionSettings
 from .status import ReplicaStatus
 
@@ -112,16 +112,14 @@ class PartitionReader:
     ) -> ReadResult | None:
         """Return all that a consumer at `offset` may read, if that is nothing, or only plain batches that are in memory.
 
-        Return None in every other case, including each error, for which the caller needs `read`. The epochs are those of the
-        consumer's request, or -1.
+        Raises ClusterError unless this node leads in `leader_epoch`. Returns None in every other case, including other errors,
+        for which the caller needs `read`. The epochs are those of the consumer's request, or -1.
         """
         log = self._log
-        replica = self._replica
+        self._status.check_leads(leader_epoch)
         is_usual = (
-            self._status.role is LEADER
-            and self._status.damage is None
-            and not replica.may_be_incomplete
-            and leader_epoch in (-1, replica.leader_epoch)
+            self._status.damage is None
+            and not self._replica.may_be_incomplete
             and last_fetched_epoch in (-1, log.epochs.latest)
             and log.start_offset <= offset <= log.end_offset
         )

@@ -192,8 +192,8 @@ class ReplicaStatus:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} does not lead it, node {self.leader_id} does"
             )
-        if leader_epoch >= 0:
-            self.check_epoch(leader_epoch)
+        if leader_epoch >= 0 and leader_epoch != self._replica.leader_epoch:
+            raise self._wrong_epoch(leader_epoch)
 
     def check_client_epoch(self, leader_epoch: LeaderEpoch) -> None:
         """Raise ClusterError if a client names another leader epoch than that of this leader or follower. -1 names none.
@@ -215,10 +215,13 @@ class ReplicaStatus:
 
     def check_epoch(self, leader_epoch: LeaderEpoch) -> None:
         """Raise FENCED_LEADER_EPOCH if `leader_epoch` is older than the current one, or UNKNOWN_LEADER_EPOCH if it is newer."""
+        if leader_epoch != self._replica.leader_epoch:
+            raise self._wrong_epoch(leader_epoch)
+
+    def _wrong_epoch(self, leader_epoch: LeaderEpoch) -> ClusterError:
         current = self._replica.leader_epoch
-        if leader_epoch != current:
-            code = ErrorCode.fenced_leader_epoch if leader_epoch < current else ErrorCode.unknown_leader_epoch
-            raise ClusterError(code, f"{self.tp}: the request has leader epoch {leader_epoch}, but this node has {current}")
+        code = ErrorCode.fenced_leader_epoch if leader_epoch < current else ErrorCode.unknown_leader_epoch
+        return ClusterError(code, f"{self.tp}: the request has leader epoch {leader_epoch}, but this node has {current}")
 
     def check_undamaged(self) -> None:
         """Raise KAFKA_STORAGE_ERROR if the log is damaged, or has an invalid end that a crash may have left."""

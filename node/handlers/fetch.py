@@ -18,7 +18,8 @@ If the batches of a partition have no record for a consumer, it gets a placehold
 
 A request with a session (KIP-227) reads only those of its partitions that may have changed, and returns only changes. A request
 without one also reads only those, and repeats the last answers for the others (`node/kafka/last_fetches.py`). While
-the consumer keeps up, such requests need no attempts at all (`shared/standing_fetch.py`).
+the consumer keeps up, such requests need no attempts at all (`shared/standing_fetch.py`). All paths apply the rules in
+`shared/fetch_rules.py`.
 """
 
 import asyncio
@@ -32,7 +33,6 @@ from quorumlog.partitions.log.residence import PrefetchedRanges
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.producers.aborted import in_order_of_records
 from quorumlog.partitions.results import CacheMiss, ReadResult
-from quorumlog.security.authorizer import not_permitted
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.batches import Buffer
 from quorumlog.wire.codes import ApiKey
@@ -71,9 +71,10 @@ from ..kafka.watched import WantedPartition, WatchedPartitions
 from ..replication.cold_reads import WAIT_MAX_S as COLD_WAIT_MAX_S
 from ..replication.wakeup import Wakeup
 from .shared.closest_replica import ClosestReplica
+from .shared.fetch_rules import apply_acl_changes, readable_partition, response_bytes_max, wait_max_s
 from .shared.freshness import check_not_behind
 from .shared.leader_hints import endpoints_of, leader_hint
-from .shared.standing_fetch import WAIT_MAX_S, StandingFetch
+from .shared.standing_fetch import StandingFetch
 
 TIMER_ERROR_S = 0.0005  # uvloop rounds its timers to milliseconds
 PAUSE_MIN_S, PAUSE_MAX_S = 0.005, 0.1  # until the next read, if the client wants more than one byte
@@ -226,8 +227,7 @@ class Fetch:
         self._client = call.client
         begin_fetch(call.client, self._request.max_wait_ms)
         self._rack = ClosestReplica.of(services, self._request.rack_id, call.client.listener)
-        bytes_max = min(self._request.max_bytes, services.config.fetch_bytes_max)
-        self._bytes_max = services.throttling.fetch_bytes_max(call, bytes_max)
+        self._bytes_max = response_bytes_max(services, call)
         # The response is sent when it has this many bytes, so the number must not exceed the response's limit.
         self._min_bytes = min(self._request.min_bytes, self._bytes_max)
         self._reserved_bytes = 0  # of the node's memory for responses, for records that are kept during pauses
@@ -255,7 +255,7 @@ class Fetch:
 
     def serve(self, waited_s: float) -> FetchResponse | Awaitable[FetchResponse]:
         """Return the response at once, or an awaitable of it. The request has already waited for `waited_s`."""
-        wait_s = min(WAIT_MAX_S, self._request.max_wait_ms / 1000) - waited_s
+        wait_s = wait_max_s(self._request) - waited_s
         items = self.to_read()
         if self.is_large or len(items) > READS_AT_ONCE_MAX:
             return self._answer_later({}, wait_s)
@@ -491,15 +491,7 @@ class Fetch:
         """
         services = self._services
         item = read.item
-        if not read.tp.topic and item.topic is None:
-            raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {item.topic_id}")
-        if services.authorizer.is_enforced and services.authorizer.refuses(
-            self._client, Operation.READ, ResourceType.TOPIC, read.tp.topic
-        ):
-            raise not_permitted(self._client, Operation.READ, ResourceType.TOPIC)
-        partition = services.replicas.get(read.tp, services.image)
-        if item.topic is None and partition.topic_id.int != item.topic_id.int:
-            raise ClusterError(ErrorCode.inconsistent_topic_id, f"{read.tp} has id {partition.topic_id}, not {item.topic_id}")
+        partition = readable_partition(services, self._client, item, read.tp, audits_denial=True)
         try:
             read.replica = self._closer_replica(partition, item)
             if read.replica is not None:
@@ -620,11 +612,6 @@ class WatchingFetch(Fetch):
         super().__init__(services, call)
         self._watched = watched
 
-    def _check_acls(self) -> None:
-        """If the ACLs have changed, arrange for all partitions to be read again."""
-        if (authorizer := self._services.authorizer).is_enforced:
-            self._watched.on_acls(authorizer.image().access)
-
     def _subscribe(self, progress: Wakeup) -> None:
         self._watched.subscribe(progress.set)
         if self._items:
@@ -653,7 +640,7 @@ class RepeatedFetch(WatchingFetch):
         return attempt.is_ready(self._min_bytes)
 
     def to_read(self) -> Sequence[WantedPartition]:
-        self._check_acls()
+        apply_acl_changes(self._services, self._last)
         return [*self._last.changed, *self._items]
 
     def _read_into(self, attempt: FetchAttempt, items: Sequence[WantedPartition]) -> None:
@@ -691,7 +678,7 @@ class SessionFetch(WatchingFetch):
         return (), 0
 
     def to_read(self) -> Sequence[WantedPartition]:
-        self._check_acls()
+        apply_acl_changes(self._services, self._session)
         return self._session.changed
 
     def _read_into(self, attempt: FetchAttempt, items: Sequence[WantedPartition]) -> None:

@@ -4,8 +4,8 @@
     a commit    -> the partition wakes the subscription -> PartitionReader.read_tail -> the response
 
 The subscription is a fetch session, or the last request of a connection without one (`node/kafka/watched.py`). It stores no
-decision: each read checks the leader and the permission, and the dispatcher applies the quotas to each response. For all that is
-unusual, such as an error, a transaction, or records that are not in memory, the request continues as an ordinary `Fetch`.
+decision: each read applies the rules of `fetch_rules.py`, and the dispatcher applies the quotas to each response. For all that
+is unusual, such as an error, a transaction, or records that are not in memory, the request continues as an ordinary `Fetch`.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Self
 
 from quorumlog.partitions.results import ReadResult
-from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.fetch import READ_COMMITTED, FetchedPartition, FetchRequest, FetchResponse
 
 from ...kafka.api import Call
@@ -21,8 +21,8 @@ from ...kafka.memory.responses import SMALL_BYTES
 from ...kafka.services import RecordServices
 from ...kafka.waiting import Waiting
 from ...kafka.watched import WantedPartition, WatchedPartitions
+from .fetch_rules import apply_acl_changes, readable_partition, response_bytes_max, wait_max_s
 
-WAIT_MAX_S = 300.0
 CHANGED_MAX = 100  # partitions; more are read with pauses, if necessary
 
 # Serves the request as an ordinary fetch that has waited for so many seconds.
@@ -50,7 +50,10 @@ class StandingFetch(Waiting[FetchResponse]):
 
     def poll(self) -> FetchResponse | Awaitable[FetchResponse] | Self:
         self._is_woken = False
-        reads = self._read_changed()
+        try:
+            reads = self._read_changed()
+        except ClusterError:
+            reads = None  # the ordinary fetch meets the same error, reports it, and audits a denial
         if reads is None:
             self.abandon()
             return self._ordinary(self._services.clock.now() - self._began_at)
@@ -58,8 +61,7 @@ class StandingFetch(Waiting[FetchResponse]):
             self.abandon()
             return self._respond(reads)
         if self._timer is None:
-            wait_s = min(WAIT_MAX_S, self._call.message.max_wait_ms / 1000)
-            self._timer = asyncio.get_running_loop().call_later(wait_s, self._on_timeout)
+            self._timer = asyncio.get_running_loop().call_later(wait_max_s(self._call.message), self._on_timeout)
             self._watched.subscribe(self._on_change)
         return self
 
@@ -78,44 +80,38 @@ class StandingFetch(Waiting[FetchResponse]):
         self.notify()
 
     def _read_changed(self) -> dict[WantedPartition, ReadResult] | None:
-        """Read the partitions that may have changed, and return those that belong in the response. None if one is unusual."""
+        """Read the partitions that may have changed, and return those that belong in the response.
+
+        Return None if one needs an ordinary read. Raises ClusterError if the request breaks a rule.
+        """
         services = self._services
         watched = self._watched
-        if services.authorizer.is_enforced:
-            watched.on_acls(services.authorizer.image().access)
+        apply_acl_changes(services, watched)
         if watched.epoch != self._epoch or not watched.is_open or watched.changed_count > CHANGED_MAX:
             return None
         reads = {}
-        room = max(SMALL_BYTES, services.responses.room(self._call.client))
-        room = min(self._call.message.max_bytes, services.config.fetch_bytes_max, room)
-        room = services.throttling.fetch_bytes_max(self._call, room)
+        client = self._call.client
+        is_committed = self._call.message.isolation_level == READ_COMMITTED
+        free_bytes = max(SMALL_BYTES, services.responses.room(client))  # a small response never waits for memory
+        room = min(response_bytes_max(services, self._call), free_bytes)
         for item in watched.changed:
-            result = self._read_tail(item, room)
+            if item.watched is None:
+                return None
+            wanted = item.wanted
+            partition = readable_partition(services, client, item, item.watched, audits_denial=False)
+            result = partition.reader.read_tail(
+                wanted.fetch_offset,
+                max_bytes=min(room, wanted.partition_max_bytes),
+                leader_epoch=wanted.current_leader_epoch,
+                last_fetched_epoch=wanted.last_fetched_epoch,
+                isolation_committed=is_committed,
+            )
             if result is None:
                 return None
             if result.size or not watched.note_idle(item, self._fetched(item, result)):
                 reads[item] = result
                 room -= result.size
         return reads
-
-    def _read_tail(self, item: WantedPartition, room: int) -> ReadResult | None:
-        services = self._services
-        partition = None if item.watched is None else services.replicas.partitions.get(item.watched)
-        if partition is None or (item.topic is None and partition.topic_id.int != item.topic_id.int):
-            return None
-        authorizer = services.authorizer
-        if authorizer.is_enforced and not authorizer.allows(
-            self._call.client, Operation.READ, ResourceType.TOPIC, partition.tp.topic
-        ):
-            return None
-        wanted = item.wanted
-        return partition.reader.read_tail(
-            wanted.fetch_offset,
-            max_bytes=min(room, wanted.partition_max_bytes),
-            leader_epoch=wanted.current_leader_epoch,
-            last_fetched_epoch=wanted.last_fetched_epoch,
-            isolation_committed=self._call.message.isolation_level == READ_COMMITTED,
-        )
 
     def _respond(self, reads: dict[WantedPartition, ReadResult]) -> FetchResponse:
         bytes_out = self._services.writes.traffic.bytes_out

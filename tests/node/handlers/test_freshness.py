@@ -188,7 +188,11 @@ def services_of_leader(*, is_fresh: bool) -> Any:
     return SimpleNamespace(
         authorizer=UNCHECKED,
         session=SimpleNamespace(is_fresh=is_fresh),
-        replicas=SimpleNamespace(get=lambda _tp, _image: partition, effects=SimpleNamespace(perform=lambda _partition: None)),
+        replicas=SimpleNamespace(
+            partitions={TP: partition},
+            get=lambda _tp, _image: partition,
+            effects=SimpleNamespace(perform=lambda _partition: None),
+        ),
         fetch_sessions=SimpleNamespace(close=lambda _session_id: None),
         image=Image("c"),
         config=SimpleNamespace(node_id=1, fetch_bytes_max=1000),

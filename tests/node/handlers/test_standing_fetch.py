@@ -10,19 +10,10 @@ from quorumlog.partitions.reading import PartitionReader
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.virtual_time import run
-from tests.node.kafka.repeated_fetches import harness_with, request_of
+from tests.node.kafka.repeated_fetches import DENY_READING_A, harness_with, request_of
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 
-DENY_READING_A = {
-    "resource_type": 2,
-    "resource_name": "a",
-    "resource_pattern_type": 3,
-    "principal": "User:*",
-    "host": "*",
-    "operation": 3,
-    "permission_type": 2,
-}
 with_and_without_a_session = pytest.mark.parametrize("has_session", [False, True])
 
 

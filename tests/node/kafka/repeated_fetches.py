@@ -13,6 +13,15 @@ from tests.node.handlers.stage import NodeHarness
 from tests.partitions.stage import batch_of
 
 ANY_ID = {"a": UUID(int=1), "b": UUID(int=2)}
+DENY_READING_A = {
+    "resource_type": 2,
+    "resource_name": "a",
+    "resource_pattern_type": 3,
+    "principal": "User:*",
+    "host": "*",
+    "operation": 3,
+    "permission_type": 2,
+}
 
 
 def request_of(wanted, ids=ANY_ID, **fields):
@@ -55,14 +64,7 @@ class RepeatedFetchHarness(QueueHarness):
                 await self.ask(ApiKey.DELETE_TOPICS, 5, {"topic_names": [topic], "timeout_ms": 1000})
                 self.ids[topic] = rng.choice((await self.create(topic, 3), self.ids[topic]))
             case "deny":
-                rule = {
-                    "resource_type": 2,
-                    "resource_name": topic,
-                    "resource_pattern_type": 3,
-                    "principal": "User:*",
-                    "host": "*",
-                }
-                await self.ask(ApiKey.CREATE_ACLS, 2, {"creations": [rule | {"operation": 3, "permission_type": 2}]})
+                await self.ask(ApiKey.CREATE_ACLS, 2, {"creations": [DENY_READING_A | {"resource_name": topic}]})
             case "allow":
                 await self.allow_all()
         replicas.effects.perform(partition)
@@ -78,8 +80,8 @@ class RepeatedFetchHarness(QueueHarness):
 
 
 @asynccontextmanager
-async def harness_with(partitions):
-    stage = NodeHarness(authorization="acl", allow_everyone_if_no_acl_found="true")
+async def harness_with(partitions, **settings):
+    stage = NodeHarness(authorization="acl", allow_everyone_if_no_acl_found="true", **settings)
     await stage.start()
     scene = RepeatedFetchHarness(stage)
     scene.ids = {topic: await scene.create(topic, partitions) for topic in "ab"}
