@@ -15,6 +15,7 @@ CHECK_S = 1.0
 GROWTH_MIN_BLOCKS = 20_000
 GROWTH_MIN_SHARE = 0.25  # of the heap, so that the work of all collections is proportional to that of the allocations
 SHORT_PAUSE_BLOCKS_MAX = 1_000_000  # a collection then takes about 0.1 s
+LARGE_GROWTH_SHARE = 1.0  # a larger heap waits until it has doubled, and no longer, because garbage lengthens the pause
 SCARCE_SHARE = 0.6  # of the memory; from there on, a long pause is better than the end of the process
 
 
@@ -33,6 +34,6 @@ async def collect_old_garbage(memory_bytes: int, read_used_bytes: Callable[[], i
 
 
 def is_due(*, heap: int, least: int, used_share: float) -> bool:
-    """Return whether the heap has grown by enough from its `least` size, and a collection is either short or necessary."""
-    has_grown = heap - least >= max(GROWTH_MIN_BLOCKS, GROWTH_MIN_SHARE * least)
-    return has_grown and (heap <= SHORT_PAUSE_BLOCKS_MAX or used_share >= SCARCE_SHARE)
+    """Return whether the heap has grown by enough from its `least` size. A long pause that can wait needs more growth."""
+    can_wait = heap > SHORT_PAUSE_BLOCKS_MAX and used_share < SCARCE_SHARE
+    return heap - least >= max(GROWTH_MIN_BLOCKS, (LARGE_GROWTH_SHARE if can_wait else GROWTH_MIN_SHARE) * least)

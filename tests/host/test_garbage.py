@@ -1,4 +1,4 @@
-"""Tests that old cyclic garbage is freed, and that a large heap is collected only if memory is scarce."""
+"""Tests that old cyclic garbage is freed, and that a large heap is collected less often unless memory is scarce."""
 
 import asyncio
 import gc
@@ -48,10 +48,11 @@ def test_a_dropped_cycle_is_freed_before_more_pile_up():
         (GROWTH_MIN_BLOCKS, 0, 0.1, True),
         (480_000, 400_000, 0.9, False),
         (500_000, 400_000, 0.1, True),
-        (LARGE, LARGE // 2, 0.5, False),
-        (LARGE, LARGE // 2, 0.6, True),
+        (LARGE, LARGE * 2 // 3, 0.5, False),
+        (LARGE, LARGE * 2 // 3, 0.6, True),
+        (LARGE, LARGE // 2, 0.1, True),
         (LARGE, LARGE, 0.9, False),
     ],
 )
-def test_a_collection_is_due_after_growth_if_it_is_short_or_necessary(heap, least, used_share, expected):
+def test_a_collection_is_due_after_growth(heap, least, used_share, expected):
     assert is_due(heap=heap, least=least, used_share=used_share) is expected
