@@ -26,6 +26,7 @@ from quorumlog.wire.values import Value
 BURST_S = 10.0  # what Kafka allows at first with its defaults of quota.window.size.seconds and quota.window.num
 BURST_OF_MUTATIONS_S = 11.0
 REMEMBERED_MAX = 20_000  # entries in each of the two tables of `QuotaUsage`: at most about 40 MB
+REMEMBERED_S = 600.0  # otherwise the ids of former clients would fill the cache of limits
 
 Quotas = PersistentMap[QuotaEntity, PersistentMap[str, float]]
 
@@ -107,6 +108,7 @@ class QuotaUsage:
 
     quotas: Quotas = field(default_factory=PersistentMap)
     _limits: dict[tuple[str, str, str], RateLimit | None] = field(default_factory=dict)
+    _limits_until: float = 0.0  # the first new client after this time clears the cache
     _used: OrderedDict[tuple[str, QuotaEntity], Reserve] = field(default_factory=OrderedDict)
 
     def change(self, quotas: Quotas) -> None:
@@ -114,14 +116,15 @@ class QuotaUsage:
         self.quotas = quotas
         self._limits.clear()
 
-    def limit(self, key: str, name: str, client_id: str = "") -> RateLimit | None:
+    def limit(self, key: str, name: str, client_id: str = "", *, now: float) -> RateLimit | None:
         """Return a client's limit for the quota `key`, if any. `name` is the user, or the IP address for an address quota."""
         # A client chooses its id, and could fill the memory with long ones.
         cache_key = _, name, client_id = key, name[:NAME_LENGTH_MAX], client_id[:NAME_LENGTH_MAX]
         if cache_key in self._limits:
             return self._limits[cache_key]
-        if len(self._limits) >= REMEMBERED_MAX:
+        if len(self._limits) >= REMEMBERED_MAX or now >= self._limits_until:
             self._limits.clear()
+            self._limits_until = now + REMEMBERED_S
         if key in IP_QUOTA_KEYS:
             limit = limit_of_address(self.quotas, key, name)
         else:

@@ -124,11 +124,12 @@ class Throttling:
         """Charge `amount` to the client's and its tenant's quota, and return the seconds until both are kept; 0 or less if they
         are.
         """
-        limit = self._usage.limit(quota, call.client.principal.name, call.client_id or "")
+        now = asyncio.get_running_loop().time()
+        limit = self._usage.limit(quota, call.client.principal.name, call.client_id or "", now=now)
         wait_s = self._use_of_tenant(quota, call.client, amount, wait_max_s) if self._of_users else -inf
         if limit is None:
             return wait_s
-        return max(wait_s, self._usage.use(quota, limit, amount, asyncio.get_running_loop().time(), wait_max_s))
+        return max(wait_s, self._usage.use(quota, limit, amount, now, wait_max_s))
 
     def _use_of_tenant(self, quota: str, client: Client, amount: float, wait_max_s: float = inf) -> float:
         """Charge `amount` to the quota of the client's tenant, and return the seconds to wait; -inf if there is no limit."""
@@ -174,10 +175,10 @@ class Throttling:
         """
         if not self.is_on:
             return 0.0
-        limit = self._usage.limit(CONNECTION_CREATION_RATE, address)
+        now = asyncio.get_running_loop().time()
+        limit = self._usage.limit(CONNECTION_CREATION_RATE, address, now=now)
         if limit is None:
             return 0.0
-        now = asyncio.get_running_loop().time()
         wait_s = self._usage.use(CONNECTION_CREATION_RATE, limit, 1, now)
         if wait_s > 0:
             self._usage.use(CONNECTION_CREATION_RATE, limit, -1, now)  # otherwise a client that returns too early never gets in
@@ -188,7 +189,8 @@ class Throttling:
         """Return the size limit for a fetch response: `bytes_max`, reduced to the burst that the client's byte quotas allow."""
         if not self.is_on:
             return bytes_max
-        limit = self._usage.limit(CONSUMER_BYTE_RATE, call.client.principal.name, call.client_id or "")
+        now = asyncio.get_running_loop().time()
+        limit = self._usage.limit(CONSUMER_BYTE_RATE, call.client.principal.name, call.client_id or "", now=now)
         rates = self._of_users.get(call.client.principal.name)
         if rates and (shared := rates[CONSUMER_BYTE_RATE].limit):
             bytes_max = min(bytes_max, int(shared * BURST_S))

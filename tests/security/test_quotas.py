@@ -89,7 +89,7 @@ def test_a_lower_limit_does_not_punish_what_the_former_one_allowed() -> None:
 def test_partitions_are_changed_in_bursts() -> None:
     """The partition mutation quota allows a burst of eleven seconds' worth, and throttles any excess."""
     usage = QuotaUsage(PersistentMap({QuotaEntity("alice"): PersistentMap({CONTROLLER_MUTATION_RATE: 2.0})}))
-    limit = usage.limit(CONTROLLER_MUTATION_RATE, "alice", "any")
+    limit = usage.limit(CONTROLLER_MUTATION_RATE, "alice", "any", now=0.0)
     assert limit is not None
     assert [usage.use(CONTROLLER_MUTATION_RATE, limit, amount, now=5.0) for amount in (22, 10, 0)] == [0, 5, 5]
     assert usage.use(CONTROLLER_MUTATION_RATE, limit, 0, now=8.0) == 2
@@ -101,11 +101,11 @@ def test_the_number_of_tracked_addresses_is_bounded(monkeypatch: pytest.MonkeyPa
     usage = QuotaUsage(PersistentMap({QuotaEntity(ip=EACH): PersistentMap({CONNECTION_CREATION_RATE: 1.0})}))
     for number in range(100):
         for ip in ("10.0.0.1", f"10.0.1.{number}"):
-            limit = usage.limit(CONNECTION_CREATION_RATE, ip)
+            limit = usage.limit(CONNECTION_CREATION_RATE, ip, now=0.0)
             assert limit is not None
             waited = usage.use(CONNECTION_CREATION_RATE, limit, 1, now=0.0)
             assert (waited > 0) == (ip == "10.0.0.1" and number >= 10)
-    long = usage.limit(CONNECTION_CREATION_RATE, "x" * 30_000)
+    long = usage.limit(CONNECTION_CREATION_RATE, "x" * 30_000, now=0.0)
     assert long is not None
     assert len(long.sharers.ip or "") <= NAME_LENGTH_MAX
     assert len(usage._used) <= 10
@@ -117,7 +117,7 @@ def test_a_client_is_forgotten_when_its_reserve_is_full_again() -> None:
     usage = QuotaUsage(PersistentMap({QuotaEntity(ip=EACH): PersistentMap({CONNECTION_CREATION_RATE: 1.0})}))
 
     def connect(ip: str, count: int, now: float) -> float:
-        limit = usage.limit(CONNECTION_CREATION_RATE, ip)
+        limit = usage.limit(CONNECTION_CREATION_RATE, ip, now=now)
         assert limit is not None
         return usage.use(CONNECTION_CREATION_RATE, limit, count, now)
 
@@ -127,3 +127,10 @@ def test_a_client_is_forgotten_when_its_reserve_is_full_again() -> None:
     wait_s = connect("10.0.0.1", 100, now=200.0)
     connect("10.0.0.2", 1, now=210.0)
     assert connect("10.0.0.1", 0, now=210.0) == wait_s - 10 > 0
+
+
+def test_the_limits_of_former_clients_are_forgotten() -> None:
+    usage = QuotaUsage()
+    for number in range(100):
+        usage.limit(CONTROLLER_MUTATION_RATE, "alice", f"client-{number}", now=number * quotas.REMEMBERED_S / 10)
+    assert len(usage._limits) <= 10
