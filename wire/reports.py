@@ -260,6 +260,7 @@ class ObjectStoreReport(TypedDict):
     lag_bytes: int
     lag_ms: int
     cache_bytes: int
+    interval_ms: NotRequired[int]  # for which records wait on purpose, so that objects are large
     losses: NotRequired[list[str]]  # retained records that have no valid copy. Without another error, the first is the `error`
 
 

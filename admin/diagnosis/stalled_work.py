@@ -10,7 +10,7 @@ from quorumlog.admin.units import age
 from quorumlog.admin.wording import join_limited
 from quorumlog.wire import reports
 
-UPLOAD_WAIT_S = 1800  # as in the alert ObjectStoreFails
+UPLOAD_WAIT_S = 1800  # beyond remote_upload_interval_ms
 
 
 def stalled_work_warnings(admin: Admin, nodes: Iterable[int]) -> list[str]:
@@ -32,5 +32,5 @@ def late_upload_warnings(stores: Mapping[int, reports.ObjectStoreReport]) -> lis
         f"on node {node}, records have waited for their upload for {age(store['lag_ms'] / 1000)}; `quorumlog disk usage` shows "
         "the topics. The store may be too slow, or a transaction may be open"
         for node, store in stores.items()
-        if not store["error"] and store["lag_ms"] > UPLOAD_WAIT_S * 1000
+        if not store["error"] and store["lag_ms"] - store.get("interval_ms", 0) > UPLOAD_WAIT_S * 1000
     ]

@@ -14,6 +14,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from quorumlog.host.ports import KVStore, Worker
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
@@ -26,6 +27,7 @@ from ..replication.replicas import Replicas
 from ..replication.schedule import ChangedPartitions, PartitionSchedule
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .cleaner import Cleaner, CleaningFailed
+from .stalls import STALLED_AFTER_S, Stalls
 
 logger = logging.getLogger(__name__)
 
@@ -34,6 +36,7 @@ LOW_DISK_PAUSE_S = 1.0
 LEAST_PAUSE_S = 0.01
 FAILURE_BACKOFF_S = 60.0  # after a failure: others come first meanwhile
 THREADS_MAX = 16
+STALL_CHECK_S = 300.0
 
 
 class Compactor(PartitionListener):
@@ -69,6 +72,9 @@ class Compactor(PartitionListener):
         self._runners: list[_Runner] = []
         self._spared: dict[Partition, float] = {}  # after a failed pass: the earliest time of the next one
         self.problems: dict[Partition, str] = {}  # why the last pass over a log has failed
+        self._stalls = Stalls()
+        self._stall_checks: asyncio.Task[None] | None = None
+        self.progressed_at = clock.now()  # when a pass last delivered a segment, or ended
         self._was_disk_low = False
         self.passes = 0
         self.bytes_read = 0
@@ -78,6 +84,7 @@ class Compactor(PartitionListener):
 
     def start(self) -> None:
         self.start_runners()
+        self._stall_checks = self._tasks.spawn(self._check_for_stalls(), "notice stalled compactions")
 
     def on_settings_changed(self) -> None:
         """Wake the runners, because a compaction may have been requested, or the rate may have changed."""
@@ -115,6 +122,7 @@ class Compactor(PartitionListener):
         self.problems.pop(partition, None)
 
     async def close(self) -> None:
+        await cancel_and_wait(self._stall_checks)
         for runner in self._runners:
             await runner.close()
 
@@ -169,6 +177,26 @@ class Compactor(PartitionListener):
             return "log.cleaner.threads is 0"
         return partition.compaction.obstacle() or self.problems.get(partition, "")
 
+    def stalled(self) -> dict[Partition, str]:
+        """Return the logs whose last pass has failed, or that have needed one for long, each with the reason.
+
+        A log that only waits for its turn is left out, as long as passes make progress.
+        """
+        now = self.clock.now()
+        stalled = dict(self.problems)
+        for partition in self._stalls.overdue(now):
+            if problem := self.problem_of(partition):
+                stalled[partition] = problem
+            elif now - self.progressed_at >= STALLED_AFTER_S:
+                stalled[partition] = "no pass gets ahead; the disk may be slow, or log.cleaner.io.max.bytes.per.second too low"
+        return stalled
+
+    async def _check_for_stalls(self) -> None:
+        """Review the logs at intervals. The runners cannot do that, because a pass that hangs holds them up."""
+        while True:
+            await sleep(STALL_CHECK_S)
+            self._stalls.review(self._schedule.due(), now=self.clock.now(), wall_ms=self.clock.wall_ms())
+
     def back_off_after_failure(self, partition: Partition, reason: str) -> None:
         """Log and count a failed pass, and exclude the partition from compaction for FAILURE_BACKOFF_S."""
         logger.warning("%s: not compacted: %s", partition.tp, reason)
@@ -183,6 +211,7 @@ class Compactor(PartitionListener):
             self.back_off_after_failure(partition, "the disk has no room for the remaining records of a segment")
             return
         self.problems.pop(partition, None)
+        self.progressed_at = self.clock.now()
         self.passes += 1
         self.unreadable += done.unreadable
         if done.unreadable:
@@ -283,6 +312,7 @@ class _Runner:
                 if finish is None:
                     raise CleaningFailed("the log was cut, or lost segments, meanwhile")
                 await self._worker.run(finish)
+                owner.progressed_at = owner.clock.now()
         except DamagedBatch as damage:
             await self._give_up(partition, cleaning, damage)
             if partition.compaction.on_damaged_batch(cleaning, damage):

@@ -16,7 +16,7 @@ def stalled_work_reporter(compactor: Compactor, retention: Retention) -> Reporte
     def read(_question: ReportRequest) -> list[StalledWork]:
         return [
             StalledWork(work, *partition.tp, problem)
-            for work, problems in (("compaction", compactor.problems), ("retention", retention.problems()))
+            for work, problems in (("compaction", compactor.stalled()), ("retention", retention.problems()))
             for partition, problem in islice(problems.items(), LOGS_MAX)
         ]
 

@@ -106,14 +106,18 @@ class ReplicaCompaction:
         is_due = dirt.is_due(config) or (is_disk_low and dirt.ratio > LOW_DISK_RATIO)
         return dirt.ratio + dirt.is_overdue if is_due else 0.0
 
+    def is_needed(self, wall_ms: int) -> bool:
+        """Return whether the topic's settings or an operator's request call for a pass, even if none can begin now."""
+        return self._is_possible and (self._is_requested or self.dirty_stats(wall_ms).is_due(self._log.config))
+
     def obstacle(self) -> str:
-        """Return why an operator's request cannot be fulfilled now, or an empty text."""
+        """Return why no pass can begin now, or cannot fulfil an operator's request, or an empty text."""
+        if self.is_held:
+            return "the replica is being compared with the others"
         if not self._is_requested:
             return ""
         if not self._is_possible:
             return "the replica is damaged or closed"
-        if self.is_held:
-            return "the replica is being compared with the others"
         if self._limit < self._request_end:
             return f"the record at offset {self._limit} is not committed, is in an open transaction, or is delayed"
         return ""

@@ -23,7 +23,7 @@ from tests.node.handlers.stage import CLUSTER, SMALL_JOURNAL, NodeHarness, Quoru
 from tests.partitions.delays.stage import batch_of
 from tests.sim.peers import SimNetwork
 
-TOPIC, GROUP, TENANT = 2, 32, 101
+TOPIC, BROKER, GROUP, TENANT = 2, 4, 32, 101
 SETTINGS = {
     "cluster_id": CLUSTER,
     "data_dir": "d",

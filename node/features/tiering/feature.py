@@ -53,6 +53,7 @@ class TieredStorage(NodeFeature):
 
     def __init__(self, parts: NodeParts) -> None:
         self._leading = parts.leading
+        self._interval_ms = parts.config.remote_upload_interval_ms
         store = parts.host.object_store
         self.tiering = None if store is None else Tiering(parts, store)
 
@@ -156,6 +157,7 @@ class TieredStorage(NodeFeature):
             lag_bytes=tiering.lag_bytes,
             lag_ms=round(1000 * tiering.lag_s),
             cache_bytes=tiering.cache.size,
+            interval_ms=self._interval_ms,
             losses=tiering.losses[:LOSSES_MAX],
         )
 

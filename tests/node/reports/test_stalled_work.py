@@ -4,10 +4,21 @@ import asyncio
 from dataclasses import asdict
 from unittest.mock import patch
 
+import pytest
+
 from quorumlog.admin.diagnosis.stalled_work import late_upload_warnings, stalled_work_warnings
 from quorumlog.node.reports.stalled_work import stalled_work_reporter
-from tests.node.cluster import TOPIC, on_nodes
+from tests.node.cluster import BROKER, TOPIC, on_nodes
 from tests.partitions.delays.stage import record
+
+STALLED_AFTER_S, STALL_CHECK_S = 60, 10
+
+
+@pytest.fixture(autouse=True)
+def short_stalls(monkeypatch):
+    monkeypatch.setattr("quorumlog.node.compaction.stalls.STALLED_AFTER_S", STALLED_AFTER_S)
+    monkeypatch.setattr("quorumlog.node.compaction.compactor.STALLED_AFTER_S", STALLED_AFTER_S)
+    monkeypatch.setattr("quorumlog.node.compaction.compactor.STALL_CHECK_S", STALL_CHECK_S)
 
 
 def warnings_of(machine):
@@ -45,11 +56,37 @@ async def test_compaction_without_room_is_a_warning(cluster):
     ]
 
 
+@on_nodes(1)
+async def test_compaction_without_threads_is_a_warning(cluster):
+    await check_stall(cluster, "log.cleaner.threads", stopped="0", usual="1", cause="log.cleaner.threads is 0")
+
+
+@on_nodes(1)
+async def test_a_pass_that_does_not_get_ahead_is_a_warning(cluster):
+    await check_stall(cluster, "log.cleaner.io.max.bytes.per.second", stopped="5000", usual="1e8", cause="no pass gets ahead")
+
+
+async def check_stall(cluster, setting, *, stopped, usual, cause):
+    await cluster.configure(BROKER, "", {setting: stopped})
+    await cluster.create("t", [1], settings={"cleanup.policy": "compact", "segment.bytes": "1048576"})
+    for _ in range(3):
+        await cluster[1].produce("t", [record(bytes(600_000))])
+    await asyncio.sleep(STALLED_AFTER_S - 1)
+    assert warnings_of(cluster[1]) == []
+    await asyncio.sleep(2 * STALL_CHECK_S)
+    (warning,) = warnings_of(cluster[1])
+    assert warning.startswith(f"on node 1, the compaction of t-0 makes no progress: {cause}")
+    await cluster.configure(BROKER, "", {setting: usual})
+    await asyncio.sleep(300)
+    assert warnings_of(cluster[1]) == []
+
+
 def test_uploads_that_are_late_without_an_error_are_a_warning():
     stores = {
         1: {"error": None, "lag_ms": 60_000},
         2: {"error": None, "lag_ms": 7_200_000},
         3: {"error": "it makes the cluster unhealthy", "lag_ms": 7_200_000},
+        4: {"error": None, "lag_ms": 7_200_000, "interval_ms": 7_200_000},
     }
     (warning,) = late_upload_warnings(stores)
     assert warning.startswith("on node 2, records have waited for their upload for 2 h")
