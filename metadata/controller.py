@@ -10,6 +10,8 @@ from collections.abc import Callable
 from typing import assert_never
 from uuid import UUID
 
+from msgspec.structs import replace
+
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.errors import NOT_REPEATED
 from quorumlog.wire.ids import NodeId
@@ -21,6 +23,7 @@ from .codec import decode_reply, encode_reply
 from .configs import alter
 from .configs.maintenance import decommissioned_nodes
 from .draft import ControllerConfig, ControllerResult, Draft, Leftovers
+from .full_disks import FullDisks
 from .image import Image
 from .links.broken import ReportLinks
 from .links.groups import QuorumMembers
@@ -101,6 +104,7 @@ class Controller:
         self._exclude_at = now
         self._links = LinkWatch(image, now, session_timeout_s=config.session_timeout_s)
         self._links_at = now
+        self._full_disks = FullDisks()
         self._balancer = Balancer()
         self._balance_at = now
         self._convert_at = now
@@ -125,6 +129,7 @@ class Controller:
         Raises ClusterError to refuse the request as a whole. The image is then unchanged.
         """
         self._sessions.extend_after_pause(now)
+        self._full_disks.check_room_for(request, self.image)
         draft = self._new_draft()
         reply = self._answer(draft, request, now)
         if decommissioned_nodes(draft.image) != decommissioned_nodes(self.image):
@@ -299,7 +304,9 @@ class Controller:
             case BrokerHeartbeat():
                 self._probations.note_heartbeat(request, now, session_timeout_s=self._config.session_timeout_s)
                 self._note_links(ReportLinks(request.node_id, request.broken_links), now)
-                return brokers.heartbeat(draft, self._sessions, request, now)
+                reply = brokers.heartbeat(draft, self._sessions, request, now)
+                self._full_disks.note_heartbeat(request)
+                return replace(reply, are_all_disks_low=self._full_disks.are_all_low(draft.image))
             case UnregisterBroker():
                 return brokers.unregister(draft, self._sessions, request)
             case UpdateLevel():

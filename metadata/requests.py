@@ -65,11 +65,14 @@ class BrokerHeartbeat(Value, frozen=True):
     is_busy: bool = False  # it has copied many records since its last heartbeat
     has_cpu: bool = False  # it has hardly waited for a CPU recently; False also if it does not measure that
     broken_links: tuple[BrokenLink, ...] = ()  # from this broker to all that it cannot reach
+    is_disk_low: bool = False  # it refuses records
+    is_below_floor: bool = False  # its disk has room only for the way out
 
 
 class BrokerHeartbeatReply(Value, frozen=True):
     fenced: bool
     may_shut_down: bool
+    are_all_disks_low: bool = False  # of the live brokers
 
 
 class UpdateLevel(Value, frozen=True):

@@ -189,13 +189,7 @@ class Node:
         self.replica_comparer = self._make_replica_comparer()
         self.session = self._make_session(identity)
         self._make_links()
-        self.readiness = Readiness(
-            config.node_id,
-            self.session,
-            lambda: self.cluster.image,
-            self.peers.broken_links,
-            is_disk_low=lambda: self.space.is_low,
-        )
+        self.readiness = Readiness(config.node_id, self.session, lambda: self.cluster.image, self.peers.broken_links)
         self.isr_updates = self._make_isr_updates()
         if config.replica_delay_max_ms:
             self.replicas.effects.subscribe(self._make_slow_nodes())
@@ -275,7 +269,6 @@ class Node:
             first_users=first_users(host.store),
             quorum_heartbeat_s=config.raft_heartbeat_ms / 1000,
             is_restarting=lambda: not self.replicas.is_registered,
-            has_room=self.space.is_above_floor,
         )
         self.controller_server = ControllerServer(controller, self.cluster, self.peers, self.failure_detector)
         self.publisher = MetadataPublisher(
@@ -415,6 +408,8 @@ class Node:
             on_in_service=self.replicas.set_strays_aside,
             is_ready=lambda: not (self.replicas.is_opening or self.damage_reports.is_pending),
             was_busy=Intake(self.replicas, self.host.clock).was_high,
+            is_disk_low=lambda: self.space.is_low,
+            is_above_floor=self.space.is_above_floor,
             on_outdated=lambda: self._close_clients(OUTDATED),
             on_behind=None if self.has_quorum else self._observe_voter,
             heartbeat_interval_s=config.heartbeat_interval_ms / 1000,

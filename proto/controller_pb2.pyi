@@ -44,7 +44,7 @@ class RegisterBrokerReply(_message.Message):
     def __init__(self, broker_epoch: _Optional[int] = ...) -> None: ...
 
 class BrokerHeartbeat(_message.Message):
-    __slots__ = ("node_id", "broker_epoch", "caught_up", "want_shutdown", "levels", "is_busy", "has_cpu", "broken_links")
+    __slots__ = ("node_id", "broker_epoch", "caught_up", "want_shutdown", "levels", "is_busy", "has_cpu", "broken_links", "is_disk_low", "is_below_floor")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
@@ -53,6 +53,8 @@ class BrokerHeartbeat(_message.Message):
     IS_BUSY_FIELD_NUMBER: _ClassVar[int]
     HAS_CPU_FIELD_NUMBER: _ClassVar[int]
     BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
+    IS_DISK_LOW_FIELD_NUMBER: _ClassVar[int]
+    IS_BELOW_FLOOR_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     broker_epoch: int
     caught_up: bool
@@ -61,15 +63,19 @@ class BrokerHeartbeat(_message.Message):
     is_busy: bool
     has_cpu: bool
     broken_links: _containers.RepeatedCompositeFieldContainer[_metadata_pb2.BrokenLink]
-    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., caught_up: _Optional[bool] = ..., want_shutdown: _Optional[bool] = ..., levels: _Optional[_Union[Levels, _Mapping]] = ..., is_busy: _Optional[bool] = ..., has_cpu: _Optional[bool] = ..., broken_links: _Optional[_Iterable[_Union[_metadata_pb2.BrokenLink, _Mapping]]] = ...) -> None: ...
+    is_disk_low: bool
+    is_below_floor: bool
+    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., caught_up: _Optional[bool] = ..., want_shutdown: _Optional[bool] = ..., levels: _Optional[_Union[Levels, _Mapping]] = ..., is_busy: _Optional[bool] = ..., has_cpu: _Optional[bool] = ..., broken_links: _Optional[_Iterable[_Union[_metadata_pb2.BrokenLink, _Mapping]]] = ..., is_disk_low: _Optional[bool] = ..., is_below_floor: _Optional[bool] = ...) -> None: ...
 
 class BrokerHeartbeatReply(_message.Message):
-    __slots__ = ("fenced", "may_shut_down")
+    __slots__ = ("fenced", "may_shut_down", "are_all_disks_low")
     FENCED_FIELD_NUMBER: _ClassVar[int]
     MAY_SHUT_DOWN_FIELD_NUMBER: _ClassVar[int]
+    ARE_ALL_DISKS_LOW_FIELD_NUMBER: _ClassVar[int]
     fenced: bool
     may_shut_down: bool
-    def __init__(self, fenced: _Optional[bool] = ..., may_shut_down: _Optional[bool] = ...) -> None: ...
+    are_all_disks_low: bool
+    def __init__(self, fenced: _Optional[bool] = ..., may_shut_down: _Optional[bool] = ..., are_all_disks_low: _Optional[bool] = ...) -> None: ...
 
 class UnregisterBroker(_message.Message):
     __slots__ = ("node_id",)

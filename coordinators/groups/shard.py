@@ -317,6 +317,11 @@ class GroupShard:
         """The ids of all groups in this shard."""
         return self._context.groups.keys()
 
+    def is_rebalancing(self, group_id: str) -> bool:
+        """Return whether members of the group may have to give partitions up."""
+        group = self._context.groups.get(group_id)
+        return group is not None and group.state_name not in ("Empty", "Stable")
+
     def is_consumer_group(self, group_id: str) -> bool:
         """Return whether the group is a consumer group of KIP-848, even if some members use the classic protocol."""
         return isinstance(self._context.groups.get(group_id), ConsumerGroup)

@@ -28,7 +28,6 @@ from uuid import UUID
 from quorumlog.host.ports import NEVER, Clock
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
-from quorumlog.metadata.additions import is_addition
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import UNKNOWN_QUORUM, Controller, ControllerConfig, ControllerResult
 from quorumlog.metadata.links.groups import QuorumMembers
@@ -74,7 +73,6 @@ class ActiveController:
         first_users: AlterCredentials = NO_USERS,
         quorum_heartbeat_s: float = NEVER,
         is_restarting: Callable[[], bool] = lambda: False,
-        has_room: Callable[[], bool] = lambda: True,
     ) -> None:
         """Create an inactive controller. `first_users` are created if it becomes the first controller of a new cluster."""
         self._cluster = cluster
@@ -84,7 +82,6 @@ class ActiveController:
         self._new_uuid = new_uuid
         self._first_users = first_users
         self._is_restarting = is_restarting  # this node's own broker has yet to register
-        self._has_room = has_room  # the disk is above its floor
         self._punctual_s = config.session_timeout_s / 4 - quorum_heartbeat_s
         self._heartbeat_at: dict[NodeId, float] = {}  # the arrival of each broker's last heartbeat
         self._term: Term | None = None  # in which this node leads the quorum; None if it does not
@@ -164,8 +161,6 @@ class ActiveController:
                 may_overwrite=origin.may_overwrite,
                 uncommitted=self._in_flight.values(),
             )
-        if not self._has_room() and is_addition(request, controller.image):  # the rest of the disk is for the way out
-            raise ClusterError(ErrorCode.policy_violation, "the controller's disk is full; see `quorumlog disk usage`")
         return controller.decide(request, self._clock.now(), origin)
 
     async def on_process_gone(self, node_id: NodeId) -> None:

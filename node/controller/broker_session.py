@@ -65,6 +65,8 @@ class BrokerSession:
         on_in_service: Callable[[], object],
         is_ready: Callable[[], bool] = lambda: True,
         was_busy: Callable[[], bool] = lambda: False,
+        is_disk_low: Callable[[], bool] = lambda: False,
+        is_above_floor: Callable[[], bool] = lambda: True,
         on_outdated: Callable[[], object] = lambda: None,
         on_behind: Callable[[NodeId], Awaitable[None]] | None = None,
     ) -> None:
@@ -79,6 +81,8 @@ class BrokerSession:
         self._tasks = tasks
         self._is_ready = is_ready
         self._was_busy = was_busy
+        self._is_disk_low = is_disk_low
+        self._is_above_floor = is_above_floor
         self._on_in_service = on_in_service
         self._registration = registration
         self._cluster = cluster
@@ -96,6 +100,7 @@ class BrokerSession:
         self.broker_epoch: BrokerEpoch = -1  # of this process's registration; -1 while it has none
         self.controller: NodeId = -1  # the node that holds this session, or held the last one
         self.fenced = True  # according to the controller's last answer; True until the first one
+        self.are_all_disks_low = False  # by the same answer: all live brokers refuse records
         self.services = 0  # increases when the controller unfences this broker, or confirms it after it may have fenced it
         self.has_cpu: Callable[[], bool] = lambda: False  # called for each heartbeat; `SlowNodes` sets it
         self.broken_links: Callable[[], tuple[BrokenLink, ...]] = tuple  # the same; `LinkMonitor` sets it
@@ -229,6 +234,8 @@ class BrokerSession:
             is_busy=self._was_busy(),
             has_cpu=self.has_cpu(),
             broken_links=self.broken_links(),
+            is_disk_low=self._is_disk_low(),
+            is_below_floor=not self._is_above_floor(),
         )
         try:
             answer = await send(heartbeat)
@@ -244,6 +251,7 @@ class BrokerSession:
         """Handle the answer to a heartbeat: wait for the metadata that it names, then renew the session and note any fencing."""
         assert isinstance(answer.reply, BrokerHeartbeatReply)
         self._was_answered = True
+        self.are_all_disks_low = answer.reply.are_all_disks_low
         if answer.reply.fenced:
             self._on_fenced(True)
             if self.services and not self._has_applied_answer():

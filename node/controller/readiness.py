@@ -3,15 +3,16 @@
 A node is ready when the controller has unfenced the broker and confirms it, and since then all its replicas have been in sync
 once. Then an operator can restart the next node. Replicas that fall behind later show in the metrics, not here: a busy node must
 not lose its clients because of them. Replicas of partitions without a leader do not count, nor do replicas that a reassignment is
-adding. Otherwise nodes would wait for each other. A node whose disk refuses records waits only for its replicas of internal
-topics. The others cannot catch up, and if all disks are full, a load balancer would have no node left for the consumers.
+adding. Otherwise nodes would wait for each other.
+
+A node whose disk refuses records cannot catch up, so a rolling restart stops there. If that is true of all live nodes, they are
+ready nonetheless, because a load balancer would have none left for the consumers.
 """
 
 from collections.abc import Callable
 
 from quorumlog.metadata.configs.tenant import tenants_of
 from quorumlog.metadata.image import NO_LEADER, Image
-from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.links.broken import BrokenLink
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.wording import counted, join_limited
@@ -28,10 +29,7 @@ class Readiness:
         session: BrokerSession,
         image: Callable[[], Image],
         broken_links: Callable[[], list[BrokenLink]] = list,
-        *,
-        is_disk_low: Callable[[], bool] = lambda: False,
     ) -> None:
-        self._is_disk_low = is_disk_low
         self._broken_links = broken_links
         self._node_id = node_id
         self._session = session
@@ -49,6 +47,8 @@ class Readiness:
         if session.is_lost:
             return "no controller answers: a majority of the voters must be up and reach each other" + self._unreachable_nodes()
         if self._complete_since != session.services and (behind := self._next_behind()) is not None:
+            if session.are_all_disks_low:
+                return None
             example = "" if tenants_of(self._image()).owner(behind[0]) else f", {behind[0]}-{behind[1]} among them"
             replicas = counted(len(self._behind), "replica here is", "replicas here are")
             return f"catching up: {replicas} not in sync yet{example}"  # all tenants can read this
@@ -75,6 +75,6 @@ class Readiness:
 
     def _is_behind(self, image: Image, topic: str, number: int) -> bool:
         state = image.partition(topic, number)
-        if state is None or state.leader == NO_LEADER or (self._is_disk_low() and not is_internal(topic)):
+        if state is None or state.leader == NO_LEADER:
             return False
         return self._node_id in state.original and self._node_id not in state.isr

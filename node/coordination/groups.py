@@ -91,9 +91,21 @@ class GroupCoordinator(Coordinator[LedGroups]):
         except ClusterError as error:
             return completed_future(error)
 
-    def submit_creating(self, group_id: str, operation: Operation, *, keeps_floor: bool = False) -> Answer:
+    def submit_creating(self, group_id: str, operation: Operation) -> Answer:
         """Submit an operation that may create the group, unless a new group would exceed a limit. See `submit`."""
-        return self.submit(group_id, partial(self._within_limit, group_id, operation), keeps_floor=keeps_floor)
+        return self.submit(group_id, partial(self._within_limit, group_id, operation))
+
+    def submit_commit(self, group_id: str, operation: Operation) -> Answer:
+        """Submit a commit of offsets, which may create the group. See `submit`.
+
+        During a rebalance it may use the disk's floor. Java's consumer would repeat it for minutes before it joins again.
+        """
+        try:
+            led = self.require_led_shard(group_id)
+            may_use_floor = not self._leading.writes.is_above_floor() and led.require_loaded().is_rebalancing(group_id)
+            return led.submit(partial(self._within_limit, group_id, operation), keeps_floor=not may_use_floor)
+        except ClusterError as error:
+            return completed_future(error)
 
     def submit_copy(self, group_id: str, operation: Operation) -> Answer:
         """Submit an operation of a mirror that may create the group. Only the node's memory limits that. See `submit`."""

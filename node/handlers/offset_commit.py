@@ -38,7 +38,7 @@ def handle_offset_commit(
             ]
         }
 
-    return response_body_of(services.groups.submit_creating(call.message.group_id, commit, keeps_floor=True), refused)
+    return response_body_of(services.groups.submit_commit(call.message.group_id, commit), refused)
 
 
 def _is_outside_group(commit: requests.OffsetCommit) -> bool:

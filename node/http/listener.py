@@ -112,10 +112,11 @@ class HttpListener:
 
     async def _readyz(self, _request: Request) -> Response:
         missing = self._not_ready()
+        warning = self._warning()
+        details = {} if warning is None else {"warning": warning}
         if missing is None:
-            warning = self._warning()
-            return JSONResponse({"status": "ready"} | ({} if warning is None else {"warning": warning}))
-        return JSONResponse({"status": "not ready", "reason": missing}, status_code=503)
+            return JSONResponse({"status": "ready"} | details)
+        return JSONResponse({"status": "not ready", "reason": missing} | details, status_code=503)
 
     async def _metrics(self, request: Request) -> Response:
         try:

@@ -251,6 +251,10 @@ class Writes(PartitionListener):
         finally:  # a failed append may have found damage
             self._effects.perform(partition, () if appended is None else [appended])
 
+    def is_above_floor(self) -> bool:
+        """Return whether the disk has room for all records of coordinators."""
+        return self._space.is_above_floor()
+
     def check_room(self, partition: Partition, *, keeps_floor: bool) -> None:
         """Raise COORDINATOR_NOT_AVAILABLE if the disk has no room for a coordinator's records. Another node may take over.
 

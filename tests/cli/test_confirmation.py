@@ -28,6 +28,7 @@ GUARDED = """
     tenants alter, tenants delete, tokens delete, topics alter, topics compact, topics delete, topics delete-records,
     topics elect, topics grow, topics reassign, transactions abort, users create, users delete, dlq discard, queues delete,
     queues purge, queues unlock, tenants create, voters, rebuild, partitions give-up, mirror standby, local reset, mirror alter,
+    stray delete,
     chaos, apply, mirror unpair
 """
 READING = {"list", "describe", "status", "explain", "verify"}

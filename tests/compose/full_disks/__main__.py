@@ -11,6 +11,7 @@ import signal
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 from quorumlog.node.replication.strays import is_diverged, parse_stray_name
@@ -108,7 +109,7 @@ class Fillings:
         self.manual.run(DELETE_TOPIC)
         self._stack.start(node)
         wait_until(lambda: self._volumes.bytes_of(node, "stray") > DISK_BYTES // 2, timeout_s=WAIT_S)
-        self._stack.wait_until_healthy()
+        self._wait_until_serving()
         assert "disk is almost full" in self.manual.run("quorumlog cluster health", status=1)
         self.manual.run_on(node, DELETE_STRAYS, "--yes")
         self._recover()
@@ -136,7 +137,7 @@ class Fillings:
         wait_until(lambda: all("No space left" in self._stack.log_tail(node, 3) for node in NODES), timeout_s=WAIT_S)
         print(self._stack.log_tail(1, 3))
         self._volumes.remove("more")
-        self._stack.wait_until_healthy()
+        self._wait_until_serving()
         self._examine(largest_use="other")
         self._volumes.remove("other")
         self._recover()
@@ -171,7 +172,11 @@ class Fillings:
         return [node for node in NODES if "offsets and new transactions are refused" in self._readiness(node)]
 
     def _readiness(self, node: int) -> str:
-        with urlopen(f"http://{self._stack.http(node)}/readyz", timeout=30) as response:
+        try:
+            response = urlopen(f"http://{self._stack.http(node)}/readyz", timeout=30)
+        except HTTPError as unready:
+            response = unready
+        with response:
             return response.read().decode()
 
     def _fill_and_kill(self, fill: Callable[[], None]) -> None:
@@ -184,7 +189,17 @@ class Fillings:
     def _kill_and_start(self) -> None:
         self._stack.kill(*NODES)
         self._stack.start(*NODES)
-        self._stack.wait_until_healthy()
+        self._wait_until_serving()
+
+    def _wait_until_serving(self) -> None:
+        """Wait until a node is ready, and the others lack only replicas that have no room to catch up."""
+
+        def is_serving() -> bool:
+            behind = [node for node in NODES if "catching up" in self._readiness(node)]
+            ready = [node for node in NODES if json.loads(self._readiness(node))["status"] == "ready"]
+            return bool(ready) and len(ready + behind) == len(NODES)
+
+        wait_until(is_serving, timeout_s=WAIT_S, retry_on=OSError)
 
     def _examine(self, *, largest_use: str | None) -> None:
         """Check that the nodes serve consumers on their full disks, and that the commands explain the state."""

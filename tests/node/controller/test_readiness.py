@@ -16,15 +16,16 @@ class FakeSession:
     fenced: bool = False
     is_lost: bool = False
     services: int = 1
+    are_all_disks_low: bool = False
 
 
 class ReadinessHarness:
     """A harness with node 3's `Readiness`, a fake broker session, and a replaceable image."""
 
-    def __init__(self, *partitions: PartitionState, is_disk_low: bool = False) -> None:
+    def __init__(self, *partitions: PartitionState) -> None:
         self.session = FakeSession()
         self.show(*partitions)
-        self.readiness = Readiness(3, self.session, lambda: self.image, is_disk_low=lambda: is_disk_low)  # type: ignore[arg-type]
+        self.readiness = Readiness(3, self.session, lambda: self.image)  # type: ignore[arg-type]
 
     def show(self, *partitions: PartitionState) -> None:
         self.image: Image = image_of(partitions=partitions)
@@ -71,12 +72,12 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
     assert stage.reason() == ""
 
 
-def test_a_node_with_a_full_disk_waits_only_for_internal_topics(monkeypatch) -> None:
-    stage = ReadinessHarness(BEHIND, is_disk_low=True)
-    with monkeypatch.context() as patch:
-        patch.setattr("quorumlog.node.controller.readiness.is_internal", lambda topic: topic == "events")
-        assert "catching up" in stage.reason()
+def test_a_node_that_is_behind_is_ready_only_while_all_disks_are_full() -> None:
+    stage = ReadinessHarness(BEHIND)
+    stage.session.are_all_disks_low = True
     assert stage.reason() == ""
+    stage.session.are_all_disks_low = False
+    assert "catching up" in stage.reason()
 
 
 def test_a_node_stays_ready_when_a_replica_falls_behind() -> None:

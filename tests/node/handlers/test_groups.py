@@ -79,10 +79,10 @@ class FakeGroupCoordinator:
     def check_not_fenced(self) -> None:
         pass
 
-    def submit_creating(
-        self, group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult], *, keeps_floor: bool = False
-    ) -> Answer:
+    def submit_creating(self, group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult]) -> Answer:
         return self.submit(group_id, operation)
+
+    submit_commit = submit_creating
 
     def submit(self, _group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult], *, logs: bool = True) -> Answer:
         answer: Answer = asyncio.get_running_loop().create_future()

@@ -12,7 +12,7 @@ from quorumlog.metadata.access.requests import (
     QuotaChange,
     QuotaChanges,
 )
-from quorumlog.metadata.additions import is_addition
+from quorumlog.metadata.full_disks import is_addition
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
