@@ -51,7 +51,7 @@ class Commands:
         AdvancedClock.ahead_ms = int(Path(os.environ[VARIABLE], "days").read_text()) * DAY_MS
 
     def hand_over(self, successor: int) -> None:
-        self._node.quorum.transfer_leadership(successor)
+        self._node.metadata.quorum.transfer_leadership(successor)
 
     def state(self) -> dict[str, object]:
         node = self._node

@@ -42,7 +42,7 @@ def test_the_next_controller_completes_the_fail_over(monkeypatch: pytest.MonkeyP
                 world._kill_soon(machine, power=True)
             else:
                 assert machine.node is not None
-                machine.node.quorum.transfer_leadership()
+                machine.node.metadata.quorum.transfer_leadership()
         return decision
 
     monkeypatch.setattr(Controller, "continue_sweep", ending)

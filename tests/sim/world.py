@@ -427,7 +427,9 @@ class SimulatedCluster:
     def present_voters(self) -> tuple[int, ...]:
         """Return the ids of the Raft voters, according to the running node with the newest log."""
         statuses = [
-            machine.node.quorum.status() for machine in self.machines.values() if machine.node and machine.node.has_quorum
+            machine.node.metadata.quorum.status()
+            for machine in self.machines.values()
+            if machine.node and machine.node.controller is not None
         ]
         newest = max(statuses, key=lambda status: (status.term, status.last_log_index), default=None)
         return () if newest is None else newest.voters

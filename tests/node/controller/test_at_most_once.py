@@ -65,14 +65,14 @@ async def interrupted(cluster, sending, *meanwhile, loses_answer):
         await asyncio.sleep(PROMPT_S + 0.1)
         assert not task.done()
         for change in meanwhile:
-            before = cluster[1].node.quorum.status().commit_index
+            before = cluster[1].node.metadata.quorum.status().commit_index
             await change
-            assert cluster[1].node.quorum.status().commit_index > before
-        cluster[1].node.controller_server._attempts = FirstAttempts()  # as on another controller
-        expected = view.image.index, cluster[1].node.quorum.status().voters
+            assert cluster[1].node.metadata.quorum.status().commit_index > before
+        cluster[1].node.metadata.server._attempts = FirstAttempts()  # as on another controller
+        expected = view.image.index, cluster[1].node.metadata.quorum.status().voters
         released.set()
         [outcome] = await asyncio.gather(task, return_exceptions=True)
-    assert (view.image.index, cluster[1].node.quorum.status().voters) == expected
+    assert (view.image.index, cluster[1].node.metadata.quorum.status().voters) == expected
     return outcome
 
 

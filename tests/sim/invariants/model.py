@@ -25,7 +25,7 @@ class NodeTrack:
         self.life = life
         self.node = node
         self.disk = disk
-        self.machine = node.machine
+        self.machine = node.metadata.machine
         self.by_id = node.replicas.by_id
         self.copies: dict[Partition, ObservedReplica] = {}
         self.is_over = False

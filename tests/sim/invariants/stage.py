@@ -46,10 +46,9 @@ def image_of(index: int, *states: PartitionState, unclean: bool = False, storage
 def node_of(image: Image, partition: Partition | None = None, *, quorum: Quorum | None = None) -> Any:
     """Return a stub node with only the attributes that the invariants read."""
     return SimpleNamespace(
-        machine=SimpleNamespace(image=image),
+        metadata=SimpleNamespace(machine=SimpleNamespace(image=image), quorum=SimpleNamespace(_quorum=quorum)),
         replicas=SimpleNamespace(by_id={KEY: partition} if partition is not None else {}),
         controller=SimpleNamespace(_term=None) if quorum is not None else None,
-        quorum=SimpleNamespace(_quorum=quorum),
         config=SimpleNamespace(broker_defaults={}),
     )
 
@@ -116,7 +115,7 @@ class ReplicaSetHarness(WatchedNodes):
 
     def show(self, image: Image, *nodes: int) -> None:
         for n in nodes or self.nodes:
-            self.nodes[n].machine.image = image
+            self.nodes[n].metadata.machine.image = image
 
     def learn(self, *nodes: int) -> None:
         for n in nodes or self.partitions:
@@ -180,8 +179,8 @@ class WatchedTrio(Trio):
         known = self._nodes.get(n)
         if known is None or known[0] is not partition:
             known = self._nodes[n] = (partition, node_of(image, partition))
-        if known[1].machine.image.index != image.index:
-            known[1].machine.image = image
+        if known[1].metadata.machine.image.index != image.index:
+            known[1].metadata.machine.image = image
         return known[1]
 
 

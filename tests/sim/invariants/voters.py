@@ -71,4 +71,4 @@ class VoterTrack:
 
 def quorum_of(node: Node) -> Quorum | None:
     """Return the node's Raft instance, or None if the node is only an observer."""
-    return node.quorum._quorum if node.controller is not None else None
+    return node.metadata.quorum._quorum if node.controller is not None else None

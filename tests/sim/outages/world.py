@@ -112,8 +112,8 @@ class OutageWorld(SimulatedCluster):
 
     def _strike(self, fault: Fault) -> None:
         for machine in self.machines.values():
-            if machine.node is not None and machine.node.has_quorum:
-                status = machine.node.quorum.status()
+            if machine.node is not None and machine.node.controller is not None:
+                status = machine.node.metadata.quorum.status()
                 self._raft_stands[machine.node_id] = status.term, status.last_log_index
         super()._strike(fault)
 
