@@ -21,8 +21,8 @@ from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import notify, progress
 
 if TYPE_CHECKING:
-    from quorumlog.node.storage.stray_records import StrayRecords
-    from quorumlog.node.storage.strays import Stray
+    from quorumlog.node.offline.log_files.stray_records import StrayRecords
+    from quorumlog.node.offline.log_files.strays import Stray
 
 COLUMNS = ("topic", "partition", "size", "moved", "reason", "directory")
 REPLICAS = 3
@@ -48,7 +48,7 @@ def list_strays(data_dir: Path, output: str) -> None:
 
     `quorumlog log dump DIRECTORY --records` shows the records of one of them.
     """
-    from quorumlog.node.storage.strays import find_strays  # late: it imports the log
+    from quorumlog.node.offline.log_files.strays import find_strays  # late: it imports the log
 
     logs = list(find_strays(data_dir))
     if output == "table" and not logs:
@@ -69,7 +69,7 @@ def delete_strays(data_dir: Path, topics: Sequence[str], dry_run: bool, yes: boo
 
     They may be the last copies of their records. The command shows them and asks first; scripts need --yes.
     """
-    from quorumlog.node.storage.strays import find_strays  # late: it imports the log
+    from quorumlog.node.offline.log_files.strays import find_strays  # late: it imports the log
 
     logs = [log for log in find_strays(data_dir) if not topics or log.topic in topics]
     if unknown := sorted(set(topics).difference(log.topic for log in logs)):
@@ -165,7 +165,7 @@ def restore(
 
 def _losses(log: "StrayRecords") -> list[str]:
     """Return a line for each range of offsets that is left out because of damage."""
-    from quorumlog.node.storage.stray_records import offsets_text
+    from quorumlog.node.offline.log_files.stray_records import offsets_text
 
     return [
         *(f"{gap}: corrupt or missing" for gap in log.gaps),
@@ -176,7 +176,7 @@ def _losses(log: "StrayRecords") -> list[str]:
 
 def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
     """Open the stray logs, sorted by offset. Raises ClickException if they are unreadable or do not belong together."""
-    from quorumlog.node.storage.stray_records import StrayRecords, StrayUnreadable
+    from quorumlog.node.offline.log_files.stray_records import StrayRecords, StrayUnreadable
 
     try:
         logs = [StrayRecords(directory) for directory in directories]

@@ -19,16 +19,16 @@ GC_THRESHOLDS = (20_000, 5, 200)
 # Formatting three nodes must not wait for three gRPC stacks to load.
 COMMANDS = {
     "combinations": ("commands", "combinations_command"),
-    "doctor": ("storage.doctor", "doctor"),
-    "format": ("storage.commands", "format_command"),
+    "doctor": ("offline.doctor", "doctor"),
+    "format": ("offline.formatting", "format_command"),
     "kafka-settings": ("commands", "kafka_settings_command"),
-    "log": ("storage.log_command", "log"),
+    "log": ("offline.log_files.command", "log"),
     "metrics": ("commands", "metrics_command"),
-    "rebuild": ("storage.rebuild_command", "rebuild_command"),
-    "restore": ("recovery.command", "restore_command"),
+    "rebuild": ("offline.store_rebuild.command", "rebuild_command"),
+    "restore": ("offline.bucket_restore.command", "restore_command"),
     "run": ("commands", "run_command"),
     "settings": ("commands", "settings_command"),
-    "voters": ("storage.commands", "voters_command"),
+    "voters": ("offline.voters", "voters_command"),
 }
 
 

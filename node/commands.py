@@ -17,9 +17,9 @@ from .config.budgets import ProcessLimits
 from .config.kafka import page as kafka_page
 from .config.printing import as_toml
 from .config.variables import describe_unknown
+from .offline.command_line import refuse
+from .offline.formatting import FIRST_USERS_VARIABLE, format_directory
 from .process import run_node
-from .storage.commands import FIRST_USERS_VARIABLE, format_directory
-from .storage.opening import refuse
 from .telemetry import page as metrics_page
 
 

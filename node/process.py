@@ -42,6 +42,7 @@ from .config.risks import unusable_values
 from .config.variables import describe_unknown, unknown_variables
 from .controller.ignored_rules import IgnoredRules
 from .controller.second_node import SecondNodeCheck
+from .data_directory import EXIT_REFUSED, open_storage, rebuild_advice, refuse_lost_identity
 from .http.listener import HttpListener, read_users
 from .http.login import LoginRules
 from .http.schemas import SchemaRoutes
@@ -52,8 +53,6 @@ from .measures.decisions import Decisions
 from .measures.starvation import Starvation
 from .node import Node
 from .peers.last_release import ClusterTooOld
-from .storage.opening import EXIT_REFUSED, open_storage, rebuild_advice
-from .storage.remains import refuse_lost_identity
 from .tasks import Tasks, background_task
 from .telemetry.logs import apply_log_levels, set_up_logging
 from .telemetry.observed import Sources

@@ -32,7 +32,7 @@ OTHER_TEST_FOLDERS = {
     "node/features/mirror": ["mirror"],
     "node/features/tiering": ["tiering"],
     "node/http": ["registry"],
-    "node/recovery": ["tiering"],
+    "node/offline/bucket_restore": ["tiering"],
     "package": ["packaging"],
     "proto": ["packaging"],
 }

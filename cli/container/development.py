@@ -101,7 +101,7 @@ def shares_host_network(interfaces: Path) -> bool:
 
 def refuse_foreign_data(volume: Path) -> None:
     """Raise ClickException if the volume has the data of Kafka, or of a cluster's node, whose place this one must not take."""
-    from quorumlog.node.storage.opening import refuse_kafkas_data
+    from quorumlog.node.data_directory import refuse_kafkas_data
 
     try:
         refuse_kafkas_data(str(volume))

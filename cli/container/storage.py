@@ -38,7 +38,7 @@ def format_storage(cluster_id: str, file: str | None, users: Sequence[str]) -> N
         click.echo("warning: the cluster id of kafka-storage has no effect; the variable CLUSTER_ID sets it", err=True)
     if not users:
         return
-    from quorumlog.node.storage.commands import format_directory
+    from quorumlog.node.offline.formatting import format_directory
 
     try:
         loaded = load(file=file if file and os.path.exists(file) else None)

@@ -27,7 +27,7 @@ from quorumlog.node.config import ConfigError
 from quorumlog.node.config.kafka.given import Given
 from quorumlog.node.config.kafka.quorum import VOTERS_REMEDY, VotersUnknown
 from quorumlog.node.config.kafka.table import ZOOKEEPER
-from quorumlog.node.storage.opening import refuse_kafkas_data
+from quorumlog.node.data_directory import refuse_kafkas_data
 
 SESSION_S = 4.0  # the shortest that ZooKeeper allows by default
 CONFLICT_S = 3 * SESSION_S  # the node of a killed container is gone by then

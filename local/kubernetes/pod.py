@@ -9,7 +9,7 @@ from pathlib import Path
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.node.config import ENVIRONMENT_PREFIX
-from quorumlog.node.storage.opening import STORE_DIRECTORY
+from quorumlog.node.data_directory import STORE_DIRECTORY
 from quorumlog.wire.wording import counted
 
 from .api import Kubernetes

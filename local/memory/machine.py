@@ -79,8 +79,8 @@ class Machine:
 
     async def restore(self, old: MemoryObjects, nodes: Sequence[NodeId]) -> None:
         """Restore the node's data from the object store `old`, as `quorumlog recover` does. It replaces `format`."""
-        from quorumlog.node.recovery.plan import RestoreRefused
-        from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
+        from quorumlog.node.offline.bucket_restore.plan import RestoreRefused
+        from quorumlog.node.offline.bucket_restore.restoration import BucketRestore, RestoreOptions
 
         if self._around.object_store in (None, old):
             raise LocalClusterError("a restored cluster needs an object_store of its own")

@@ -16,8 +16,8 @@ from pathlib import Path
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.ports import KVStore
 from quorumlog.host.store import RocksStore
-from quorumlog.node.storage.journaled import ReadOnlyFiles
-from quorumlog.node.storage.opening import STORE_DIRECTORY
+from quorumlog.node.data_directory import STORE_DIRECTORY
+from quorumlog.node.offline.log_files.journaled import ReadOnlyFiles
 from quorumlog.partitions.keys import Keys, read_checkpoint, read_compaction, read_log_start
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.scan import DamagedBatch, walk

@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.testing import LocalCluster, LocalClusterError
-from tests.node.storage.store_damage import DAMAGES, flip
+from tests.node.offline.store_rebuild.store_damage import DAMAGES, flip
 from tests.support.events import create_topic
 from tests.support.waiting import wait_until
 

@@ -13,7 +13,7 @@ import pytest
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.ports import StorageError
 from quorumlog.local.memory.storage import Medium, MemoryStore
-from quorumlog.node.storage.journaled import find_incomplete
+from quorumlog.node.offline.log_files.journaled import find_incomplete
 from quorumlog.partitions.journal.replay import replay_journal
 from quorumlog.testing import LocalCluster, LocalClusterError
 from tests.chaos.disks import allocate_all

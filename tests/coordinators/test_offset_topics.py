@@ -16,7 +16,7 @@ from quorumlog.coordinators.groups.records import CommittedOffset, OffsetCommit
 from quorumlog.coordinators.results import GroupRequest
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import PersistentMap
-from quorumlog.node.recovery.batches import GroupRecords
+from quorumlog.node.offline.bucket_restore.batches import GroupRecords
 from quorumlog.wire.levels import OFFSET_TOPIC_IDS
 
 from .consumer_stage import ConsumerGroupHarness, image_of, topic_id

@@ -22,7 +22,7 @@ from quorumlog.host.disk import RealDisk, RealFile
 from quorumlog.host.files import LOCK_NAME
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.local.memory.storage import Medium, MemoryDisk
-from quorumlog.node.storage.opening import open_storage
+from quorumlog.node.data_directory import open_storage
 from tests.fakes.disk import SimDisk
 from tests.host.storage_operations import STEPS, perform
 

@@ -14,7 +14,7 @@ from quorumlog.metadata.image import Image
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import ConfigRecord, Record, ResourceKind
 from quorumlog.node.features.mirror.sync import Sync
-from quorumlog.node.recovery.left_behind import FINDERS, left_behind
+from quorumlog.node.offline.bucket_restore.left_behind import FINDERS, left_behind
 from quorumlog.wire.records.delay_entries import DelayEntry
 
 

@@ -24,7 +24,7 @@ from quorumlog.node.config.kafka.table import RENAMED, UNKNOWN, UNKNOWN_AND_SERI
 from quorumlog.node.config.mechanisms import parse_plain_users
 from quorumlog.node.config.printing import as_toml
 from quorumlog.node.controller.first_users import parse_users
-from quorumlog.node.storage.opening import open_storage
+from quorumlog.node.data_directory import open_storage
 from quorumlog.testing import Cluster
 
 ONE = {

@@ -6,8 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from quorumlog.node import commands, process
-from quorumlog.node.storage.commands import format_command
-from quorumlog.node.storage.opening import open_storage
+from quorumlog.node.data_directory import open_storage
+from quorumlog.node.offline.formatting import format_command
 from quorumlog.raft.identity import read_identity
 
 

@@ -23,7 +23,13 @@ from tests.fakes.loop import SimLoop
 from tests.sim.machine import WALL_START_MS
 from tests.sim.wire import ClientStream, SimWire
 
-WITH_RANDOM_IDS = ("admin.flushing", "admin.mirrors.verifying", "admin.topics", "node.recovery.disk", "node.recovery.restoration")
+WITH_RANDOM_IDS = (
+    "admin.flushing",
+    "admin.mirrors.verifying",
+    "admin.topics",
+    "node.offline.bucket_restore.disk",
+    "node.offline.bucket_restore.restoration",
+)
 
 
 class _Call(greenlet):

@@ -8,7 +8,7 @@ from quorumlog.testing import Cluster, MemoryObjects
 from tests.cli.conftest import run
 from tests.fakes import virtual_time
 from tests.mirror import operating
-from tests.node.recovery.disaster import restored
+from tests.node.offline.bucket_restore.disaster import restored
 from tests.tiering.shop import TIERED, TIMEOUT_S, read, transaction, write
 
 __all__ = ["run"]

@@ -16,7 +16,7 @@ from quorumlog.host.objects import ObjectStoreError
 from quorumlog.local.memory import machine
 from quorumlog.metadata.machine import load_image
 from quorumlog.node.config import load_config
-from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
+from quorumlog.node.offline.bucket_restore.restoration import BucketRestore, RestoreOptions
 from quorumlog.partitions.remote.backup import METADATA_MAGIC
 from quorumlog.partitions.remote.sealed import verify_and_strip_seal
 from quorumlog.testing import Cluster, MemoryObjects

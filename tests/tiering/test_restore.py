@@ -21,8 +21,8 @@ from quorumlog.local.certificates import make_certificates, node_pair
 from quorumlog.local.memory.storage import Medium, MemoryDisk, MemoryStore
 from quorumlog.node.__main__ import main
 from quorumlog.node.config import load_config
-from quorumlog.node.recovery import completion, restoration
-from quorumlog.node.recovery.report import RestoreReport
+from quorumlog.node.offline.bucket_restore import completion, restoration
+from quorumlog.node.offline.bucket_restore.report import RestoreReport
 from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectFaults
 from tests.fakes.s3 import FakeS3, serving
 from tests.sorting import slow_except

@@ -8,10 +8,10 @@ import pytest
 from quorumlog.admin import Admin
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.node.config import load_config
-from quorumlog.node.recovery.plan import PLAN, RESULT, read_document
-from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions, RestoreRefused
+from quorumlog.node.offline.bucket_restore.plan import PLAN, RESULT, read_document
+from quorumlog.node.offline.bucket_restore.restoration import BucketRestore, RestoreOptions, RestoreRefused
 from tests.fakes.virtual_time import run
-from tests.node.recovery.disaster import committed, restore_node, restored, store_with
+from tests.node.offline.bucket_restore.disaster import committed, restore_node, restored, store_with
 from tests.support.waiting import wait_until
 from tests.tiering.shop import wait_uploaded, write
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 
 from quorumlog.metadata.image import RemoteLog
-from quorumlog.node.recovery.batches import with_offset_and_epoch
+from quorumlog.node.offline.bucket_restore.batches import with_offset_and_epoch
 from quorumlog.partitions.remote.layout import Stamp, manifest_name
 from quorumlog.partitions.remote.manifest import PAGE_ENTRIES, Manifest
 from quorumlog.partitions.remote.segment_object import pack

@@ -19,7 +19,7 @@ from quorumlog.host.disk import RealDisk
 from quorumlog.host.store import RocksStore
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import PartitionState
-from quorumlog.node.storage.opening import open_storage
+from quorumlog.node.data_directory import open_storage
 from quorumlog.partitions.partition import Partition, PartitionSettings
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch

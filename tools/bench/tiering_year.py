@@ -20,7 +20,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import RemoteRecord
 from quorumlog.metadata.replay import replay_all
-from quorumlog.node.recovery.plan import MAGIC, RESULT, encode_document
+from quorumlog.node.offline.bucket_restore.plan import MAGIC, RESULT, encode_document
 from quorumlog.partitions.remote.layout import partition_directory
 from quorumlog.partitions.remote.sealed import verify_and_strip_seal
 from quorumlog.testing import LocalCluster

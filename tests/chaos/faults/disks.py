@@ -4,7 +4,7 @@ import random
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from quorumlog.node.storage.journaled import find_incomplete
+from quorumlog.node.offline.log_files.journaled import find_incomplete
 from quorumlog.partitions.journal.file import DAMAGED, JOURNAL
 from tests.chaos.faults.damage import damage_journal
 from tests.chaos.faults.fault import Fault, FaultImpact

@@ -13,7 +13,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.mirrors import control
 from quorumlog.admin.mirrors.plan import MirrorSpec, plan_mirror
-from quorumlog.node.recovery import restoration
+from quorumlog.node.offline.bucket_restore import restoration
 from quorumlog.partitions.mirroring import PartitionMirror
 from quorumlog.testing import Cluster, MemoryObjects
 from quorumlog.wire.batches import CONTROL, TRANSACTIONAL, iterate_headers, read_header

@@ -3,7 +3,7 @@
 import pytest
 
 from quorumlog.coordinators.groups.codec import CorruptRecord, decode_record, encode_record
-from quorumlog.node.recovery.batches import GroupRecords
+from quorumlog.node.offline.bucket_restore.batches import GroupRecords
 from tests.coordinators.streams.kafka_records import KAFKA
 
 

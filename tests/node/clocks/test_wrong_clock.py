@@ -14,7 +14,7 @@ from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
 from tests.node.cluster import CLIENT, cluster_of, on_nodes, skip
 from tests.node.features.shares.stage import QueueHarness, on_a_queue
-from tests.node.recovery.disaster import BUCKET
+from tests.node.offline.bucket_restore.disaster import BUCKET
 
 pytestmark = pytest.mark.slow
 

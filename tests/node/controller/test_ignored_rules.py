@@ -20,7 +20,7 @@ from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.config import load_config
 from quorumlog.node.controller.first_users import parse_users
 from quorumlog.node.controller.ignored_rules import LAST_START_KEY, IgnoredRules
-from quorumlog.node.storage.opening import open_storage
+from quorumlog.node.data_directory import open_storage
 from quorumlog.proto.peers_pb2 import Openness
 from quorumlog.testing import Cluster, LocalCluster
 from tests.fakes.store import SimStore

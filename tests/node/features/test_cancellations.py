@@ -11,7 +11,7 @@ from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
 from tests.node.features.delayed_records import DELAYS, FULL, TAKEN, THREE_WAIT, later
 from tests.node.features.tenant_limit import limit
-from tests.node.recovery.disaster import TransactionalWriter
+from tests.node.offline.bucket_restore.disaster import TransactionalWriter
 from tests.partitions.delays.stage import record
 
 AGAIN = ErrorCode.not_enough_replicas

@@ -9,7 +9,7 @@ from quorumlog.node.features.tiering.feature import TieredStorage
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes, skip
 from tests.node.features.delayed_records import DELAYS, later
-from tests.node.recovery.disaster import BUCKET
+from tests.node.offline.bucket_restore.disaster import BUCKET
 from tests.partitions.delays.stage import record
 from tests.support.counted_calls import counting_calls
 

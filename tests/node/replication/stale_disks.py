@@ -5,9 +5,9 @@ import copy
 from contextlib import nullcontext
 from unittest.mock import patch
 
+from quorumlog.node.offline.log_files.stray_records import StrayRecords
+from quorumlog.node.offline.log_files.strays import find_strays
 from quorumlog.node.replication.live.settling import SETTLED_AFTER_S
-from quorumlog.node.storage.stray_records import StrayRecords
-from quorumlog.node.storage.strays import find_strays
 from quorumlog.partitions.flushing import SyncedEnd
 from quorumlog.wire.records.record import Record
 

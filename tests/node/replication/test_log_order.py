@@ -9,11 +9,11 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.host.ports import StorageError, WriteBatch
+from quorumlog.node.offline.log_files.stray_records import StrayRecords
+from quorumlog.node.offline.log_files.strays import find_strays
 from quorumlog.node.repair import tails
 from quorumlog.node.repair.diverged_logs import ATTEMPTS_MAX, RETRY_PAUSE_S, DivergedLogs
 from quorumlog.node.replication.strays import is_tail
-from quorumlog.node.storage.stray_records import StrayRecords
-from quorumlog.node.storage.strays import find_strays
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record

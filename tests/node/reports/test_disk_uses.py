@@ -4,9 +4,9 @@ from uuid import UUID
 
 import pytest
 
+from quorumlog.node.data_directory import STORE_DIRECTORY
 from quorumlog.node.features.tiering import cache
 from quorumlog.node.reports.disk_uses import sum_by_use
-from quorumlog.node.storage.opening import STORE_DIRECTORY
 from quorumlog.partitions.log.directory import directory_name
 from quorumlog.wire.ids import TopicPartition
 

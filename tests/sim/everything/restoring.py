@@ -2,8 +2,8 @@
 
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.image import Image
-from quorumlog.node.recovery.report import RestoreReport
-from quorumlog.node.recovery.restoration import BucketRestore, RestoreOptions
+from quorumlog.node.offline.bucket_restore.report import RestoreReport
+from quorumlog.node.offline.bucket_restore.restoration import BucketRestore, RestoreOptions
 from tests.sim.everything.ledger import Ledger, NamedPartition
 from tests.sim.everything.site import Site
 from tests.sim.everything.topics import COMPACTION, TIERS

@@ -102,9 +102,11 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         breaks="The disks get the objects that have waiting records, and the manifest says where these begin.",
         needs="A restore of a tiered topic with delays, and without deduplication.",
         edits=(
-            edit("quorumlog.node.recovery.completion:Completion._add_tail", (", *copied.progress.trace.entries", "")),
             edit(
-                "quorumlog.node.recovery.completion:Completion._complete_tiered",
+                "quorumlog.node.offline.bucket_restore.completion:Completion._add_tail", (", *copied.progress.trace.entries", "")
+            ),
+            edit(
+                "quorumlog.node.offline.bucket_restore.completion:Completion._complete_tiered",
                 ("waiting_from=waiting_from", "waiting_from=old.end_offset"),
             ),
         ),
@@ -115,7 +117,7 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="restore-drops-event-ids",
         breaks="The disks get the objects within the window of deduplication.",
         needs="A restore of a tiered topic with events.",
-        edits=(edit("quorumlog.node.recovery.completion:Completion._add_tail", (" *recent,", "")),),
+        edits=(edit("quorumlog.node.offline.bucket_restore.completion:Completion._add_tail", (" *recent,", "")),),
         seeds=80,
         judge="everything",
     ),
@@ -131,7 +133,9 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="restore-ignores-the-cut",
         breaks="A restore ends each partition before its first incomplete transaction.",
         needs="A disaster between the uploads of two partitions of a transaction.",
-        edits=(edit("quorumlog.node.recovery.restoration:BucketRestore._copy", ("await cutting.apply(cut)", "pass")),),
+        edits=(
+            edit("quorumlog.node.offline.bucket_restore.restoration:BucketRestore._copy", ("await cutting.apply(cut)", "pass")),
+        ),
         seeds=200,
         judge="everything",
     ),

@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.coordinators.groups.codec import decode_record
 from quorumlog.coordinators.groups.share.records import ShareChange
-from quorumlog.node.recovery.batches import GroupRecords
+from quorumlog.node.offline.bucket_restore.batches import GroupRecords
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.interventions import replay_member_id

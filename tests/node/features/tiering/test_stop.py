@@ -7,7 +7,7 @@ import pytest
 from quorumlog.local.memory.objects import ObjectFaults
 from tests.fakes.virtual_time import run
 from tests.node.cluster import cluster_of, on_nodes
-from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, block, committed, restored
+from tests.node.offline.bucket_restore.disaster import BUCKET, COMPACTED, TIERED, block, committed, restored
 from tests.partitions.delays.stage import record
 
 RARELY = BUCKET | {"remote_upload_interval_ms": "3600000"}
