@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from itertools import count
 from math import inf
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from kombu.message import Message
 from kombu.transport.base import StdChannel
@@ -28,9 +28,7 @@ from .routing import is_command_queue, is_reply_queue
 from .stock import REFILL_S, Stock
 from .topics import CLIENT_ID
 from .unsupported import PRIORITIES, warn_of
-
-if TYPE_CHECKING:
-    from .transport import Transport
+from .url import BrokerAddress
 
 logger = logging.getLogger(__name__)
 
@@ -55,15 +53,31 @@ class Consumer(NamedTuple):
     no_ack: bool
 
 
+class Connection(Protocol):
+    """What a channel uses of the `Transport` that has created it."""
+
+    channels: list[Channel]  # the open ones; a channel removes itself
+    command_queues: set[str]
+
+    @property
+    def address(self) -> BrokerAddress: ...
+
+    @property
+    def timeout_s(self) -> float: ...
+
+    def wake(self) -> None:
+        """Signal that a channel may have a message. Safe to call from any thread."""
+
+
 class Channel(Declarations, StdChannel):  # type: ignore[misc]  # kombu is untyped for mypy
     """One channel of a `Transport`. Its method names and arguments are AMQP's.
 
     The tasks that it has passed on stay locked until they are acknowledged, or until the channel is closed.
     """
 
-    def __init__(self, connection: "Transport", channel_id: int) -> None:
+    def __init__(self, connection: Connection, channel_id: int) -> None:
         super().__init__(connection.address, connection.timeout_s)
-        self.connection: Transport | None = connection  # kombu takes None as closed
+        self.connection: Connection | None = connection  # kombu takes None as closed
         self.channel_id = channel_id
         self._wake = connection.wake
         self._command_queues = connection.command_queues
