@@ -32,7 +32,7 @@ CLIENTS = {"groups": 12, "producers": 12, "users": 2}  # their requests are smal
 EXPIRY_DAYS = 8  # longer than a node keeps producers, transactional ids, tombstones and active segments
 EXPIRY_ROUNDS = 3  # an id expires, its tombstone is compacted, and the tombstone is purged
 LEVEL_WITHIN_S = 120.0
-OWNERS_SHOWN = 5
+OWNERS_SHOWN = 12
 
 
 class Life:
@@ -96,8 +96,8 @@ def age(cluster: AgedCluster, counts: Counts, *, measured_restarts: int) -> list
     let_expire(cluster)
     say("warmed up")
     young_restarts = cluster.measure_restarts(measured_restarts)
+    young_holdings = cluster.holdings()  # first, because the search gives objects their attribute dictionaries
     young = cluster.measure()
-    young_holdings = cluster.holdings()
 
     life.live_until({name: total for name, (_, total) in counts.items()})
     let_expire(cluster)
@@ -106,7 +106,10 @@ def age(cluster: AgedCluster, counts: Counts, *, measured_restarts: int) -> list
     deadline = time.monotonic() + LEVEL_WITHIN_S
     while any(grown(young[node_id], old[node_id]) for node_id in old) and time.monotonic() < deadline:
         let_expire(cluster)  # deletions and compactions may lag on a busy machine
-        old = cluster.measure()
+        # A measurement collects the garbage, so only the first one shows whether the node does that by itself.
+        old = {
+            node_id: figures | {"memory_bytes": old[node_id]["memory_bytes"]} for node_id, figures in cluster.measure().items()
+        }
 
     faults = [*bugs_in(cluster.processes), *compare(cluster.RESTARTED, young_restarts, old_restarts)]
     for node_id, holdings in cluster.holdings().items():

@@ -6,9 +6,13 @@ import logging
 import sys
 from collections import Counter, deque
 from collections.abc import Iterable
+from functools import cache
 from types import CodeType, FunctionType, ModuleType
 
+from quorumlog.partitions.partition import Partition
+
 SHARED = (type, ModuleType, CodeType, logging.Logger, asyncio.AbstractEventLoop)
+CACHE = type(cache(len))
 FEW = 20  # a collection with no more items is a part of its owner, and its items have their own attributes
 
 
@@ -20,6 +24,7 @@ def holdings(root: object, *, without: Iterable[object] = ()) -> Counter[str]:
     while waiting:
         holder, owner, is_in_collection = waiting.popleft()
         sizes[owner] += sys.getsizeof(holder)
+        is_in_collection &= not isinstance(holder, Partition)  # their number is fixed, so what grows is inside
         is_in_collection |= isinstance(holder, dict | list | set | deque | tuple) and len(holder) > FEW
         names = {} if is_in_collection else _attribute_names(holder)
         for held in _referents(holder):
@@ -27,6 +32,16 @@ def holdings(root: object, *, without: Iterable[object] = ()) -> Counter[str]:
                 seen.add(id(held))
                 waiting.append((held, names.get(id(held), owner), is_in_collection))
     return sizes
+
+
+def function_caches() -> set:
+    """Return the product's functions that cache their results."""
+    modules = [module for name, module in sys.modules.items() if name.startswith("quorumlog.")]
+    return {value for module in modules for value in vars(module).values() if isinstance(value, CACHE)}
+
+
+def cache_holdings() -> Counter[str]:
+    return Counter({f"{cached.__module__}.{cached.__name__}": holdings(cached).total() for cached in function_caches()})
 
 
 def _referents(holder: object) -> Iterable[object]:

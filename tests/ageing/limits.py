@@ -14,6 +14,7 @@ GROWTH_MAX: Figures = {
     "open_files": 12,
     "files": 20,
     "store_content_bytes": 64 * KIB,
+    "raft_entries": 50,  # between two snapshots
     "store_bytes": 16 * MIB,  # two write-ahead logs
     "other_file_bytes": 1 * MIB,
     "start_memory_bytes": 24 * MIB,  # the replay of a full write-ahead log

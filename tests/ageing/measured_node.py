@@ -12,6 +12,8 @@ import re
 import runpy
 import sys
 import time
+from collections import Counter
+from itertools import product
 from pathlib import Path
 
 from quorumlog.host.clock import SystemClock
@@ -20,11 +22,15 @@ from quorumlog.host.memory import read_used_bytes
 from quorumlog.node import process
 from quorumlog.node.node import Node
 from quorumlog.partitions.log.log import Log
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.schema import MessageDirection, all_fields
 from tests.ageing.histories import short_histories
-from tests.ageing.holdings import holdings
+from tests.ageing.holdings import cache_holdings, function_caches, holdings
 
 VARIABLE = "AGEING_DIRECTORY"
 DAY_MS = 86_400_000
+KIND_POSITION = 25  # in the key of a partition
+RAFT_ENTRIES = "raft/entry"  # their sizes differ so much that only their number says whether they are level
 IN_ROCKSDB = ("rocksdb.size-all-mem-tables", "rocksdb.block-cache-usage")
 
 
@@ -73,14 +79,26 @@ class Commands:
 
     def contents(self) -> dict[str, int]:
         """Return the sizes of the heap and of the store without their garbage, which show far smaller leaks."""
+        _level_caches()
         gc.collect()
         return {
             "python_blocks": sys.getallocatedblocks(),
-            "store_content_bytes": sum(len(key) + len(value) for key, value in self._node.host.store.scan(b"", b"\xff")),
+            "store_content_bytes": sum(size for kind, size in self._stored().items() if kind != RAFT_ENTRIES),
+            "raft_entries": sum(key.startswith(RAFT_ENTRIES.encode()) for key, _ in self._node.host.store.scan(b"", b"\xff")),
         }
 
     def holdings(self) -> dict[str, int]:
-        return holdings(self._node)
+        return holdings(self._node) + cache_holdings() + Counter({f"store {kind}": size for kind, size in self._stored().items()})
+
+    def _stored(self) -> Counter[str]:
+        """Return the bytes in the store by the kind of their keys."""
+        sizes = Counter()
+        for key, value in self._node.host.store.scan(b"", b"\xff"):
+            kind = (
+                f"part/{chr(key[KIND_POSITION])}" if key.startswith(b"part/") else re.match(rb"[a-z-]*/?[a-z-]*", key)[0].decode()
+            )
+            sizes[kind] += len(key) + len(value)
+        return sizes
 
 
 class MeasuredNode(Node):
@@ -88,6 +106,15 @@ class MeasuredNode(Node):
         path = Path(os.environ[VARIABLE], f"socket-{self.config.node_id}")
         self._commands = await asyncio.start_unix_server(Commands(self).serve, path)
         await super().start()
+
+
+def _level_caches() -> None:
+    """Empty the caches of functions that have a bound, and load the schemas that the first request of each kind would load."""
+    for cached in function_caches():
+        if cached.cache_parameters()["maxsize"] is not None:
+            cached.cache_clear()
+    for api_key, direction in product(ApiKey, MessageDirection):
+        all_fields(api_key, direction, ())
 
 
 def _truncate_and_count(log: Log, offset: int, truncate=Log.truncate, **how: bool) -> None:
