@@ -1,6 +1,7 @@
 """Cgroups that limit the memory of a test's processes. Needs root."""
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,8 +15,8 @@ REMOVAL_TIMEOUT_S = 20.0
 
 @contextmanager
 def memory_cgroup(name: str, limit_bytes: int) -> Iterator[Path]:
-    """Create a cgroup below that of this process, and yield its directory. Its processes must end within the block."""
-    group = _own_cgroup() / f"quorumlog-{os.getpid()}-{name}"
+    """Create a cgroup, and yield its directory. Its processes must end within the block."""
+    group = _parent() / f"quorumlog-{os.getpid()}-{name}"
     group.mkdir()
     try:
         limit_file = next((group / file for file in LIMIT_FILES if (group / file).exists()), None)
@@ -27,7 +28,7 @@ def memory_cgroup(name: str, limit_bytes: int) -> Iterator[Path]:
         wait_until(lambda: group.rmdir() is None, f"{group} is empty", timeout_s=REMOVAL_TIMEOUT_S, retry_on=OSError)
 
 
-def _own_cgroup() -> Path:
-    lines = Path("/proc/self/cgroup").read_text().splitlines()
-    paths = {controllers: path.lstrip("/") for _, controllers, path in (line.split(":", 2) for line in lines)}
-    return MOUNT / "memory" / paths["memory"] if "memory" in paths else MOUNT / paths[""]
+def _parent() -> Path:
+    """Return the cgroup of this process with v1. With v2, only the root can have both processes and children with limits."""
+    own = re.search(r"^\d+:memory:/(.*)$", Path("/proc/self/cgroup").read_text(), re.MULTILINE)
+    return MOUNT / "memory" / own[1] if own else MOUNT
