@@ -2,6 +2,12 @@
 
 Admin -> Topics, ... -> Transport (retries, partial failure) -> Connection (TLS, SASL) -> wire.client
 
+    programs    backup/, mirrors/, way_back/, manifest/, diagnosis/, dependents/, dead_letters/, ...
+    libraries   records/, schemas/, sharing/, ...
+    client      client.py, a module for each attribute of `Admin`, transport.py, connection.py
+
+A module imports nothing from a row above its own. The import contract in pyproject.toml gives each module its place.
+
 Change here: a request to a cluster, its retries and its errors.
 """
 

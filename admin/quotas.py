@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from quorumlog.security.authorizer import address_of
 from quorumlog.wire.codes import ApiKey
 
-from .diagnosis import spelling
 from .errors import InvalidInput, checked
 from .suggest import unknown
 from .transport import Transport
@@ -79,14 +78,3 @@ def as_node_knows(entity: Entity) -> Entity:
     user = entity.get("user")
     ip = entity.get("ip")
     return {**entity, **({"user": user.removeprefix("User:")} if user else {}), **({"ip": address_of(ip) or ip} if ip else {})}
-
-
-def misspelling(entity: Entity) -> str | None:
-    """Return a message if a name of the entity looks like a mistake, such as a wildcard, and otherwise None."""
-    checks = {"user": spelling.of_user, "client-id": spelling.of_name, "ip": spelling.of_address}
-    for kind, name in entity.items():
-        if name in ("*", "<default>", EACH):
-            return f"{name} is no wildcard in a quota; --{kind}-default means each one"
-        if name is not None and (problem := checks[kind](name)):
-            return problem
-    return None

@@ -8,8 +8,11 @@ from typing import Any
 import click
 
 from quorumlog.admin import Admin, NotFound
+from quorumlog.admin.dead_letters.guard import LetterGuard
+from quorumlog.admin.dead_letters.replay import Replay
+from quorumlog.admin.dead_letters.routing import Router, to_group, to_source
+from quorumlog.admin.dead_letters.settled import delete_settled
 from quorumlog.admin.records.filters import Accepts, expression
-from quorumlog.admin.records.letter_guard import LetterGuard
 from quorumlog.admin.records.letters import (
     ATTEMPTS,
     SHARE_ID,
@@ -22,9 +25,6 @@ from quorumlog.admin.records.letters import (
     wants,
 )
 from quorumlog.admin.records.positions import Goal
-from quorumlog.admin.records.replay import Replay
-from quorumlog.admin.records.routing import Router, to_group, to_source
-from quorumlog.admin.records.settled_letters import delete_settled
 from quorumlog.admin.records.shown import iso_time
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted

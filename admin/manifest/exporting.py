@@ -11,7 +11,8 @@ import yaml
 from quorumlog.admin.acls import WILDCARD, Acl, PatternType, ResourceType
 from quorumlog.admin.diagnosis.access import word_of
 from quorumlog.admin.errors import AdminError, InvalidInput
-from quorumlog.admin.quotas import BYTE_RATES, as_node_knows, misspelling
+from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.quotas import BYTE_RATES, as_node_knows
 from quorumlog.admin.schemas.choice import NotNamed
 from quorumlog.admin.schemas.registry import each
 from quorumlog.admin.schemas.subjects import schema_text

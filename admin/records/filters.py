@@ -5,9 +5,9 @@ from typing import Any
 
 from confluent_kafka import Message
 
+from quorumlog.admin import exact_json
 from quorumlog.admin.errors import InvalidInput
 
-from . import exact
 from .headers import headers_of
 
 Accepts = Callable[[Message], bool]
@@ -77,8 +77,8 @@ def by_field(text: str) -> Accepts:
 
     def accepts(message: Message) -> bool:
         try:
-            value = _field(exact.loads(message.value() or b"", exact.BY_VALUE), path)
-            return wanted == (value if isinstance(value, str) else exact.dumps(value))
+            value = _field(exact_json.loads(message.value() or b"", exact_json.BY_VALUE), path)
+            return wanted == (value if isinstance(value, str) else exact_json.dumps(value))
         except ValueError, LookupError, RecursionError:  # the last one for a value that is nested too deeply
             return False
 

@@ -7,9 +7,9 @@ from typing import Any
 
 from confluent_kafka import Message
 
+from quorumlog.admin import exact_json
 from quorumlog.admin.errors import InvalidInput
 
-from . import exact
 from .headers import headers_of
 
 __all__ = ["LineError", "Record", "read_record", "record_fields"]
@@ -61,7 +61,7 @@ def read_record(line: bytes, *, is_strict: bool = False) -> Record:
     With `is_strict`, unknown fields are refused: a user's own object with a field `value` would lose them.
     """
     try:
-        fields = exact.loads(line)
+        fields = exact_json.loads(line)
     except ValueError as error:
         raise LineError(f"is not JSON: {error}") from error
     if not isinstance(fields, dict) or not {"value", "value_base64"} & fields.keys():
@@ -75,7 +75,7 @@ def read_record(line: bytes, *, is_strict: bool = False) -> Record:
     ):
         raise LineError("""has 'headers' that are not a list like [{"key": "a", "value": "b"}]""")
     if time_ms is not None and (type(time_ms) is not int or not 0 < time_ms < 1 << 63):
-        raise LineError(f"has the 'timestamp_ms' {exact.dumps(time_ms)[:40]}; expected are milliseconds since 1970")
+        raise LineError(f"has the 'timestamp_ms' {exact_json.dumps(time_ms)[:40]}; expected are milliseconds since 1970")
     topic = fields.get("topic")
     partition = fields.get("partition")
     named = tuple((header["key"], _content(header, "value")) for header in headers)
@@ -105,7 +105,7 @@ def content_of(value: Any, name: str, *, ensure_ascii: bool = False) -> bytes | 
     if value is None:
         return None
     try:
-        return (value if isinstance(value, str) else exact.dumps(value, ensure_ascii=ensure_ascii)).encode()
+        return (value if isinstance(value, str) else exact_json.dumps(value, ensure_ascii=ensure_ascii)).encode()
     except UnicodeEncodeError as error:
         raise LineError(f"has half of a surrogate pair in the field {name!r}") from error
     except RecursionError:

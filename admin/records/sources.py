@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+from quorumlog.admin import exact_json
 from quorumlog.admin.errors import InvalidInput
 
-from . import exact
 from .files import Input
 from .lines import Header, LineError, Record, content_of, read_record
 from .tables import Table
@@ -77,7 +77,7 @@ def key_from_field(field: str) -> Split:
 
     def split(line: bytes) -> tuple[bytes | None, bytes]:
         try:
-            fields = exact.loads(line, exact.BY_VALUE)
+            fields = exact_json.loads(line, exact_json.BY_VALUE)
         except ValueError as error:
             raise LineError(f"is not JSON, so it has no field {field!r}: {error}") from error
         if not isinstance(fields, dict) or field not in fields:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any, Protocol
 
-from quorumlog.admin.records import exact
+from quorumlog.admin import exact_json
 from quorumlog.admin.schemas.avro_parsed import UNITS_MAX, ParsedAvro
 from quorumlog.admin.schemas.avro_values import native, spelled
 from quorumlog.admin.schemas.decoder import Decoder, Named, PayloadError, UnknownSchema, UnreadableSchema, unframe, used_schemas
@@ -110,7 +110,8 @@ def _loaded(text: bytes) -> Any:
 
 def _with_all_digits(text: bytes) -> bytes:
     """Rewrite JSON on one line, without rounding long decimals."""
-    return exact.dumps(exact.loads(text, exact.BY_VALUE)).encode(errors="backslashreplace")  # for an unpaired surrogate
+    written = exact_json.dumps(exact_json.loads(text, exact_json.BY_VALUE))
+    return written.encode(errors="backslashreplace")  # for an unpaired surrogate
 
 
 class AvroCodec:

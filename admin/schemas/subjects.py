@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from quorumlog.admin.errors import NotFound
-from quorumlog.admin.records.exact import BY_VALUE
+from quorumlog.admin.exact_json import BY_VALUE
 from quorumlog.admin.schemas.registry import Registry, each
 from quorumlog.admin.suggest import unknown
 

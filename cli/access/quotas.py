@@ -6,7 +6,8 @@ from typing import Any
 import click
 
 from quorumlog.admin import Admin
-from quorumlog.admin.quotas import EACH, KEYS, TYPES, Entity, Limit, Quotas, as_node_knows, misspelling, value_of
+from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.quotas import EACH, KEYS, TYPES, Entity, Limit, Quotas, as_node_knows, value_of
 from quorumlog.cli.access.spelling import as_written_option, refuse_misspelling
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import admin_option, click_type_from, confirm_removal, parse_key_value, removal_options

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka import Message
 
 from quorumlog.admin import AdminError
+from quorumlog.admin.dead_letters.routing import to_group, to_source
 from quorumlog.admin.records import letters
 from quorumlog.admin.records.filters import expression
 from quorumlog.admin.records.letters import TOPIC_NAME, letter_of, replayed_offsets, wants
-from quorumlog.admin.records.replay import to_group, to_source
 from quorumlog.cli.dlq import cause_rows
 from quorumlog.clients.retries import records
 from quorumlog.clients.retries.names import retry_topic

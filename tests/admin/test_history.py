@@ -4,10 +4,11 @@ import pytest
 
 from quorumlog.admin import Admin, NotFound, TopicPartition
 from quorumlog.admin.configs import Configs
+from quorumlog.admin.dead_letters.replay import Replay
+from quorumlog.admin.dead_letters.routing import to_source
 from quorumlog.admin.errors import partly
 from quorumlog.admin.records.history import OtherTopic, StoredPosition, resume
 from quorumlog.admin.records.letters import read_letters
-from quorumlog.admin.records.replay import Replay, to_source
 from quorumlog.testing import Cluster, MemoryObjects
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import lineage_report

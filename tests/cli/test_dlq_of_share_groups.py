@@ -10,9 +10,9 @@ from confluent_kafka import AcknowledgeType
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.dead_letters.replay import Replay
 from quorumlog.admin.errors import Refused
 from quorumlog.admin.records.letters import read_letters
-from quorumlog.admin.records.replay import Replay
 from quorumlog.admin.shares import Shares
 from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.identity import webhook_id

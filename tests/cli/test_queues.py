@@ -8,8 +8,8 @@ from confluent_kafka import AcknowledgeType, Producer
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Kind, Resource
+from quorumlog.admin.dead_letters.replay import Replay
 from quorumlog.admin.errors import AdminError, Refused
-from quorumlog.admin.records.replay import Replay
 from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
 from quorumlog.wire.codes import ApiKey, ErrorCode

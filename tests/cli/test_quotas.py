@@ -3,7 +3,7 @@
 import click
 import pytest
 
-from quorumlog.admin.quotas import misspelling
+from quorumlog.admin.quota_spelling import misspelling
 from quorumlog.cli.access.quotas import as_node_knows, entity_of, limit_of
 from quorumlog.cli.access.spelling import refuse_misspelling
 

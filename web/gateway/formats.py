@@ -9,7 +9,7 @@ from typing import Any, Literal
 import msgspec
 from confluent_kafka import Message
 
-from quorumlog.admin.records import exact
+from quorumlog.admin import exact_json
 from quorumlog.admin.records.headers import headers_or_mark
 from quorumlog.admin.schemas.decoder import KEY, VALUE, Part, PayloadError, UnknownSchema, schema_header, subject_of
 
@@ -134,6 +134,6 @@ def unmasked(text: bytes) -> bytes:
 def as_key(text: bytes) -> bytes:
     """Normalize the escapes in a JSON key, so that equal keys have equal bytes whichever client sends them. Raises ValueError."""
     try:
-        return compact(exact.dumps(exact.loads(text)).encode(errors="backslashreplace")) if b"\\" in text else text
+        return compact(exact_json.dumps(exact_json.loads(text)).encode(errors="backslashreplace")) if b"\\" in text else text
     except RecursionError:
         raise ValueError("is nested too deeply") from None

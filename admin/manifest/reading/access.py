@@ -7,7 +7,8 @@ from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.grants import TYPES, WORDS, Resource, acls_for, principal, without_meaning
 from quorumlog.admin.manifest.model import DeclaredQuotas, QuotaEntity
-from quorumlog.admin.quotas import as_node_knows, misspelling, value_of
+from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.quotas import as_node_knows, value_of
 from quorumlog.admin.suggest import unknown
 from quorumlog.metadata.access.acls import check_acl
 from quorumlog.metadata.access.quotas import CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS

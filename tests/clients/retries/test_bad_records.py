@@ -7,10 +7,11 @@ from confluent_kafka import Producer
 from kafka import KafkaProducer
 
 from quorumlog.admin import Admin
+from quorumlog.admin.dead_letters.replay import Replay
+from quorumlog.admin.dead_letters.routing import to_source
 from quorumlog.admin.records.letters import read_letters
 from quorumlog.admin.records.positions import EARLIEST, spans
 from quorumlog.admin.records.reading import Reader
-from quorumlog.admin.records.replay import Replay, to_source
 from quorumlog.clients import retries
 from quorumlog.testing import Cluster
 from tests.support.events import create_topic

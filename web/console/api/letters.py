@@ -12,9 +12,12 @@ from fastapi import APIRouter
 from pydantic import Field
 from starlette.responses import StreamingResponse
 
+from quorumlog.admin.dead_letters.guard import LetterGuard
+from quorumlog.admin.dead_letters.replay import Replay
+from quorumlog.admin.dead_letters.routing import COUNT_MAX, Router, to_group, to_source
+from quorumlog.admin.dead_letters.settled import delete_settled
 from quorumlog.admin.records.decoding import LenientDecoder
 from quorumlog.admin.records.filters import expression
-from quorumlog.admin.records.letter_guard import LetterGuard
 from quorumlog.admin.records.letters import (
     ATTEMPTS,
     CONNECTOR,
@@ -32,9 +35,6 @@ from quorumlog.admin.records.letters import (
     wants,
 )
 from quorumlog.admin.records.positions import EARLIEST, spans
-from quorumlog.admin.records.replay import Replay
-from quorumlog.admin.records.routing import COUNT_MAX, Router, to_group, to_source
-from quorumlog.admin.records.settled_letters import delete_settled
 from quorumlog.web.console.viewers import Viewer
 
 from .common import LINES, Body, Int64, Number, Viewing, changes_nothing, streamed

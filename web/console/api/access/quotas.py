@@ -8,7 +8,8 @@ from fastapi import APIRouter
 from pydantic import Field
 
 from quorumlog.admin import InvalidInput, NotFound
-from quorumlog.admin.quotas import Entity, as_node_knows, misspelling, value_of
+from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.quotas import Entity, as_node_knows, value_of
 from quorumlog.web.console.api.common import Body, Viewing
 
 from .spelling import refuse_misspelling

@@ -13,10 +13,10 @@ from confluent_kafka import KafkaError, KafkaException, Message
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import Refused, if_offered
+from quorumlog.admin.records import clients
+from quorumlog.admin.records.letters import DISCARDED, PARTITION, REPLAYED, Letter, PartitionOffset
+from quorumlog.admin.records.lines import Header
 
-from . import clients
-from .letters import DISCARDED, PARTITION, REPLAYED, Letter, PartitionOffset
-from .lines import Header
 from .originals import with_records
 from .routing import COUNT_MAX, KEPT, Router, Target, in_batches, to_group, to_source
 

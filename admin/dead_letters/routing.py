@@ -14,6 +14,20 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.delays import is_delay_header
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted
 from quorumlog.admin.queue_creation import is_queue
+from quorumlog.admin.records.headers import headers_of
+from quorumlog.admin.records.letters import (
+    ATTEMPTS,
+    GROUP,
+    OFFSET,
+    PARTITION,
+    REPLAYS,
+    TIMESTAMP,
+    TOPIC,
+    Letter,
+    PartitionOffset,
+    is_cause,
+)
+from quorumlog.admin.records.lines import Header
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, copy_header, read_origins, webhook_id
 from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
@@ -22,9 +36,6 @@ from quorumlog.metadata.features.shares import FINISHED_RETENTION
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record
 
-from .headers import headers_of
-from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYS, TIMESTAMP, TOPIC, Letter, PartitionOffset, is_cause
-from .lines import Header
 from .originals import existing
 
 COUNT_MAX = 500  # dead-letter records in one transaction or request

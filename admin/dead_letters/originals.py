@@ -8,12 +8,11 @@ from confluent_kafka import Message
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import NotFound, if_permitted, partly
+from quorumlog.admin.records.history import NO_EPOCH, Diverged, StoredPosition, resume
+from quorumlog.admin.records.letters import LEADER_EPOCH, Letter, PartitionOffset
+from quorumlog.admin.records.positions import Span
+from quorumlog.admin.records.reading import Reader, low_memory_settings
 from quorumlog.wire.ids import TopicPartition
-
-from .history import NO_EPOCH, Diverged, StoredPosition, resume
-from .letters import LEADER_EPOCH, Letter, PartitionOffset
-from .positions import Span
-from .reading import Reader, low_memory_settings
 
 Sources = dict[PartitionOffset, tuple[TopicPartition, int]]  # by the partition and offset of the dead-letter record
 

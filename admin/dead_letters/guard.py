@@ -7,11 +7,10 @@ from contextlib import suppress
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered
 from quorumlog.admin.queue_creation import is_queue
+from quorumlog.admin.records.letters import ERROR, TOPIC_NAME, Letter, topics_of_letters
 from quorumlog.admin.shares import SHARE
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
 from quorumlog.wire.ids import TopicPartition
-
-from .letters import ERROR, TOPIC_NAME, Letter, topics_of_letters
 
 RETRY_SUFFIX = re.compile(r"\.retry\.\d+$")
 

@@ -5,11 +5,10 @@ from contextlib import closing
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, if_permitted
+from quorumlog.admin.records.letters import letter_batches
+from quorumlog.admin.records.positions import EARLIEST, spans
 from quorumlog.metadata.configs.share import TAKES_DEAD_LETTERS
 from quorumlog.wire.ids import TopicPartition
-
-from .letters import letter_batches
-from .positions import EARLIEST, spans
 
 SETTLED_KEPT_MS = 28 * 24 * 3600 * 1000  # other consumers of the topic have had time to read them
 
