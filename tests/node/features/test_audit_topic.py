@@ -83,7 +83,7 @@ def test_a_clean_stop_loses_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
         async def hand_over() -> None:  # in a larger cluster, the partition has another leader then
             node.audit.denied(ALICE, Operation.WRITE, ResourceType.TOPIC, "late")
 
-        monkeypatch.setattr(node, "_hand_over", hand_over)
+        monkeypatch.setattr(node._departure, "hand_over", hand_over)
         await node.stop()
         assert partition.high_watermark == 3
         assert stage.fatal == []
