@@ -24,7 +24,7 @@ MOST_SPECIFIC_FIRST = ("StandingFetch", "SessionFetch", "RepeatedFetch", "Fetch"
 
 
 @dataclass(frozen=True)
-class Path:
+class FetchPath:
     """The class that receives a request, and the fields of the request that select it."""
 
     name: str
@@ -36,11 +36,13 @@ class Path:
 each_path = pytest.mark.parametrize(
     "path",
     [
-        pytest.param(Path("Fetch", first_epoch=0, keeps_session=False, min_bytes=1), id="Fetch"),
-        pytest.param(Path("SessionFetch", first_epoch=0, keeps_session=True, min_bytes=2), id="SessionFetch"),
-        pytest.param(Path("RepeatedFetch", first_epoch=-1, keeps_session=False, min_bytes=2), id="RepeatedFetch"),
-        pytest.param(Path("StandingFetch", first_epoch=0, keeps_session=True, min_bytes=1), id="StandingFetch-session"),
-        pytest.param(Path("StandingFetch", first_epoch=-1, keeps_session=False, min_bytes=1), id="StandingFetch-sessionless"),
+        pytest.param(FetchPath("Fetch", first_epoch=0, keeps_session=False, min_bytes=1), id="Fetch"),
+        pytest.param(FetchPath("SessionFetch", first_epoch=0, keeps_session=True, min_bytes=2), id="SessionFetch"),
+        pytest.param(FetchPath("RepeatedFetch", first_epoch=-1, keeps_session=False, min_bytes=2), id="RepeatedFetch"),
+        pytest.param(FetchPath("StandingFetch", first_epoch=0, keeps_session=True, min_bytes=1), id="StandingFetch-session"),
+        pytest.param(
+            FetchPath("StandingFetch", first_epoch=-1, keeps_session=False, min_bytes=1), id="StandingFetch-sessionless"
+        ),
     ],
 )
 
