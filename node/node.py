@@ -87,6 +87,8 @@ from .repair.diverged_logs import DivergedLogs
 from .repair.range_repairs import RangeRepairs
 from .repair.replica_comparer import ReplicaComparer
 from .repair.scrubber import Scrubber
+from .repair.stray_search import StraySearch
+from .repair.strays import Strays
 from .replication.cold_reads import ColdReads
 from .replication.follower_side import FollowerSide
 from .replication.isr_updates import IsrUpdates
@@ -194,6 +196,7 @@ class Node:
         self.compactor = self._make_compactor()
         self.scrubber = self._make_scrubber()
         self.damage_reports = DamageReports(self.replicas.effects)
+        self.strays = Strays(host.disk, host.clock, self.agreed_clock, self._tasks)
         self.diverged_logs = self._make_diverged_logs(flush_worker)
         self.range_repairs = self._make_range_repairs()
         self.replica_comparer = self._make_replica_comparer()
@@ -271,7 +274,8 @@ class Node:
             Part("damage reports", run=partial(self.damage_reports.run, client, self.session), stop=self.damage_reports.close),
             Part("replicas", stop=self.replicas.close),
             # These work on the files of open logs.
-            Part("diverged logs", start=self.diverged_logs.limit_tails, stop=self.diverged_logs.close),
+            Part("strays", start=self.strays.limit_tails, stop=self.strays.close),
+            Part("diverged logs", stop=self.diverged_logs.close),
             Part("removed files", stop=self._restore_removed_files),
             Part("write-back", stop=self._write_back.close),
             Part("compactor", start=self.compactor.start, stop=self.compactor.close),
@@ -506,8 +510,13 @@ class Node:
         host = self.host
         effects = self.replicas.effects
         return DivergedLogs(
-            host.disk, host.clock, self.agreed_clock, flush_worker, effects, self._tasks, has_room=self.space.can_rewrite
+            self.strays, host.disk, host.clock, flush_worker, effects, self._tasks, has_room=self.space.can_rewrite
         )
+
+    def _search_for_strays(self) -> None:
+        part_size = self.config.partitions_handled_at_once_max
+        search = StraySearch(self.replicas, self.strays, self.host.disk, self.host.store, part_size=part_size)
+        self._tasks.spawn(search.run(), "set strays aside")
 
     def _make_range_repairs(self) -> RangeRepairs:
         host = self.host
@@ -535,7 +544,7 @@ class Node:
             self.controller_client,
             self.host.clock,
             self._tasks,
-            on_in_service=self.replicas.set_strays_aside,
+            on_in_service=self._search_for_strays,
             is_ready=lambda: not (self.replicas.is_opening or self.damage_reports.is_pending),
             was_busy=Intake(self.replicas, self.host.clock).was_high,
             is_disk_low=lambda: self.space.is_low,
@@ -700,7 +709,7 @@ class Node:
             isolation=self.isolation,
             replicas=self.replicas,
             range_repairs=self.range_repairs,
-            diverged_logs=self.diverged_logs,
+            strays=self.strays,
             writes=self.leading.writes,
             controller=self.controller_client,
             spread=ImageSpread(config.node_id, self.cluster, self.peers),
@@ -747,7 +756,7 @@ class Node:
             self.scrubber,
             self.range_repairs,
             self.damage_reports,
-            self.diverged_logs,
+            self.strays,
             self.controller_client,
             self._disk_activity,
         )

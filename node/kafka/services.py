@@ -29,8 +29,8 @@ from ..leading.reports import Reporter
 from ..leading.write import Writes
 from ..links.isolation import Isolation
 from ..log_levels import LogLevels
-from ..repair.diverged_logs import DivergedLogs
 from ..repair.range_repairs import RangeRepairs
+from ..repair.strays import Strays
 from ..replication.cold_reads import ColdReads
 from ..replication.node_health.disk_space import DiskSpace
 from ..replication.replicas import Replicas
@@ -72,7 +72,7 @@ class RecordServices(Basics):
 
     replicas: Replicas
     range_repairs: RangeRepairs
-    diverged_logs: DivergedLogs
+    strays: Strays
     writes: Writes
     space: DiskSpace
     delays: DelayedRecords

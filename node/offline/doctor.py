@@ -24,8 +24,8 @@ from quorumlog.raft.journal import RaftJournal, has_raft_log
 from quorumlog.wire.wording import counted
 
 from ..data_directory import READY_DIRECTORY, STORE_DIRECTORY, has_lost_identity, open_storage, rebuild_advice
+from ..repair.stray_names import STRAYS_DIRECTORY, log_directories
 from ..replication.node_health.disk_space import DiskSpace
-from ..replication.strays import STRAYS_DIRECTORY, log_directories
 from .command_line import output_option, print_data, refuse
 from .ownership import keeping_owner
 

@@ -5,7 +5,7 @@ leader whose disk had gone back in time has continued. The log is truncated only
 does not follow.
 
 After an outage, any other *tail* is saved too, in case two disks have gone back in time. It is not reported, expires
-(`tails.py`), and is dropped if the disk has no room for it.
+(`strays.py`), and is dropped if the disk has no room for it.
 """
 
 import asyncio
@@ -14,38 +14,25 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from hashlib import blake2b
-from itertools import count
 
 from quorumlog.host.ports import Clock, Disk, StorageError, Worker
-from quorumlog.host.sleep import sleep
 from quorumlog.partitions.health import DamageKind
 from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.segment import Segment, base_offset_of, file_name
+from quorumlog.partitions.log.segment import Segment, file_name
 from quorumlog.partitions.log.stored import batches_beyond_end
 from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.log.truncation import end_before
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.patches import STILL_MISSING
+from quorumlog.partitions.repair.saved_records import SavedRecords, content_hash
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.ids import LeaderEpoch, Offset
-from quorumlog.wire.reports import SetAside
 
-from ..clocks.agreed_clock import AgreedClock
 from ..replication.effects import Effects, PartitionListener
 from ..replication.live.removed_files import restore_removed
-from ..replication.strays import (
-    INCOMPLETE,
-    STRAYS_DIRECTORY,
-    TAIL_SUFFIX,
-    diverged_name,
-    is_diverged,
-    note_reasons,
-    parse_stray_name,
-    read_reasons,
-)
-from ..tasks import Tasks, cancel_and_wait
+from ..tasks import Tasks
 from .comparison_records import differs_from_leader
-from .tails import Tails
+from .strays import Strays
 
 logger = logging.getLogger(__name__)
 
@@ -53,9 +40,6 @@ CHUNK_BYTES = 1 << 20  # read, written and synced at a time, so that requests an
 RETRY_PAUSE_S = 10.0
 ATTEMPTS_MAX = 6  # a fault of the disk may pass; after so many failed copies, unreadable bytes are replaced with zeros
 SECTOR_BYTES = 512
-EXPIRY_INTERVAL_S = 3600.0
-DIGEST_BYTES = 16
-INCOMPLETE_PATH = f"{STRAYS_DIRECTORY}/{INCOMPLETE}"
 
 
 class _Outdated(Exception):
@@ -99,9 +83,9 @@ class DivergedLogs(PartitionListener):
 
     def __init__(
         self,
+        strays: Strays,
         disk: Disk,
         clock: Clock,
-        agreed_clock: AgreedClock,
         worker: Worker,
         effects: Effects,
         tasks: Tasks,
@@ -110,7 +94,7 @@ class DivergedLogs(PartitionListener):
     ) -> None:
         self._disk = disk
         self._clock = clock
-        self._agreed_clock = agreed_clock
+        self._strays = strays
         self._worker = worker
         self._effects = effects
         self._tasks = tasks
@@ -120,35 +104,8 @@ class DivergedLogs(PartitionListener):
         self._retry_at: dict[Partition, float] = {}  # of those that could not be copied
         self._failures: dict[Partition, int] = {}  # the copies that have failed in the present leader epoch
         self._saved: dict[Partition, set[_Place]] = {}  # of damaged replicas, which wait for their truncation
-        self._tails = Tails(disk)
-        self._expiry: asyncio.Task[None] | None = None  # runs while there are tails
         self._is_closing = False
         effects.subscribe(self)
-
-    def limit_tails(self) -> None:
-        """Apply the limits of tails now, and then periodically as long as there are any."""
-        if self._expire_tails() and self._expiry is None and not self._is_closing:
-            self._expiry = self._tasks.spawn(self._expire_periodically(), "expire tails")
-
-    def count(self) -> int:
-        """Return the number of diverged logs under `stray/`. They stay until an operator removes them. Safe in any thread."""
-        return sum(is_diverged(name) for name in self._disk.list(STRAYS_DIRECTORY))
-
-    def described(self) -> list[SetAside]:
-        """Return the diverged logs under `stray/`, each with the time and the reason."""
-        names = self._disk.list(STRAYS_DIRECTORY)
-        entries = read_reasons(self._disk)
-        return [
-            SetAside(
-                directory=name,
-                topic=parsed[0].topic,
-                partition=parsed[0].partition,
-                time_ms=entries.get(name, {}).get("at_ms", 0),
-                reason=entries.get(name, {}).get("reason", ""),
-            )
-            for name in names
-            if is_diverged(name) and (parsed := parse_stray_name(name)) is not None
-        ]
 
     def on_diverged(self, partition: Partition, offset: Offset, *, may_be_committed: bool) -> None:
         """Start to save a follower's records from `offset` on, unless that is in progress.
@@ -206,33 +163,24 @@ class DivergedLogs(PartitionListener):
         """
         for offset, spans in _consecutive_runs(batches).items():
             content = b"".join(span.segment.read(span.start, span.end - span.start) for span in spans)
-            digest = blake2b(content, digest_size=DIGEST_BYTES).hexdigest()
-            name = self._unused_name(partition, offset, leader_epoch, digest, may_be_committed=may_be_committed)
-            if name is not None:
-                self._disk.make_directory(f"{STRAYS_DIRECTORY}/{name}")
-                note_reasons(self._disk, {name: reason}, self._clock.wall_ms(), digest=digest)
-                self._disk.write_atomic(f"{STRAYS_DIRECTORY}/{name}/{file_name(offset)}", content)
-                _log_saved(partition, name, reason)
+            records = SavedRecords(
+                log=partition.log,
+                offset=offset,
+                leader_epoch=leader_epoch,
+                may_be_committed=may_be_committed,
+                reason=reason,
+                digest=content_hash(content).hexdigest(),
+            )
+            self._strays.save(records, content)
         if not may_be_committed:
-            self.limit_tails()
+            self._strays.limit_tails()
 
     async def close(self) -> None:
         self._is_closing = True
-        await cancel_and_wait(self._expiry)
         if self._task is not None:
             await asyncio.wait({self._task})  # a sync that was begun ends before its file is closed
 
     # --- inside
-
-    def _expire_tails(self) -> int:
-        wall_ms, may_expire = self._agreed_clock.read()
-        return self._tails.expire(wall_ms if may_expire else None)
-
-    async def _expire_periodically(self) -> None:
-        await sleep(EXPIRY_INTERVAL_S)
-        while self._expire_tails():
-            await sleep(EXPIRY_INTERVAL_S)
-        self._expiry = None
 
     async def _run(self) -> None:
         """Handle the waiting partitions. One that is left unchanged returns when its leader reports the divergence again."""
@@ -242,18 +190,18 @@ class DivergedLogs(PartitionListener):
                 await self._save_or_drop(divergence)
                 self._check_current(divergence)
             except _Outdated:
-                self._disk.delete(INCOMPLETE_PATH)
+                self._strays.discard_copy()
             except _CannotCopy as error:
                 self._on_not_copied(divergence.partition, error)
             else:
                 self._on_saved(divergence)
             del self._waiting[divergence.partition]
         self._task = None
-        self.limit_tails()
+        self._strays.limit_tails()
 
     def _on_not_copied(self, partition: Partition, error: _CannotCopy) -> None:
         logger.error("%s: cannot follow its leader before its committed records are set aside: %s", partition.tp, error)
-        self._disk.delete(INCOMPLETE_PATH)
+        self._strays.discard_copy()
         self._retry_at[partition] = self._clock.now() + RETRY_PAUSE_S
         self._failures[partition] = self._failures.get(partition, 0) + 1
 
@@ -274,7 +222,7 @@ class DivergedLogs(PartitionListener):
             if divergence.may_be_committed:
                 raise
             logger.warning("%s: no copy of its uncommitted tail is kept: %s", divergence.partition.tp, error)
-            self._disk.delete(INCOMPLETE_PATH)
+            self._strays.discard_copy()
 
     async def _save(self, divergence: _Divergence) -> None:
         """Durably copy the diverged records into a new directory under `stray/`. Raises _Outdated or _CannotCopy."""
@@ -288,67 +236,35 @@ class DivergedLogs(PartitionListener):
         size = first.size - kept.size + sum(segment.size for segment in later)
         if not self._has_room(size):
             raise _CannotCopy(f"the disk has no room for a copy of {size} bytes")
-        self._disk.delete(INCOMPLETE_PATH)
-        self._disk.make_directory(INCOMPLETE_PATH)
-        content_hash = blake2b(digest_size=DIGEST_BYTES)
-        await self._copy(divergence, first, kept.size, kept.next_offset, content_hash)
+        directory = self._strays.begin_copy()
+        copied = content_hash()
+        await self._copy(divergence, first, kept.size, f"{directory}/{file_name(kept.next_offset)}", copied)
         for segment in later:
-            await self._copy(divergence, segment, 0, segment.base_offset, content_hash)
+            await self._copy(divergence, segment, 0, f"{directory}/{file_name(segment.base_offset)}", copied)
         self._check_current(divergence)
         if partition.follower.has_lost_end:
-            self._mark_lost_end(later[-1].base_offset if later else kept.next_offset)
-        self._publish(divergence, offset, content_hash.hexdigest())
+            self._mark_lost_end(f"{directory}/{file_name(later[-1].base_offset if later else kept.next_offset)}")
+        records = SavedRecords(
+            log=log,
+            offset=offset,
+            leader_epoch=divergence.leader_epoch,
+            may_be_committed=divergence.may_be_committed,
+            reason=_reason_of(divergence, offset),
+            digest=copied.hexdigest(),
+        )
+        self._strays.keep_copy(records)
 
-    def _mark_lost_end(self, base_offset: Offset) -> None:
+    def _mark_lost_end(self, last_path: str) -> None:
         """End the copy with an invalid batch, as the log ended before its repair, so that a salvage names the loss."""
-        with closing(self._disk.open(f"{INCOMPLETE_PATH}/{file_name(base_offset)}")) as last_file:
+        with closing(self._disk.open(last_path)) as last_file:
             last_file.append([STILL_MISSING])
             last_file.sync()
 
-    def _publish(self, divergence: _Divergence, offset: Offset, digest: str) -> None:
-        """Give the finished copy its name, or delete it if `stray/` has the same bytes, as after a crash before a truncation."""
-        partition = divergence.partition
-        may_be_committed = divergence.may_be_committed
-        name = self._unused_name(partition, offset, divergence.leader_epoch, digest, may_be_committed=may_be_committed)
-        if name is None:
-            self._disk.delete(INCOMPLETE_PATH)
-            return
-        self._disk.sync_directory(INCOMPLETE_PATH)
-        reason = f"leader {partition.leader_id} lacked the committed records from offset {offset} on"
-        if divergence.damage is not None and differs_from_leader(partition):
-            reason = f"the records from offset {offset} on are copied again from leader {partition.leader_id}, whose log differs"
-        elif divergence.damage is not None and divergence.damage.kind is DamageKind.OUTDATED:
-            reason = f"{divergence.damage.reason}, so all its records are replaced"
-        elif not may_be_committed:
-            reason = f"leader {partition.leader_id} lacked the records from offset {offset} on, which were probably not committed"
-        note_reasons(self._disk, {name: reason}, self._clock.wall_ms(), digest=digest)
-        if self._disk.exists(f"{STRAYS_DIRECTORY}/{name}"):  # a crash in `save_hidden_batches` has left it without a segment
-            self._disk.delete(f"{STRAYS_DIRECTORY}/{name}")
-        self._disk.rename(INCOMPLETE_PATH, f"{STRAYS_DIRECTORY}/{name}")
-        _log_saved(partition, name, reason)
-
-    def _unused_name(
-        self, partition: Partition, offset: Offset, leader_epoch: LeaderEpoch, digest: str, *, may_be_committed: bool
-    ) -> str | None:
-        """Return a name for a copy of the records from `offset` on, or None if a copy with this digest serves the purpose."""
-        log = partition.log
-        prefix = f"{log.directory.rpartition('/')[2]}."
-        for name, entry in read_reasons(self._disk).items():
-            is_same = name.startswith(prefix) and entry.get("digest") == digest and self._is_saved(name)
-            if is_same and (is_diverged(name) or not may_be_committed):
-                return None
-        suffix = "" if may_be_committed else TAIL_SUFFIX
-        names = (diverged_name(log.directory, offset, leader_epoch, number) + suffix for number in count(log.truncations))
-        return next(name for name in names if not self._is_saved(name))
-
-    async def _copy(
-        self, divergence: _Divergence, segment: Segment, position: int, base_offset: Offset, content_hash: blake2b
-    ) -> None:
+    async def _copy(self, divergence: _Divergence, segment: Segment, position: int, target_path: str, copied: blake2b) -> None:
         """Copy a segment from `position` on into a file of its own, and sync it. Damaged bytes are copied as they are."""
         self._check_current(divergence)
         if segment.is_pinned or segment not in divergence.partition.log.segments:  # a compaction or retention is at work
             raise _Outdated
-        target_path = f"{INCOMPLETE_PATH}/{file_name(base_offset)}"
         restore_removed(divergence.partition, [segment])  # otherwise an empty file would be opened, and copied
         with _reading_source():
             source = segment.opened_copy()
@@ -356,14 +272,10 @@ class DivergedLogs(PartitionListener):
             for chunk_position in range(position, source.size, CHUNK_BYTES):
                 with _reading_source():
                     chunk = _read_chunk(source, chunk_position, skips_unreadable=divergence.skips_unreadable)
-                content_hash.update(chunk)
+                copied.update(chunk)
                 target.append([chunk])
                 await self._worker.run(target.sync)
                 self._check_current(divergence)
-
-    def _is_saved(self, name: str) -> bool:
-        """Return whether `stray/` has a directory of this name with a segment."""
-        return any(base_offset_of(file) is not None for file in self._disk.list(f"{STRAYS_DIRECTORY}/{name}"))
 
     def _check_current(self, divergence: _Divergence) -> None:
         """Raise _Outdated unless the partition still follows the same leader, with the same log."""
@@ -374,9 +286,17 @@ class DivergedLogs(PartitionListener):
             raise _Outdated
 
 
-def _log_saved(partition: Partition, name: str, reason: str) -> None:
-    level = logging.ERROR if is_diverged(name) else logging.WARNING
-    logger.log(level, "%s: %s; they are moved to %s/%s", partition.tp, reason, STRAYS_DIRECTORY, name)
+def _reason_of(divergence: _Divergence, offset: Offset) -> str:
+    """Return the text that tells an operator why the records from `offset` on were saved."""
+    partition = divergence.partition
+    leader = partition.leader_id
+    if divergence.damage is not None and differs_from_leader(partition):
+        return f"the records from offset {offset} on are copied again from leader {leader}, whose log differs"
+    if divergence.damage is not None and divergence.damage.kind is DamageKind.OUTDATED:
+        return f"{divergence.damage.reason}, so all its records are replaced"
+    if divergence.may_be_committed:
+        return f"leader {leader} lacked the committed records from offset {offset} on"
+    return f"leader {leader} lacked the records from offset {offset} on, which were probably not committed"
 
 
 def _read_chunk(source: Segment, position: int, *, skips_unreadable: bool) -> bytes:

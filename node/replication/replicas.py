@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
 from uuid import UUID
 
-from quorumlog.host.ports import Clock, Disk, KVStore, Worker, WriteBatch
+from quorumlog.host.ports import Clock, Disk, KVStore, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.fences import Fences
@@ -23,8 +23,7 @@ from quorumlog.metadata.records import (
 )
 from quorumlog.partitions.budgets import StorageBudgets
 from quorumlog.partitions.journal.journal import Journal
-from quorumlog.partitions.keys import Keys, stored_partitions
-from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, delete_directory, parse_directory_name
+from quorumlog.partitions.log.directory import DELETING_DIRECTORY, delete_directory
 from quorumlog.partitions.log.unsaved import PendingSyncs
 from quorumlog.partitions.partition import Partition, PartitionSettings, begin_deletion
 from quorumlog.partitions.pausable import Pausable
@@ -43,7 +42,6 @@ from .leader_changes import LeaderChanges
 from .log_comparisons import LogComparisons
 from .openings import Group, Openings
 from .slices import Slices
-from .strays import STRAYS_DIRECTORY, note_reasons, reason_of
 
 logger = logging.getLogger(__name__)
 
@@ -160,6 +158,10 @@ class Replicas:
         A partition that leaves the node before its chunk is reached is still included, but retired.
         """
         return InParts(list(self.by_id.values()), self._settings.handled_at_once_max)
+
+    def is_in_use(self, key: TopicIdPartition) -> bool:
+        """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
+        return key in self.by_id or key in self._deleting or key in self._openings
 
     @property
     def is_opening(self) -> bool:
@@ -300,7 +302,7 @@ class Replicas:
                 assert self.image is not None
                 state = _state_in(self.image, key)
                 if state is None or self.node_id not in state.replicas:
-                    del group.is_blank[key]  # it was deleted or moved while it waited; `set_strays_aside` finds what is left
+                    del group.is_blank[key]  # it was deleted or moved while it waited; `StraySearch` finds what is left
                     continue
                 opened.append((yield from self._open(self.image, state, unsaved, is_blank=is_blank)))
                 if not is_blank:
@@ -465,57 +467,10 @@ class Replicas:
 
     # --- maintenance
 
-    def set_strays_aside(self) -> asyncio.Task[None]:
-        """Start a task that moves log directories which belong to no partition of this node to `stray/`.
-
-        Their topics were deleted or moved while the node was down. Call it once the image is known to be current. The directories
-        are not deleted, in case the image is wrong.
-        """
-        return self._tasks.spawn(self._search_strays(), "set strays aside")
-
-    async def _search_strays(self) -> None:
-        if self._disk.exists(DELETING_DIRECTORY):  # a crash has interrupted a deletion
+    async def finish_interrupted_deletion(self) -> None:
+        """Delete the files that a crash has left of a log that was being deleted."""
+        if self._disk.exists(DELETING_DIRECTORY):
             await self._deletions.delete_directories(delete_directory(self._disk, DELETING_DIRECTORY))
-        part_size = self._settings.handled_at_once_max
-        stray_keys = list[TopicIdPartition]()
-        stray_directories = dict[str, TopicIdPartition]()
-        async for stored in InParts(stored_partitions(self._store), part_size):  # an empty log has no directory
-            stray_keys += (key for key in stored if not self._is_in_use(key))
-        async for listed in InParts(self._disk.list(LOGS_DIRECTORY), part_size):
-            stray_directories |= {
-                name: key for name in listed if (key := _key_of_directory(name)) is not None and not self._is_in_use(key)
-            }
-        self._set_aside(stray_keys, stray_directories)
-
-    def _is_in_use(self, key: TopicIdPartition) -> bool:
-        """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
-        return key in self.by_id or key in self._deleting or key in self._openings
-
-    def _set_aside(self, keys: Iterable[TopicIdPartition], directories: Mapping[str, TopicIdPartition]) -> None:
-        """Delete the store's entries of stray partitions, and move their directories to `stray/`.
-
-        Each is checked again, because partitions come and go during the search. The entries are deleted first: if such a
-        partition returns, keys without files would count as damage.
-        """
-        batch = WriteBatch()
-        for key in dict.fromkeys((*keys, *directories.values())):
-            if not self._is_in_use(key):
-                batch.delete_range(*Keys(*key).everything())
-        reasons = {
-            name: reason_of(self.image, *key)
-            for name, key in directories.items()
-            if not self._is_in_use(key) and self._disk.exists(f"{LOGS_DIRECTORY}/{name}")
-        }
-        if batch:
-            self._store.write(batch)
-        if reasons:
-            self._store.sync()
-            self._disk.make_directory(STRAYS_DIRECTORY)
-            note_reasons(self._disk, reasons, self._clock.wall_ms())
-        for name, reason in reasons.items():
-            logger.warning("%s/%s is moved to %s/: %s", LOGS_DIRECTORY, name, STRAYS_DIRECTORY, reason)
-            self._disk.delete(f"{STRAYS_DIRECTORY}/{name}")
-            self._disk.rename(f"{LOGS_DIRECTORY}/{name}", f"{STRAYS_DIRECTORY}/{name}")
 
     def apply_retention(self, partitions: Iterable[Partition]) -> None:
         wall_ms, may_expire = self._agreed_clock.read()
@@ -563,9 +518,3 @@ def _log_recovery(partition: Partition, summary: LogSummary) -> None:
 def _state_in(image: Image, key: TopicIdPartition) -> PartitionState | None:
     name = image.topic_names.get(key[0])
     return image.partition(name, key[1]) if name is not None else None
-
-
-def _key_of_directory(directory: str) -> TopicIdPartition | None:
-    """Return the topic id and partition index in the name of a log directory, or None for any other name."""
-    parsed_name = parse_directory_name(directory)
-    return None if parsed_name is None else (parsed_name[1], parsed_name[0].partition)

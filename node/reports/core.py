@@ -22,9 +22,9 @@ from ..leading.leading import Leading
 from ..leading.reports import Object, Reporter, ReportRequest
 from ..log_levels import LogLevels
 from ..repair.damage_reports import DamageReports
-from ..repair.diverged_logs import DivergedLogs
 from ..repair.range_repairs import RangeRepairs
 from ..repair.scrubber import Scrubber
+from ..repair.strays import Strays
 from ..replication.node_health.disk_activity import DiskActivity
 from .events import events
 
@@ -43,7 +43,7 @@ class CoreReports:
         scrubber: Scrubber,
         repairs: RangeRepairs,
         damage_reports: DamageReports,
-        diverged_logs: DivergedLogs,
+        strays: Strays,
         controller: ControllerClient,
         disk_activity: DiskActivity,
     ) -> None:
@@ -52,7 +52,7 @@ class CoreReports:
         self._scrubber = scrubber
         self._repairs = repairs
         self._damage_reports = damage_reports
-        self._diverged_logs = diverged_logs
+        self._strays = strays
         self._controller = controller
         self._disk_activity = disk_activity
         self._replicas = leading.replicas
@@ -74,7 +74,7 @@ class CoreReports:
             Reporter(reports.BROKEN_LINKS, ResourceKind.BROKER, self._broken_links),
             Reporter(reports.DAMAGE, ResourceKind.BROKER, self._damage),
             Reporter(reports.DISK_ACTIVITY, ResourceKind.BROKER, lambda _: self._disk_activity.report()),
-            Reporter(reports.SET_ASIDE, ResourceKind.BROKER, lambda _: self._diverged_logs.described()),
+            Reporter(reports.SET_ASIDE, ResourceKind.BROKER, lambda _: self._strays.diverged_logs()),
             Reporter(reports.LOST_REPLICAS, ResourceKind.BROKER, lambda _: lost_replicas(self._cluster.image), _first_half),
             Reporter(reports.CLOCK, ResourceKind.BROKER, self._clock_error),
             Reporter(reports.FACTS, ResourceKind.BROKER, self._facts),
@@ -164,7 +164,7 @@ class CoreReports:
         return [reports.BrokenLinkReport(link.source, link.target, link.address, link.cause) for link in broken]
 
     def _damage(self, _question: ReportRequest) -> dict[str, int]:
-        return {"led": self._damage_reports.led_count, "diverged": self._diverged_logs.count()}
+        return {"led": self._damage_reports.led_count, "diverged": self._strays.diverged_count()}
 
     def _clock_error(self, _question: ReportRequest) -> dict[str, int] | None:
         error_ms = self._agreed_clock.error_ms

@@ -15,9 +15,8 @@ from quorumlog.wire.reports import DISK_USES, DiskUses
 
 from ..coordination import snapshots
 from ..leading.reports import Reporter, ReportRequest
-from ..repair.diverged_logs import INCOMPLETE_PATH
+from ..repair.stray_names import INCOMPLETE_PATH, STRAYS_DIRECTORY
 from ..replication.node_health.disk_space import DiskSpace
-from ..replication.strays import STRAYS_DIRECTORY
 
 # The field of `DiskUses` for each name in the data directory, except for the logs.
 USES = {

@@ -169,7 +169,7 @@ def _of_partitions(services: Services, decisions: Decisions) -> dict[str, Observ
             lambda: sum(len(partition.isr) < partition.min_insync_replicas for partition in led())
         ),
         "partitions.damaged": single(damaged),
-        "logs.diverged": single(services.diverged_logs.count),
+        "logs.diverged": single(services.strays.diverged_count),
         "isr.shrinks": single(lambda: decisions.isr_shrinks),
         "isr.expands": single(lambda: decisions.isr_expands),
         "leader.elections": single(lambda: decisions.elections),

@@ -24,7 +24,7 @@ from quorumlog.wire.batches import BatchError, BatchHeader
 from quorumlog.wire.records.markers import read_marker
 from quorumlog.wire.records.record import Record, iterate_records
 
-from ...replication.strays import parse_stray_name
+from ...repair.stray_names import parse_stray_name
 from .command import DECOMPRESSED_BYTES_MAX
 from .journaled import ReadOnlyFiles, journal_doubt
 

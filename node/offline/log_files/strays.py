@@ -8,7 +8,7 @@ from pathlib import Path
 
 from quorumlog.partitions.log.segment import base_offset_of
 
-from ...replication.strays import REASONS, STRAYS_DIRECTORY, parse_reasons, parse_stray_name
+from ...repair.stray_names import REASONS, STRAYS_DIRECTORY, parse_reasons, parse_stray_name
 
 
 @dataclass(frozen=True, slots=True)

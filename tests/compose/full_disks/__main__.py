@@ -14,7 +14,7 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import urlopen
 
-from quorumlog.node.replication.strays import is_diverged, parse_stray_name
+from quorumlog.node.repair.stray_names import is_diverged, parse_stray_name
 from tests.chaos.command.running import ChaosProcess
 from tests.cluster.leaders import metric
 from tests.compose.__main__ import running

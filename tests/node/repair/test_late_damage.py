@@ -124,7 +124,7 @@ async def test_the_same_offsets_are_set_aside_twice_in_one_leader_epoch(cluster)
     await cluster[3].stop()
     await give_up_beyond_the_followers_end(cluster)
     await stale_disks.start_and_catch_up(cluster, 3)
-    assert cluster[3].node.diverged_logs.count() == 2
+    assert cluster[3].node.strays.diverged_count() == 2
     assert values_in_stray(cluster[3]) == VALUES[FIRST_GIVEN_UP:]
 
 
@@ -192,6 +192,6 @@ def test_a_compacted_replica_saves_the_records_that_its_leader_has_given_up(tmp_
         cluster[3].node.replicas.effects.perform(follower)
         await asyncio.sleep(20)
         assert (isr(cluster), VALUES[5] in stored(cluster[3])) == ({2, 3}, False)
-        assert (VALUES[5] in set_aside(cluster[3], tmp_path), cluster[3].node.diverged_logs.count()) == (True, 1)
+        assert (VALUES[5] in set_aside(cluster[3], tmp_path), cluster[3].node.strays.diverged_count()) == (True, 1)
 
     scenario(3)(script, [2, 3], {"cleanup.policy": "compact"})

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from quorumlog.node.replication.strays import diverged_name
+from quorumlog.node.repair.stray_names import diverged_name
 from quorumlog.partitions.log.rebuild import rebuild
 from tests.node.repair.damaged_logs import corrupt_batch_at, place_of, verify, wait_for_isr
 from tests.node.replication.stale_disks import EARLY, LATE, NEW, kill, put_disk, served, set_aside, state_of, write
@@ -64,7 +64,7 @@ def test_a_repaired_replica_sets_its_end_aside(interruption, tmp_path):
             await cluster[4].start()
         await reconnect_node_4(cluster)
         assert (state_of(cluster).isr, served(cluster), set_aside(cluster[4], tmp_path)) == ((2, 3, 4), EARLY, LATE)
-        assert cluster[4].node.diverged_logs.count() == 1
+        assert cluster[4].node.strays.diverged_count() == 1
 
     run_without_journal(script, node_count=4)
 

@@ -275,7 +275,7 @@ def test_nothing_is_set_aside_for_damage_that_has_moved(step, monkeypatch):
             pytest.raises(Outdated),
         ):
             await securing
-        assert follower.diverged_logs.count() == 0
+        assert follower.strays.diverged_count() == 0
 
     on_follower(script)
 
@@ -314,7 +314,7 @@ def test_a_follower_that_is_elected_during_the_copy_keeps_its_records(step, copi
         with change_during(follower.diverged_logs, step, lambda: follower.cluster.elect("t", [2, 1])):
             follower.diverged_logs.on_diverged(follower.partition, len(VALUES) - 1, may_be_committed=True)
             await asyncio.sleep(2)
-        assert (stored(follower.machine), follower.diverged_logs.count()) == (VALUES, copies)
+        assert (stored(follower.machine), follower.strays.diverged_count()) == (VALUES, copies)
 
     on_follower(script)
 
@@ -326,6 +326,6 @@ def test_a_truncated_segment_is_not_copied_further(monkeypatch):
         with change_during(follower.diverged_logs._worker, "run", partial(truncate, follower)) as syncs:
             follower.diverged_logs.on_diverged(follower.partition, 0, may_be_committed=True)
             await asyncio.sleep(2)
-        assert (len(syncs), follower.diverged_logs.count()) == (1, 0)
+        assert (len(syncs), follower.strays.diverged_count()) == (1, 0)
 
     on_follower(script)

@@ -153,7 +153,7 @@ def test_the_batches_after_an_unrepairable_torn_tail_are_set_aside():
         disk = cluster[2]._disk
         saved = b"".join(disk.read_file(path) for path in disk.files("stray") if path.endswith(".log"))
         assert [record.value for record in records_in(saved)] == VALUES[6:]
-        assert cluster[2].node.diverged_logs.count() == 1
+        assert cluster[2].node.strays.diverged_count() == 1
 
     scenario(2)(script, [2])
 

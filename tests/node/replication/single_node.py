@@ -7,6 +7,9 @@ from quorumlog.host.ports import Worker
 from quorumlog.host.worker import ThreadWorker
 from quorumlog.metadata.image import Broker, Endpoint, Image, PartitionState, Topic
 from quorumlog.metadata.persistent import PersistentMap
+from quorumlog.node.clocks.agreed_clock import AgreedClock
+from quorumlog.node.repair.stray_search import StraySearch
+from quorumlog.node.repair.strays import Strays
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.partition import PartitionSettings
@@ -53,3 +56,9 @@ def make_replicas(flush_worker: Worker | None = None, fatal: list[BaseException]
         incarnation_id=NOW,
         tasks=Tasks(([] if fatal is None else fatal).append),
     )
+
+
+async def set_strays_aside(replicas):
+    """Search the disk and the store of these replicas for stray logs, as their node would."""
+    strays = Strays(replicas._disk, replicas._clock, AgreedClock(replicas._clock), replicas._tasks)
+    await StraySearch(replicas, strays, replicas._disk, replicas._store, part_size=replicas._settings.handled_at_once_max).run()

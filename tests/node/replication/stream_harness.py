@@ -15,6 +15,7 @@ from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.failure_detector import FailureDetector
 from quorumlog.node.repair.diverged_logs import DivergedLogs
 from quorumlog.node.repair.range_repairs import RangeRepairs
+from quorumlog.node.repair.strays import Strays
 from quorumlog.node.replication.follower_side import FollowerSide
 from quorumlog.node.replication.leader_side import LeaderSide
 from quorumlog.node.replication.messages import SERVICE
@@ -75,9 +76,8 @@ class Node:
             take_room=lambda size: self.space.try_reserve(size),  # noqa: PLW0108 - a test may replace the space
         )
         disk, effects = self.replicas._disk, self.replicas.effects
-        self.diverged_logs = DivergedLogs(
-            disk, clock, AgreedClock(clock), InlineWorker(), effects, self.tasks, has_room=lambda _: True
-        )
+        strays = Strays(disk, clock, AgreedClock(clock), self.tasks)
+        self.diverged_logs = DivergedLogs(strays, disk, clock, InlineWorker(), effects, self.tasks, has_room=lambda _: True)
         self.range_repairs = RangeRepairs(
             self.replicas, self.diverged_logs, peers, disk, clock, self.tasks, has_room=lambda _: True
         )

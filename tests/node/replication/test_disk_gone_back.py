@@ -10,7 +10,7 @@ from quorumlog.host.ports import Volume
 from quorumlog.metadata.replicas import handovers
 from quorumlog.node.repair import diverged_logs
 from quorumlog.node.repair.damage_reports import DamageReports
-from quorumlog.node.replication.strays import is_diverged
+from quorumlog.node.repair.stray_names import is_diverged
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
@@ -43,7 +43,7 @@ async def test_a_leader_that_lacks_committed_records_gives_way(cluster):
     await start_and_catch_up(cluster, 3)
     assert (state_of(cluster).leader, state_of(cluster).isr, served(cluster)) == (3, (2, 3), EARLY + LATE)
     assert "the log of node 2 lacks committed records" in reasons_of_leaders(cluster)
-    assert [machine.node.diverged_logs.count() for machine in cluster.values()] == [0, 0, 0]
+    assert [machine.node.strays.diverged_count() for machine in cluster.values()] == [0, 0, 0]
 
 
 @on_nodes(3, **SETTINGS)
@@ -107,7 +107,7 @@ def test_records_of_a_diverged_replica_are_saved_under_stray(cause, tmp_path):
             assert (state_of(cluster).leader, state_of(cluster).isr) == (2, (2, 3))
             assert served(cluster) == EARLY + (NEW if cause.startswith("new commits") else NEW[:1])
             assert set_aside(cluster[3], tmp_path) == LATE
-            assert cluster[3].node.diverged_logs.count() == 1
+            assert cluster[3].node.strays.diverged_count() == 1
 
     run(main())
 

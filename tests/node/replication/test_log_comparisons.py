@@ -131,7 +131,7 @@ def test_an_unclean_election_sets_aside_what_no_checkpoint_covers(tmp_path):
         await start_and_catch_up(cluster, 3)
         assert cluster[3].partition("t").recovery.high_watermark <= len(EARLY)
         assert (served(cluster), set_aside(cluster[3], tmp_path)) == (EARLY + NEW, LATE)
-        assert cluster[3].node.diverged_logs.count() == 1
+        assert cluster[3].node.strays.diverged_count() == 1
 
     run_without_journal(script, node_count=3)
 
@@ -183,6 +183,6 @@ def test_hidden_batches_are_set_aside_if_the_leader_is_alone(lost, tmp_path):
         await start_and_catch_up(cluster, 3)
         valid = [value for index, value in enumerate(LATE) if index not in lost]
         assert (state_of(cluster).isr, set_aside(cluster[3], tmp_path)) == ((2, 3), valid)
-        assert cluster[3].node.diverged_logs.count() == len(lost)
+        assert cluster[3].node.strays.diverged_count() == len(lost)
 
     run_without_journal(script, node_count=3)

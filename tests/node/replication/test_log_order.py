@@ -11,9 +11,9 @@ import pytest
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.node.offline.log_files.stray_records import StrayRecords
 from quorumlog.node.offline.log_files.strays import find_strays
-from quorumlog.node.repair import tails
 from quorumlog.node.repair.diverged_logs import ATTEMPTS_MAX, RETRY_PAUSE_S, DivergedLogs
-from quorumlog.node.replication.strays import is_tail
+from quorumlog.node.repair.stray_names import is_tail
+from quorumlog.node.repair.strays import TAIL_KEPT_MS
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.records.record import Record
@@ -148,7 +148,7 @@ def test_a_tail_is_reported_if_an_older_disk_has_continued_alone(tmp_path):
         await cluster[2].stop()
         await start_and_catch_up(cluster, 3)
         assert (state_of(cluster).leader, served(cluster), set_aside(cluster[3], tmp_path)) == (4, EARLY + NEW, LATE)
-        assert cluster[3].node.diverged_logs.count() == 1
+        assert cluster[3].node.strays.diverged_count() == 1
 
     run_without_journal(script, node_count=4)
 
@@ -187,11 +187,11 @@ def test_a_tail_is_kept_for_a_week_if_two_disks_have_lost_it(tmp_path):
         await lose_on_two_disks(cluster)
         await start_and_catch_up(cluster, 4)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), LATE)
-        assert cluster[4].node.diverged_logs.count() == 0
-        for time_ms, tail_count in ((tails.KEPT_MS - 3_600_000, 1), (7_200_000, 0)):
+        assert cluster[4].node.strays.diverged_count() == 0
+        for time_ms, tail_count in ((TAIL_KEPT_MS - 3_600_000, 1), (7_200_000, 0)):
             await skip(cluster, time_ms)
             await asyncio.sleep(70)  # the clocks are compared
-            cluster[4].node.diverged_logs.limit_tails()
+            cluster[4].node.strays.limit_tails()
             assert len(kept_tails(cluster[4])) == tail_count
 
     run_without_journal(script, node_count=4)

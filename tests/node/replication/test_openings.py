@@ -28,7 +28,7 @@ from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run, turns
-from tests.node.replication.single_node import NOW, TOPIC_ID, image_of
+from tests.node.replication.single_node import NOW, TOPIC_ID, image_of, set_strays_aside
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 from tests.sorting import slow_except
@@ -152,7 +152,7 @@ def test_a_log_that_waits_for_its_recovery_is_not_served_and_is_no_stray() -> No
         with pytest.raises(ClusterError) as refused:
             replicas.get(LAST, WITH_TOPIC)
         assert refused.value.code is ErrorCode.not_leader_or_follower
-        await replicas.set_strays_aside()
+        await set_strays_aside(replicas)
         await asyncio.sleep(SETTLED_S)
         assert [partition.log_end_offset for partition in replicas.by_id.values()] == [1] * COUNT
 
@@ -205,7 +205,7 @@ def test_a_topic_that_is_deleted_while_it_is_opened_is_not_opened_further() -> N
         replicas.on_image(WITH_TOPIC, WITHOUT, (RemoveTopic(TOPIC_ID),))
         await asyncio.sleep(SETTLED_S)
         assert (replicas.by_id, replicas.is_opening) == ({}, False)
-        await replicas.set_strays_aside()
+        await set_strays_aside(replicas)
         assert list(stored_partitions(machine.store)) == []
 
     run(main())
@@ -229,7 +229,7 @@ def test_a_stray_that_is_assigned_again_during_the_search_stays() -> None:
         machine = Machine()
         await (await machine.fill()).close()
         replicas = machine.start(WITHOUT, PartitionSettings(handled_at_once_max=10, opened_at_once_max=COUNT))
-        search = replicas.set_strays_aside()
+        search = asyncio.create_task(set_strays_aside(replicas))
         await asyncio.sleep(30 * PAUSE_S)
         assert not search.done()
         replicas.on_image(WITHOUT, WITH_TOPIC, None)
@@ -277,7 +277,7 @@ def test_one_log_with_many_segments_is_opened_in_slices_and_gets_the_newest_meta
             replicas = machine.start(ONE, SLICED)
             newer = replace(image_of(NOW, leader=1, leader_epoch=7), topic_configs={"orders": {"retention.bytes": "77"}})
             replicas.on_image(ONE, newer, None)
-            await replicas.set_strays_aside()
+            await set_strays_aside(replicas)
             while replicas.is_opening:
                 assert opened.call_count <= 2 * STEPS_MAX
                 opened.reset_mock()

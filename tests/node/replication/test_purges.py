@@ -183,7 +183,7 @@ async def test_a_value_that_lost_records_had_replaced_returns_after_an_unclean_e
     await put(cluster, b"last", b"2")
     await rejoin(cluster, 2)
     assert (isr(cluster), stored(cluster[2])) == ({2, 3}, [(b"key", b"old"), (b"kept", b"1"), (b"last", b"2")])
-    (saved,) = cluster[2].node.diverged_logs.described()
+    (saved,) = cluster[2].node.strays.diverged_logs()
     assert saved["reason"].startswith("compaction has used the records from offset 2 on, which its leader lacks")
 
 
@@ -231,4 +231,4 @@ async def test_a_log_that_differs_from_the_leaders_is_saved_before_it_is_copied_
     cluster[3]._store.write(batch)
     await rejoin(cluster, 3)
     assert (isr(cluster), stored(cluster[3])) == ({2, 3}, REMAINING)
-    assert [saved["reason"].endswith("whose log differs") for saved in cluster[3].node.diverged_logs.described()] == [True]
+    assert [saved["reason"].endswith("whose log differs") for saved in cluster[3].node.strays.diverged_logs()] == [True]

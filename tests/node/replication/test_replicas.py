@@ -8,14 +8,14 @@ from uuid import UUID
 from quorumlog.host.ports import WriteBatch
 from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.persistent import PersistentMap
+from quorumlog.node.repair.stray_names import parse_reasons
 from quorumlog.node.replication.replicas import Replicas
-from quorumlog.node.replication.strays import parse_reasons
 from quorumlog.partitions.health import Event, Health, Step
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.node.replication.single_node import BEFORE, NOW, TOPIC_ID, TP, image_of, make_replicas
+from tests.node.replication.single_node import BEFORE, NOW, TOPIC_ID, TP, image_of, make_replicas, set_strays_aside
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import batch_of
 
@@ -94,7 +94,7 @@ def test_logs_of_unassigned_partitions_are_moved_to_the_stray_directory() -> Non
         known.put(checkpoint, b"old")
         known.put(Keys(UUID(int=99), 1).checkpoint, b"of a log without files")
         replicas._store.write(known)
-        await replicas.set_strays_aside()
+        await set_strays_aside(replicas)
         assert disk.list("logs") == [f"orders-0-{TOPIC_ID.hex}"]
         assert disk.list("stray") == [stray, "reasons.json"]
         assert parse_reasons(disk.read_file("stray/reasons.json"))[stray]["reason"] == "the topic was deleted"
@@ -159,7 +159,7 @@ def test_a_log_that_is_being_deleted_is_not_set_aside() -> None:
         replicas.on_image(Image("c"), image, ())
         await append_and_sync(replicas)
         replicas.on_image(image, replace(image, index=7, topics=PersistentMap(), topic_names=PersistentMap()), None)
-        await replicas.set_strays_aside()
+        await set_strays_aside(replicas)
         assert replicas._disk.list("logs") == [f"orders-0-{TOPIC_ID.hex}"]
         worker.may_go_on.release()
         for _ in range(10):

@@ -4,7 +4,7 @@ from .mutant import Edit, Mutant, edit
 
 COMPARISON = "quorumlog.partitions.replication.log_comparison:LogComparison"
 FOLLOWER = "quorumlog.partitions.replication.following:Follower"
-DIVERGED = "quorumlog.node.repair.diverged_logs:DivergedLogs"
+STRAYS = "quorumlog.node.repair.strays:Strays"
 SOURCES = "quorumlog.node.repair.range_sources:RangeSources"
 
 
@@ -60,7 +60,7 @@ OUTAGES: tuple[Mutant, ...] = (
         "does-not-report-what-is-set-aside",
         "A node reports the committed records that it has moved to stray/.",
         "Two histories of a partition.",
-        edit(f"{DIVERGED}.count", ("is_diverged(name)", "name == INCOMPLETE")),
+        edit(f"{STRAYS}.diverged_count", ("is_diverged(name)", "_path_of(name) == INCOMPLETE_PATH")),
         plan="lagging-replica-ends-the-wait",
     ),
     _in_model(

@@ -235,7 +235,7 @@ class OutageWorld(SimulatedCluster):
         is_unclean = committed.tp in self.elections.unclean.values()
         set_aside: dict[bytes, Allowance] = {}
         for node_id, machine in self.last_copies.reachable.items():
-            is_reporting = machine.node is not None and machine.node.diverged_logs.count() > 0
+            is_reporting = machine.node is not None and machine.node.strays.diverged_count() > 0
             reported = self.last_copies.reported_by(node_id, committed) if is_reporting else set()
             for batch in self.last_copies.set_aside_by(node_id, committed):
                 if batch in reported and is_unclean:

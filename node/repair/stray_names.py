@@ -1,4 +1,4 @@
-"""Logs under `stray/`: records that this node no longer serves, but keeps. Only tails are deleted without an operator.
+"""The names and formats under `stray/`, which a running node (`strays.py`) shares with the tools that read its directory.
 
 stray/<topic>-<partition>-<topic id>/                    as it was under logs/; the partition has left this node
 stray/<topic>-<partition>-<topic id>.<offset>.<epoch>/   committed records that the leader of that epoch lacked
@@ -11,19 +11,18 @@ The entry of records that a leader lacked also has the `digest` of their bytes, 
 
 import json
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Any
 from uuid import UUID
 
-from quorumlog.host.ports import Disk
-from quorumlog.metadata.image import Image
 from quorumlog.partitions.log.directory import parse_directory_name
 from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 
 STRAYS_DIRECTORY = "stray"
 REASONS = "reasons.json"
 INCOMPLETE = "incomplete"
+INCOMPLETE_PATH = f"{STRAYS_DIRECTORY}/{INCOMPLETE}"
 TAIL_SUFFIX = ".tail"
 _DIVERGED_SUFFIX = re.compile(r"\.\d+\.\d+(\.\d+)?$")
 
@@ -50,28 +49,6 @@ def is_tail(name: str) -> bool:
 def parse_stray_name(name: str) -> tuple[TopicPartition, UUID] | None:
     """Return the partition and topic id in the name of a log's directory under `stray/` or `logs/`; None for other names."""
     return parse_directory_name(_DIVERGED_SUFFIX.sub("", name.removesuffix(TAIL_SUFFIX)))
-
-
-def reason_of(image: Image | None, topic_id: UUID, partition: int) -> str:
-    """Return a text that says why a partition is not assigned to this node. `image` must be the newest one."""
-    name = image.topic_names.get(topic_id) if image is not None else None
-    state = image.partition(name, partition) if image is not None and name is not None else None
-    if state is None:
-        return "the topic was deleted"
-    return f"moved to nodes {', '.join(map(str, state.replicas))}"
-
-
-def read_reasons(disk: Disk) -> dict[str, dict[str, Any]]:
-    """Return the entries of `stray/reasons.json` whose directories exist."""
-    present = set(disk.list(STRAYS_DIRECTORY))
-    entries = parse_reasons(disk.read_file(f"{STRAYS_DIRECTORY}/{REASONS}")) if REASONS in present else {}
-    return {name: entry for name, entry in entries.items() if name in present}
-
-
-def note_reasons(disk: Disk, reasons: Mapping[str, str], wall_ms: int, **details: str) -> None:
-    """Record in `stray/reasons.json` why these directories are set aside, and drop the entries of deleted directories."""
-    new_entries = {name: {"reason": reason, "at_ms": wall_ms, **details} for name, reason in reasons.items()}
-    disk.write_atomic(f"{STRAYS_DIRECTORY}/{REASONS}", json.dumps(read_reasons(disk) | new_entries).encode())
 
 
 def parse_reasons(content: bytes) -> dict[str, dict[str, Any]]:
