@@ -83,6 +83,11 @@ class Directory:
     logs: Mapping[TopicPartition, Log]
     error: str | None = None
 
+    @property
+    def is_full(self) -> bool:
+        """Whether the volume has no room for records."""
+        return self.free_bytes == 0
+
 
 class Logs:
     """Describes the logs on the nodes' disks, and has them compacted, verified or flushed to the bucket.

@@ -3,11 +3,14 @@
 A node cannot open its store, form a quorum or delete a topic without writing. It gets the room for that by emptying this file.
 """
 
+import logging
 import os
 import shutil
 from contextlib import suppress
 
 from quorumlog.host.files import allocated_bytes
+
+logger = logging.getLogger(__name__)
 
 BALLAST = "ballast"
 HAS_BALLAST = hasattr(os, "posix_fallocate")  # macOS does not
@@ -49,4 +52,5 @@ class Ballast:
     def release_if_needed(self) -> None:
         """Measure the free space, and release the ballast if there is too little. Raises OSError."""
         if self.is_needed(shutil.disk_usage(self._data_dir).free):
+            logger.error("the disk is full: releasing the ballast of %d MiB", self.size >> 20)
             self.release()

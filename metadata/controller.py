@@ -323,6 +323,8 @@ class Controller:
                 return alter.alter_configs(draft, request)
             case AlterIsr():
                 return isr.alter_isr(draft, request)
+            case ReportDamage() if request.is_full:
+                return isr.replace_full_leader(draft, request, self._full_disks)
             case ReportDamage():
                 return isr.report_damage(draft, request)
             case HandoverRequest():

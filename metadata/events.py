@@ -341,15 +341,21 @@ def _reason_of_leader(old: PartitionState, new: PartitionState, reasons: _Reason
     if new.leader == NO_LEADER and any(map(reasons.image.is_live, (*new.isr, *new.elr))):
         return f"the log of node {old.leader} lacks committed records"
     if old.leader not in new.isr:
-        return f"the replica of node {old.leader} is damaged"
+        return _withdrawal(old.leader)
     return "it is the preferred leader" if new.leader == new.replicas[0] else "to spread the leaders evenly"
+
+
+def _withdrawal(leader: int) -> str:
+    """Return why a live leader has left the ISR. The records of both causes are the same."""
+    return f"the disk of node {leader} is full, or its replica is damaged"
 
 
 def _reason_of_isr(old: PartitionState, new: PartitionState, reasons: _Reasons) -> str:
     parts = []
     for node in sorted({*old.isr} - {*new.isr}):
         moved = "" if node in new.replicas else f"the replica of node {node} moved away"
-        parts.append(moved or reasons.of_absence(node) or f"node {node} fell behind")
+        own_cause = _withdrawal(node) if node == old.leader else f"node {node} fell behind"
+        parts.append(moved or reasons.of_absence(node) or own_cause)
     parts += [f"node {node} has caught up" for node in sorted({*new.isr} - {*old.isr})]
     return ", ".join(parts)
 

@@ -18,6 +18,7 @@ from .requests import (
     ConfigOperation,
     CreatePartitions,
     CreateTopics,
+    DiskShortage,
     MirrorTopic,
     Request,
     ResourceChanges,
@@ -28,25 +29,26 @@ class FullDisks:
     """The nodes whose disks were short of room at their last heartbeats. The controller owns it, and does not log it."""
 
     def __init__(self) -> None:
-        self._low: set[NodeId] = set()  # they refuse records
-        self._below_floor: set[NodeId] = set()
+        self._shortages: dict[NodeId, DiskShortage] = {}  # without the nodes that have room
 
     def note_heartbeat(self, heartbeat: BrokerHeartbeat) -> None:
-        for nodes, is_member in ((self._low, heartbeat.is_disk_low), (self._below_floor, heartbeat.is_below_floor)):
-            if is_member:
-                nodes.add(heartbeat.node_id)
-            else:
-                nodes.discard(heartbeat.node_id)
+        if heartbeat.disk_shortage is DiskShortage.NONE:
+            self._shortages.pop(heartbeat.node_id, None)
+        else:
+            self._shortages[heartbeat.node_id] = heartbeat.disk_shortage
+
+    def shortage_of(self, node_id: NodeId) -> DiskShortage:
+        return self._shortages.get(node_id, DiskShortage.NONE)
 
     def are_all_low(self, image: Image) -> bool:
         """Return whether all live nodes refuse records."""
-        return bool(self._low) and all(node in self._low for node in image.brokers if image.is_live(node))
+        return bool(self._shortages) and all(node in self._shortages for node in image.brokers if image.is_live(node))
 
     def check_room_for(self, request: Request, image: Image) -> None:
         """Raise POLICY_VIOLATION if the request is an addition, and the disk of a live node is below its floor."""
-        full = sorted(filter(image.is_live, self._below_floor))
+        full = [node for node in self._shortages if self._shortages[node] >= DiskShortage.BELOW_FLOOR and image.is_live(node)]
         if full and is_addition(request, image):
-            raise ClusterError(ErrorCode.policy_violation, f"the disk of node {full[0]} is full; see `quorumlog disk usage`")
+            raise ClusterError(ErrorCode.policy_violation, f"the disk of node {min(full)} is full; see `quorumlog disk usage`")
 
 
 def is_addition(request: Request, image: Image) -> bool:

@@ -56,6 +56,15 @@ class RegisterBrokerReply(Value, frozen=True):
     broker_epoch: BrokerEpoch  # or NOT_YET
 
 
+class DiskShortage(IntEnum):
+    """How short of room a node's disk is. Each value stops more writers than the one before it."""
+
+    NONE = 0
+    BELOW_RESERVE = 1  # records of users are refused
+    BELOW_FLOOR = 2  # so are commits of offsets, new transactions, and additions to the metadata
+    BELOW_LAST_FLOOR = 3  # so are all records of coordinators
+
+
 class BrokerHeartbeat(Value, frozen=True):
     node_id: NodeId
     broker_epoch: BrokerEpoch
@@ -65,8 +74,7 @@ class BrokerHeartbeat(Value, frozen=True):
     is_busy: bool = False  # it has copied many records since its last heartbeat
     has_cpu: bool = False  # it has hardly waited for a CPU recently; False also if it does not measure that
     broken_links: tuple[BrokenLink, ...] = ()  # from this broker to all that it cannot reach
-    is_disk_low: bool = False  # it refuses records
-    is_below_floor: bool = False  # its disk has room only for the way out
+    disk_shortage: DiskShortage = DiskShortage.NONE
 
 
 class BrokerHeartbeatReply(Value, frozen=True):
@@ -277,7 +285,8 @@ class AlterIsrReply(Value, frozen=True):
 class ReportDamage(Value, frozen=True):
     """A replica's report that committed bytes fail their CRC, so that it must leave the ISR and the ELR.
 
-    With `torn_tail`, the replica does not know whether the invalid bytes had been committed.
+    With `torn_tail`, the replica does not know whether the invalid bytes had been committed. With `is_full`, nothing is
+    damaged: it is a leader without room, and leaves only if a member of the ISR has more.
     """
 
     node_id: NodeId
@@ -285,6 +294,7 @@ class ReportDamage(Value, frozen=True):
     topic_id: UUID
     partition: int
     torn_tail: TornTail | None = None
+    is_full: bool = False
 
 
 class ReportDamageReply(Value, frozen=True):

@@ -106,7 +106,7 @@ from .replication.retention import Retention
 from .replication.schedule import ChangedPartitions
 from .reports.comparisons import comparison_reporters
 from .reports.core import CoreReports, address_reporter, log_levels_reporter, variables_reporter
-from .reports.disk_uses import disk_uses_reporter
+from .reports.disk_uses import disk_uses_reporter, disk_warning_reporter
 from .reports.stalled_work import stalled_work_reporter
 from .reports.transactions import overdue_transactions_reporter
 from .tasks import Tasks
@@ -547,8 +547,7 @@ class Node:
             on_in_service=self._search_for_strays,
             is_ready=lambda: not (self.replicas.is_opening or self.damage_reports.is_pending),
             was_busy=Intake(self.replicas, self.host.clock).was_high,
-            is_disk_low=lambda: self.space.is_low,
-            is_above_floor=self.space.is_above_floor,
+            disk_shortage=self.space.shortage,
             on_outdated=partial(self._close_clients, OUTDATED),
             on_behind=self.metadata.stream.change_to if isinstance(self.metadata, QuorumObserver) else None,
             heartbeat_interval_s=config.heartbeat_interval_ms / 1000,
@@ -768,6 +767,7 @@ class Node:
             log_levels_reporter(self.log_levels),
             address_reporter(self.addresses),
             disk_uses_reporter(self.space, host.occupied, self._workers["disk uses"]),
+            disk_warning_reporter(self.space),
             stalled_work_reporter(self.compactor, self.retention),
             variables_reporter(host.unknown_variables),
             final_ends_reporter(self.leading, self._transactions, self._is_fresh),

@@ -44,7 +44,7 @@ class RegisterBrokerReply(_message.Message):
     def __init__(self, broker_epoch: _Optional[int] = ...) -> None: ...
 
 class BrokerHeartbeat(_message.Message):
-    __slots__ = ("node_id", "broker_epoch", "caught_up", "want_shutdown", "levels", "is_busy", "has_cpu", "broken_links", "is_disk_low", "is_below_floor")
+    __slots__ = ("node_id", "broker_epoch", "caught_up", "want_shutdown", "levels", "is_busy", "has_cpu", "broken_links", "disk_shortage")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
@@ -53,8 +53,7 @@ class BrokerHeartbeat(_message.Message):
     IS_BUSY_FIELD_NUMBER: _ClassVar[int]
     HAS_CPU_FIELD_NUMBER: _ClassVar[int]
     BROKEN_LINKS_FIELD_NUMBER: _ClassVar[int]
-    IS_DISK_LOW_FIELD_NUMBER: _ClassVar[int]
-    IS_BELOW_FLOOR_FIELD_NUMBER: _ClassVar[int]
+    DISK_SHORTAGE_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     broker_epoch: int
     caught_up: bool
@@ -63,9 +62,8 @@ class BrokerHeartbeat(_message.Message):
     is_busy: bool
     has_cpu: bool
     broken_links: _containers.RepeatedCompositeFieldContainer[_metadata_pb2.BrokenLink]
-    is_disk_low: bool
-    is_below_floor: bool
-    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., caught_up: _Optional[bool] = ..., want_shutdown: _Optional[bool] = ..., levels: _Optional[_Union[Levels, _Mapping]] = ..., is_busy: _Optional[bool] = ..., has_cpu: _Optional[bool] = ..., broken_links: _Optional[_Iterable[_Union[_metadata_pb2.BrokenLink, _Mapping]]] = ..., is_disk_low: _Optional[bool] = ..., is_below_floor: _Optional[bool] = ...) -> None: ...
+    disk_shortage: int
+    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., caught_up: _Optional[bool] = ..., want_shutdown: _Optional[bool] = ..., levels: _Optional[_Union[Levels, _Mapping]] = ..., is_busy: _Optional[bool] = ..., has_cpu: _Optional[bool] = ..., broken_links: _Optional[_Iterable[_Union[_metadata_pb2.BrokenLink, _Mapping]]] = ..., disk_shortage: _Optional[int] = ...) -> None: ...
 
 class BrokerHeartbeatReply(_message.Message):
     __slots__ = ("fenced", "may_shut_down", "are_all_disks_low")
@@ -332,18 +330,20 @@ class AlterIsrReply(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[IsrResult, _Mapping]]] = ...) -> None: ...
 
 class ReportDamage(_message.Message):
-    __slots__ = ("node_id", "broker_epoch", "topic_id", "partition", "torn_tail")
+    __slots__ = ("node_id", "broker_epoch", "topic_id", "partition", "torn_tail", "is_full")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     TORN_TAIL_FIELD_NUMBER: _ClassVar[int]
+    IS_FULL_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     broker_epoch: int
     topic_id: bytes
     partition: int
     torn_tail: _metadata_pb2.TornTail
-    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., torn_tail: _Optional[_Union[_metadata_pb2.TornTail, _Mapping]] = ...) -> None: ...
+    is_full: bool
+    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., torn_tail: _Optional[_Union[_metadata_pb2.TornTail, _Mapping]] = ..., is_full: _Optional[bool] = ...) -> None: ...
 
 class Handover(_message.Message):
     __slots__ = ("topic_id", "partition", "leader_epoch", "follower", "follower_broker_epoch", "incomplete", "partition_epoch")

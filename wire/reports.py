@@ -397,6 +397,7 @@ DAMAGE = ReportName[dict[str, int]]("quorumlog.node.damage")
 OVERDUE_TRANSACTIONS = ReportName[list[OverdueTransaction]]("quorumlog.node.overdue.transactions")  # the most overdue ones
 DISK_ACTIVITY = ReportName[DiskActivityReport]("quorumlog.node.disk.activity")
 DISK_USES = ReportName[DiskUses]("quorumlog.node.disk.uses")
+DISK_WARNING = ReportName[dict[str, str]]("quorumlog.node.disk.warning")  # its `problem`, while the disk refuses records
 STALLED_WORK = ReportName[list[StalledWork]]("quorumlog.node.stalled.work")  # for some of the logs
 SET_ASIDE = ReportName[list[SetAside]]("quorumlog.node.set.aside")
 LOST_REPLICAS = ReportName[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic

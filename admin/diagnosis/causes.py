@@ -41,6 +41,7 @@ class Facts:
     stalled_repairs: Sequence[int] = ()  # nodes that cannot repair their replica now; not all of them know a corrupt range
     difference: Difference | None = None  # what the last comparison of the replicas has found
     broken_links: Sequence[BrokenLinkReport] = ()
+    full: Sequence[int] = ()  # nodes whose disks refuse its records
 
     @property
     def damaged(self) -> list[int]:
@@ -62,16 +63,23 @@ def partition_findings(facts: Facts) -> list[Finding]:
     """Diagnose a partition's leader, replicas and move, and return the findings, the most important first."""
     findings = [Finding("no_quorum", "error", f"Nothing can change: {facts.complaint}")] if facts.complaint else []
     findings += _no_leader(facts) if facts.leader is None else ()
+    findings += _full_leader(facts)
     findings += [*(_damage(facts, node) for node in facts.damaged), *_give_up(facts), *_difference(facts)]
     findings += [_replica(facts, node) for node in facts.replicas if node not in facts.in_sync]
     findings += [*_move(facts), *_min_in_sync(facts), *_preferred(facts)]
-    has_fault = facts.complaint or facts.damaged or facts.difference
+    has_fault = facts.complaint or facts.damaged or facts.difference or facts.leader in facts.full
     if facts.leader is not None and set(facts.in_sync) == set(facts.replicas) and not has_fault:
         observed = (
             f"{facts.place} is whole: node {facts.leader} leads, and all replicas ({ids_text(facts.replicas)}) are in sync."
         )
         findings.insert(0, Finding("whole", "ok", observed))
     return findings
+
+
+def _full_leader(facts: Facts) -> Iterator[Finding]:
+    if facts.leader in facts.full:
+        observed = f"{facts.place} refuses records, because the disk of node {facts.leader} is full."
+        yield Finding("disk_full", "error", observed, advice="Find out what fills it.", command="quorumlog disk usage")
 
 
 def _difference(facts: Facts) -> Iterator[Finding]:
@@ -185,6 +193,8 @@ def _replica(facts: Facts, node: int) -> Finding:
         return behind(": its log is damaged.")
     if facts.leader is None:
         return behind(": the node is up, but records may be missing.")
+    if node in facts.full:
+        return behind(": its disk is full.", advice="See `quorumlog disk usage`.")
     if node in facts.slow:
         return behind(f", because the node is slow: {facts.slow[node]}.", advice="Check its machine.")
     copying: Severity = "info" if facts.move and node in facts.move.adding else "warning"

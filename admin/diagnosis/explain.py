@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.logs import comparison_states, replica_states
 from quorumlog.admin.moves import LISTS, RATES
 from quorumlog.admin.node_states import TIMEOUT_S
@@ -40,6 +41,7 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
     )
     leaders = [node for node in responding if node == partition.leader]
     comparisons = comparison_states(admin.transport, place.topic, nodes=leaders, timeout_s=TIMEOUT_S)
+    directories = if_permitted(lambda: admin.logs.directories((), responding)) or []
     return Facts(
         name=f"{place.topic}:{place.partition}",
         # Without a quorum, the ISR and the leader are those of the time before.
@@ -54,6 +56,7 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
         min_in_sync=int(settings[MIN_IN_SYNC]),
         slow=state.slow,
         broken_links=state.broken_links,
+        full=[] if topic.is_internal else [directory.node for directory in directories if directory.is_full],
         corrupt=[records for records in corrupt if records.partition == place.partition],
         stalled_repairs=[
             replica.node for replica in verifications if replica.partition == place.partition and replica.is_irreplaceable

@@ -29,7 +29,7 @@ STUCK = Finding(
     "stuck",
     "warning",
     "Member {} has advanced in no partition in the last minute.",
-    guess="the member hangs, fails at a record from this offset on, or commits rarely.",
+    guess="the member hangs, fails at a record from this offset on, or its commits are rare or refused.",
     advice="Check its log.",
 )
 

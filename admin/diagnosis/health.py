@@ -158,10 +158,14 @@ def _full_disks(admin: Admin, state: State) -> list[str]:
     The metadata does not show it: a full node stays the leader if no other replica can take over.
     """
     directories = admin.logs.directories((), state.up)
-    full = sorted({directory.node for directory in directories if directory.free_bytes == 0})
+    full = sorted({directory.node for directory in directories if directory.is_full})
     silent = sorted(state.up - {directory.node for directory in directories})
+    details = {node: f" ({report['problem']})" for node, report in node_states(admin, full, reports.DISK_WARNING.name).items()}
     return [
-        *(f"node {node} refuses records, because its disk is almost full; see `quorumlog disk usage`" for node in full),
+        *(
+            f"node {node} refuses records, because its disk is almost full{details.get(node, '')}; see `quorumlog disk usage`"
+            for node in full
+        ),
         *(f"node {node} does not say whether its disk has room" for node in silent),
     ]
 

@@ -283,19 +283,30 @@ def _size_max(admin: Admin, topic: str) -> int | None:
 
 
 def _hindrance(admin: Admin, topic: str) -> str | None:
-    """Return why the topic cannot take records, as far as the quorum and its replicas show it, or None."""
+    """Return why the topic cannot take records, as far as the quorum, the disks and its replicas show it, or None."""
     if reason := clients.complaint(admin.servers):
         return reason
     try:
         described = admin.topics.find(topic)
     except AdminError as error:
         return str(error)
+    full = _full_nodes(admin)
     for partition in described.partitions if described is not None else ():
         if partition.leader is None:
             return f"partition {partition.number} has no leader"
+        if partition.leader in full:
+            return f"the disk of node {partition.leader} is full; see `quorumlog disk usage`"
         if len(partition.in_sync) < len(partition.replicas):
             return f"{len(partition.in_sync)} of {len(partition.replicas)} replicas of partition {partition.number} are in sync"
     return None if described is not None else f"there is no topic {topic!r}"
+
+
+def _full_nodes(admin: Admin) -> set[int]:
+    """Return the nodes whose disks refuse records, as far as they respond and the user may know."""
+    try:
+        return {directory.node for directory in admin.logs.directories(()) if directory.is_full}
+    except AdminError:
+        return set()
 
 
 def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:

@@ -9,9 +9,11 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..draft import Draft
 from ..elections import change_partition, change_partitions, with_isr, without_disk
+from ..full_disks import FullDisks
 from ..image import PartitionState
+from ..internal_topics import is_internal
 from ..records import PartitionChange
-from ..requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
+from ..requests import AlterIsr, AlterIsrReply, DiskShortage, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from ..torn_tails import with_repeated_torn_tail, with_torn_tail
 
 UNKNOWN_EPOCH = -1
@@ -116,6 +118,26 @@ def _check_new_member(draft: Draft, where: str, member: NodeId, epoch: BrokerEpo
             ErrorCode.ineligible_replica,
             f"{where}: replica {member} was in sync in broker epoch {epoch} and has registered anew since, with {current_epoch}",
         )
+
+
+def replace_full_leader(draft: Draft, request: ReportDamage, disks: FullDisks) -> ReportDamageReply:
+    """Let the member of the ISR with the most room lead, if it could take more than the present leader, which leaves the ISR.
+
+    Otherwise nothing changes. Nodes that are equally full would pass the partition around without end, and a coordinator that is
+    loaded again and again never expels a dead member. Raises what `report_damage` raises.
+    """
+    node_id = request.node_id
+    draft.require_broker(node_id, request.broker_epoch)
+    topic, state = _find(draft, request.topic_id, request.partition)
+    # The leader's last heartbeat may be older than its shortage. For records of users, each shortage is as bad as the others.
+    own = max(disks.shortage_of(node_id), DiskShortage.BELOW_RESERVE) if is_internal(topic) else DiskShortage.BELOW_RESERVE
+    able = [node for node in state.replicas if node in state.isr and draft.is_active_broker(node) and not draft.is_drained(node)]
+    better = [node for node in able if node != node_id and disks.shortage_of(node) < own]
+    is_replaced = state.leader == node_id and bool(better)
+    if is_replaced:
+        successor = min(better, key=disks.shortage_of)
+        change_partition(draft, topic, state, replace(without_disk(state, node_id), leader=successor), excluded_node=node_id)
+    return ReportDamageReply(excluded=is_replaced, state=_find(draft, request.topic_id, request.partition)[1])
 
 
 def report_damage(draft: Draft, request: ReportDamage) -> ReportDamageReply:

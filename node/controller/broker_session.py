@@ -19,6 +19,7 @@ from quorumlog.metadata.requests import (
     NOT_YET,
     BrokerHeartbeat,
     BrokerHeartbeatReply,
+    DiskShortage,
     RegisterBroker,
     RegisterBrokerReply,
     Request,
@@ -65,8 +66,7 @@ class BrokerSession:
         on_in_service: Callable[[], object],
         is_ready: Callable[[], bool] = lambda: True,
         was_busy: Callable[[], bool] = lambda: False,
-        is_disk_low: Callable[[], bool] = lambda: False,
-        is_above_floor: Callable[[], bool] = lambda: True,
+        disk_shortage: Callable[[], DiskShortage] = lambda: DiskShortage.NONE,
         on_outdated: Callable[[], object] = lambda: None,
         on_behind: Callable[[NodeId], Awaitable[None]] | None = None,
     ) -> None:
@@ -81,8 +81,7 @@ class BrokerSession:
         self._tasks = tasks
         self._is_ready = is_ready
         self._was_busy = was_busy
-        self._is_disk_low = is_disk_low
-        self._is_above_floor = is_above_floor
+        self._disk_shortage = disk_shortage
         self._on_in_service = on_in_service
         self._registration = registration
         self._cluster = cluster
@@ -234,8 +233,7 @@ class BrokerSession:
             is_busy=self._was_busy(),
             has_cpu=self.has_cpu(),
             broken_links=self.broken_links(),
-            is_disk_low=self._is_disk_low(),
-            is_below_floor=not self._is_above_floor(),
+            disk_shortage=self._disk_shortage(),
         )
         try:
             answer = await send(heartbeat)

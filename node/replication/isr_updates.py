@@ -14,7 +14,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Broker, Image, PartitionState
 from quorumlog.metadata.probations import can_remove_from_isr, excluded_nodes
 from quorumlog.metadata.records import PartitionChange, Record
-from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage
+from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.results import LEADER
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -85,7 +85,7 @@ class IsrUpdates:
     def on_full(self, partition: Partition) -> None:
         """Schedule the handover of a partition for which the disk has no room.
 
-        Another replica, which may have room, then leads, if enough replicas are in sync without this one.
+        A replica with more room then leads, if enough replicas are in sync without this one.
         """
         if len(self._full) < PROPOSALS_MAX:
             self._full[partition] = None
@@ -249,19 +249,21 @@ class IsrUpdates:
             self._replicas.effects.perform(partition)
 
     async def _hand_over_full(self) -> None:
-        """Give up the leadership of partitions without disk space, by reporting their replicas as damaged.
+        """Ask the controller for other leaders of the partitions without disk space.
 
-        Such a replica joins the ISR again when it has room.
+        A replaced leader leaves the ISR, and joins it again when it has room.
         """
         full = self._full
         self._full = {}
         for partition in full:
             if partition.role is LEADER and len(partition.isr) > partition.min_insync_replicas:
-                logger.warning("%s: no room for its records here; another replica is to lead", partition.tp)
                 report = ReportDamage(
-                    self._replicas.node_id, self._session.broker_epoch, partition.topic_id, partition.tp.partition
+                    self._replicas.node_id, self._session.broker_epoch, partition.topic_id, partition.tp.partition, is_full=True
                 )
-                await self._controller.request(report, timeout_s=REQUEST_TIMEOUT_S)
+                reply = await self._controller.request(report, timeout_s=REQUEST_TIMEOUT_S)
+                assert isinstance(reply, ReportDamageReply)
+                if reply.excluded:
+                    logger.warning("%s: no room for its records here; node %d leads", partition.tp, reply.state.leader)
 
     def _proposal(self, partition: Partition, isr: tuple[NodeId, ...]) -> IsrProposal:
         own_epoch = {self._replicas.node_id: self._session.broker_epoch}

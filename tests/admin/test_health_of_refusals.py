@@ -3,7 +3,9 @@
 import pytest
 from confluent_kafka import Producer
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.diagnosis.causes import causes
+from quorumlog.admin.diagnosis.explain import read_facts
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.errors import Unavailable
 from quorumlog.admin.observer import Observer
@@ -40,7 +42,10 @@ def test_a_full_disk_is_unhealthy(cluster, admin):
     topic = cluster.create_topic()
     cluster.fill_disk(1)
     assert error_of(cluster, topic) is not None
-    assert check_health(admin).reasons == ["node 1 refuses records, because its disk is almost full; see `quorumlog disk usage`"]
+    (reason,) = check_health(admin).reasons
+    assert reason.startswith("node 1 refuses records, because its disk is almost full (the disk has 512 MiB free of ")
+    assert "Records need " in reason and reason.endswith("see `quorumlog disk usage`")
+    assert "the disk of node 1 is full" in causes(read_facts(admin, TopicPartition(topic, 0)))[0]
 
 
 def test_a_wait_for_a_compaction_says_why_it_waits(cluster, admin):

@@ -58,7 +58,7 @@ def test_a_leader_is_replaced_because_its_node_is_fenced() -> None:
     [
         (given(leader=2), change(leader=1, leader_epoch=1), "it is the preferred leader"),
         (given(), change(leader=2, leader_epoch=1), "to spread the leaders evenly"),
-        (given(), change(leader=2, leader_epoch=1, isr=(2, 3)), "the replica of node 1 is damaged"),
+        (given(), change(leader=2, leader_epoch=1, isr=(2, 3)), "the disk of node 1 is full, or its replica is damaged"),
         (given(), change(leader=2, leader_epoch=1, isr=(2, 3), replicas=(2, 3)), "the replica of node 1 moved away"),
         (
             given(isr=(1,)),

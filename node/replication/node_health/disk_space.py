@@ -19,6 +19,7 @@ from collections.abc import Callable
 
 from quorumlog.host.ballast import Ballast
 from quorumlog.host.ports import Volume
+from quorumlog.metadata.requests import DiskShortage
 
 logger = logging.getLogger(__name__)
 
@@ -27,6 +28,11 @@ AUTOMATIC = -1
 BYTES_MAX = 1 << 30  # of the default reserve
 FLOOR_MAX = 64 * MIB  # enough for the store to flush its tables and to merge some
 SEGMENTS_OF_FULL_DISK_MIN = 100
+REFUSED = {
+    DiskShortage.BELOW_RESERVE: "records are refused",
+    DiskShortage.BELOW_FLOOR: "records, new topics, offsets and new transactions are refused",
+    DiskShortage.BELOW_LAST_FLOOR: "records, new topics, offsets and new transactions are refused, and groups have stopped",
+}
 
 
 def default_reserve(total: int) -> int:
@@ -97,6 +103,13 @@ class DiskSpace:
         """Return whether internal topics may take records, so that groups keep their members and transactions can end."""
         return not self.is_low or self.free >= self.last_floor
 
+    def shortage(self) -> DiskShortage:
+        if not self.is_low:
+            return DiskShortage.NONE
+        if self.is_above_floor():
+            return DiskShortage.BELOW_RESERVE
+        return DiskShortage.BELOW_FLOOR if self.has_last_room() else DiskShortage.BELOW_LAST_FLOOR
+
     def can_rewrite(self, size: int) -> bool:
         """Return whether the disk has room for a copy of `size` bytes, such as a repair writes."""
         return self.free < 0 or size <= self.free - self.last_floor
@@ -125,10 +138,9 @@ class DiskSpace:
         """Return a message that describes the lack of disk space, or None if there is enough."""
         if not self.is_low:
             return None
-        refused = "records" if self.is_above_floor() else "records, offsets and new transactions"
         return (
-            f"the disk has {self.free // MIB} MiB free of {self.total // MIB}, least {self.least_free // MIB} "
-            f"(disk_free_min_bytes): {refused} are refused. Records need {(self._resumes_at + self._missing_ballast) // MIB} MiB"
+            f"the disk has {self.free // MIB} MiB free of {self.total // MIB}, so {REFUSED[self.shortage()]}. "
+            f"Records need {(self._resumes_at + self._missing_ballast) // MIB} MiB free, by disk_free_min_bytes"
         )
 
     @property

@@ -159,3 +159,27 @@ async def test_a_member_can_commit_below_the_floor_while_its_group_rebalances(cl
     assert await commit_as(first) == ErrorCode.coordinator_not_available
     await join(2)
     assert await commit_as(first) == ErrorCode.none
+
+
+async def keep_committing(cluster, seconds):
+    """Send a commit to the coordinator in each tenth of a second, and return the result of the last one."""
+    for _ in range(10 * seconds):
+        result = await commit(cluster[cluster[1].partition(OFFSETS_TOPIC).leader_id], 1)
+        await asyncio.sleep(0.1)
+    return result
+
+
+@on_nodes(3)
+async def test_full_coordinators_hand_over_only_to_a_node_with_more_room(cluster):
+    """Node 2 would be the next leader, and would hand the groups back to node 1."""
+    await cluster.create("t", [1])
+    await cluster.create(OFFSETS_TOPIC, [1, 2, 3], settings={"min.insync.replicas": "2"})
+    for machine in cluster.values():
+        machine.leave_free((1 << 19) - 1)
+    await asyncio.sleep(HEARTBEAT_S)
+    assert await keep_committing(cluster, 10) == ErrorCode.coordinator_not_available
+    assert cluster[1].partition(OFFSETS_TOPIC).leader_epoch == 0
+
+    cluster[3].leave_free(1 << 19)
+    assert await keep_committing(cluster, 10) == ErrorCode.none
+    assert cluster[1].partition(OFFSETS_TOPIC).leader_epoch == 1

@@ -188,4 +188,4 @@ def test_a_leader_without_room_hands_over_where_others_are_in_sync() -> None:
         updates.on_full(one)
     asyncio.run(updates._hand_over_full())
     asyncio.run(updates._hand_over_full())
-    assert asked == [ReportDamage(1, 5, nothing, 3)]
+    assert asked == [ReportDamage(1, 5, nothing, 3, is_full=True)]
