@@ -509,9 +509,7 @@ class Node:
     def _make_diverged_logs(self, flush_worker: Worker) -> DivergedLogs:
         host = self.host
         effects = self.replicas.effects
-        return DivergedLogs(
-            self.strays, host.disk, host.clock, flush_worker, effects, self._tasks, has_room=self.space.can_rewrite
-        )
+        return DivergedLogs(self.strays, host.clock, flush_worker, effects, self._tasks, has_room=self.space.can_rewrite)
 
     def _search_for_strays(self) -> None:
         part_size = self.config.partitions_handled_at_once_max
@@ -521,7 +519,14 @@ class Node:
     def _make_range_repairs(self) -> RangeRepairs:
         host = self.host
         return RangeRepairs(
-            self.replicas, self.diverged_logs, self.peers, host.disk, host.clock, self._tasks, has_room=self.space.can_rewrite
+            self.replicas,
+            self.strays,
+            self.diverged_logs,
+            self.peers,
+            host.disk,
+            host.clock,
+            self._tasks,
+            has_room=self.space.can_rewrite,
         )
 
     def _make_replica_comparer(self) -> ReplicaComparer:

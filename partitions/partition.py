@@ -16,7 +16,7 @@ The parts get what they need of these four, and do not know each other:
     follower    appends what the leader sends, and truncates        replication/following.py
     flushes     decides what to sync                                flushing.py
     compaction  plans compactions, and applies their results        compaction/compaction.py
-    scrubbing   checks that closed segments are still valid         scrubbing.py
+    scrubbing   checks that closed segments are still valid         repair/scrubbing.py
 
 Functions run on the node's event loop, unless they say otherwise. `take_progress` returns what has changed, so that the node can
 notify others (`node/replication/effects.py`).
@@ -48,12 +48,12 @@ from .producers.states import ProducerState
 from .reading import PartitionReader
 from .remote.retention import is_locally_expired, local_start
 from .remote.tier import Tier
+from .repair.scrubbing import ScrubSchedule
 from .replication.following import Follower
 from .replication.leading import Leader
 from .replication.log_comparison import LogComparison
 from .replication.replica import ReplicaCore
 from .results import COMMITTED_AND_UNSYNCED, NO_PROGRESS, ONLY_COMMITTED, ONLY_UNSYNCED, Damage, PartitionChanges, ReplicaRole
-from .scrubbing import ScrubSchedule
 from .settings import PartitionSettings
 from .status import ReplicaStatus
 

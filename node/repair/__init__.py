@@ -1,5 +1,4 @@
-"""Finding and repairing damaged replicas on this node, without destroying a last copy.
+"""Schedules and runs the repair of this node's replicas. The steps are in `partitions/repair/`, and `runner.py` runs each.
 
-`partitions/health.py` decides the steps. Change here: scrubbing, the comparison of replicas, reports of damage, the repair of
-corrupt ranges, what is saved under `stray/` before a truncation.
+Change here: when a replica is scrubbed, compared or repaired, the calls between nodes, reports of damage, `stray/`.
 """

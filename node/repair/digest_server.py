@@ -1,7 +1,7 @@
 """Serves the bounds and digests of this node's replicas to their leaders, which compare them (`replica_comparer.py`).
 
     DigestServer.read -> _bounds                  starts a hold: no pass of compaction begins
-                      -> _digest -> _compute      -> SegmentDigest.step, in a thread
+                      -> _digest -> _compute      -> digest_part -> SegmentDigest.step, in a thread
 
 A digest can take hours, so the leader polls for it. If the leader stops asking, the digest is dropped, and the hold ends.
 A digest can also need much memory, so only two are computed at a time: a requested one, and a periodic one.
@@ -9,16 +9,18 @@ A digest can also need much memory, so only two are computed at a time: a reques
 
 import asyncio
 from collections.abc import Callable
-from contextlib import closing
 from dataclasses import dataclass, field
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, PeerGone, StorageError, Worker
 from quorumlog.host.sleep import sleep
-from quorumlog.partitions.differences import ABANDONED_MS, NOT_OPEN, Bounds
-from quorumlog.partitions.digests import Digester, Part, SegmentDigest, TooManyKeys
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.repair.differences import ABANDONED_MS, NOT_OPEN, Bounds
+from quorumlog.partitions.repair.digesting import NotComparable, digest_part
+from quorumlog.partitions.repair.digests import Part, TooManyKeys
+from quorumlog.partitions.repair.scrubbing import ScrubbedAmount
+from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
 from quorumlog.proto import digests_pb2 as pb
 from quorumlog.proto.digests_pb2 import DigestRequest, DigestResponse
 from quorumlog.wire.ids import NodeId
@@ -28,6 +30,7 @@ from ..replication.replicas import Replicas
 from ..tasks import Tasks, wait_at_most
 from .range_repairs import RangeRepairs
 from .range_server import UUID_BYTES
+from .runner import run_work
 from .scrubber import Scrubber
 
 METHOD = "ReadDigest"
@@ -50,7 +53,7 @@ class _Job:
 
     partition: Partition
     request: DigestRequest
-    version: tuple[int, int]  # of the log when the digest was requested
+    stamp: Stamp  # of the replica when the digest was requested
     response: DigestResponse | None = None
     done: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -165,7 +168,8 @@ class DigestServer:
     async def _digest(self, partition: Partition, request: DigestRequest) -> DigestResponse:
         job = self._jobs.get(partition)
         if job is None or job.request != request:
-            job = self._jobs[partition] = _Job(partition, request, partition.log.version)
+            stamp = Stamp.of(partition).ignoring(Change.LEADER | Change.DAMAGE)
+            job = self._jobs[partition] = _Job(partition, request, stamp)
             if request.is_requested not in self._lanes:
                 self._lanes[request.is_requested] = self._tasks.spawn(self._run(request.is_requested), "digests")
         await wait_at_most(job.done, POLL_S)
@@ -179,14 +183,7 @@ class DigestServer:
 
     async def _run(self, is_requested: bool) -> None:
         while job := self._next_job(is_requested):
-            try:
-                job.response = await self._compute(job)
-            except NoDigest as refusal:
-                job.response = refusal.response
-            except TooManyKeys as error:
-                job.response = DigestResponse(status=DigestResponse.TOO_MANY_KEYS, full_at=error.offset)
-            except StorageError as error:
-                job.response = DigestResponse(status=DigestResponse.OUTDATED, reason=f"it cannot read its log: {error}")
+            job.response = await self._compute(job)
             job.done.set()
         del self._lanes[is_requested]
 
@@ -195,47 +192,35 @@ class DigestServer:
         return next((job for job in unfinished if job.request.is_requested == is_requested), None)
 
     async def _compute(self, job: _Job) -> DigestResponse:
-        """Read the part of the log. Raises NoDigest, TooManyKeys or StorageError."""
+        """Read the part of the log, and return its digest, or the reason why there is none."""
         partition = job.partition
-        log = partition.log
         wanted = job.request.part
         part = Part(wanted.start, wanted.end, wanted.slices, wanted.slice)
-        digester = Digester(part, decompressed_bytes_max=partition.settings.decompressed_bytes_max)
-        self._check_current(job, part.start)
-        can_compare = partition.compaction.touched_to <= part.end if part.is_by_keys else not log.has_gaps
-        if not can_compare or self._is_compacting(partition):
-            raise NoDigest(DigestResponse.OUTDATED, "it was compacted during the comparison")
-        if min(partition.last_stable_offset, log.end_offset) < part.end:
-            raise NoDigest(DigestResponse.OUTDATED, "it has a transaction open that began before its leader's log")
-        segments = [segment for segment in log.segments if part.start < segment.next_offset and segment.base_offset < part.end]
-        for segment in segments:
-            self._check_current(job, max(part.start, segment.base_offset))
-            with closing(SegmentDigest(log, segment, part, digester)) as reading:
-                await self._read(job, reading)
-        return DigestResponse(status=DigestResponse.DONE, total=digester.digest.total, records=digester.digest.records)
+        work = digest_part(
+            partition, part, in_thread=self._worker.run, rest=self._rest, is_compacting=self._is_compacting(partition)
+        )
+        try:
+            digest = await run_work(work, job.stamp, is_wanted=lambda: self._jobs.get(partition) is job)
+        except TooManyKeys as error:
+            return DigestResponse(status=DigestResponse.TOO_MANY_KEYS, full_at=error.offset)
+        except Outdated as outdated:
+            is_deleted = outdated.changes == Change.DELETION
+            reason = (
+                "its records were deleted faster than they were read"
+                if is_deleted
+                else "its log has changed during the comparison"
+            )
+        except NotComparable as error:
+            reason = str(error)
+        except DamagedBatch as damage:
+            self._scrubber.report_damage(partition, damage)
+            reason = "it is damaged"
+        except StorageError as error:
+            reason = f"it cannot read its log: {error}"
+        else:
+            return DigestResponse(status=DigestResponse.DONE, total=digest.total, records=digest.records)
+        return DigestResponse(status=DigestResponse.OUTDATED, reason=reason)
 
-    async def _read(self, job: _Job, reading: SegmentDigest) -> None:
-        while True:
-            offset = reading.offset
-            try:
-                read = await self._worker.run(reading.step)
-            except DamagedBatch as damage:
-                self._check_current(job, offset)
-                self._scrubber.report_damage(job.partition, damage)
-                raise NoDigest(DigestResponse.OUTDATED, "it is damaged") from damage
-            if read is None:
-                return
-            self._check_current(job, offset)
-            self.bytes_read += read.bytes
-            await self._scrubber.rest(read)
-
-    def _check_current(self, job: _Job, offset: int) -> None:
-        """Raise NoDigest unless the job is still wanted, and the log is unchanged from `offset` on.
-
-        Retention may delete what was read before. Below the log start, the node forgets which transactions were aborted.
-        """
-        partition = job.partition
-        if self._jobs.get(partition) is not job or partition.status.is_retired or partition.log.version != job.version:
-            raise NoDigest(DigestResponse.OUTDATED, "its log has changed during the comparison")
-        if partition.log.local_start_offset > offset:
-            raise NoDigest(DigestResponse.OUTDATED, "its records were deleted faster than they were read")
+    async def _rest(self, read: ScrubbedAmount) -> None:
+        self.bytes_read += read.bytes
+        await self._scrubber.rest(read)

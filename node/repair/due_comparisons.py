@@ -5,13 +5,13 @@ from collections.abc import Callable
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
-from quorumlog.partitions.differences import ComparisonRecord
 from quorumlog.partitions.partition import Partition, ReplicaRole
+from quorumlog.partitions.repair.comparison_records import read_record, store_record
+from quorumlog.partitions.repair.differences import ComparisonRecord
 
 from ..replication.effects import PartitionListener
 from ..replication.replicas import Replicas
 from ..tasks import Tasks, cancel_and_wait
-from .comparison_records import read_record, store_record
 from .scrubber import AT_ONCE_MAX, CHECK_S, SEARCHES_PER_INTERVAL
 
 WATCH_S = 1.0  # between two looks at the partitions that have a new leader or new settings, or are not settled

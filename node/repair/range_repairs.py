@@ -12,22 +12,26 @@ Sometimes no copy can be used: the batch was not replicated yet, the replicas ar
 replica is then truncated and fetches everything again, but only after a complete replica has read all of that and found it valid.
 Otherwise the repair is *stalled*: it is reported and tried again, until a copy appears or an operator gives the range up.
 
-`partitions/health.py` decides which step is next.
+`partitions/health.py` decides which step is next, and `partitions/repair/steps.py` has the steps. This file schedules them.
 """
 
 import asyncio
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import assert_never
 
-from quorumlog.host.ports import Clock, Disk, Peers, StorageError
+from quorumlog.host.ports import Clock, Disk, Peers
 from quorumlog.host.waiting import pause_after
 from quorumlog.partitions.health import Event, Step
-from quorumlog.partitions.log.patching import PATCHED_PATH
-from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.stored import OFFSET_MAX, stored_segment_at, survey_start
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.repair.comparison_records import differs_from_leader
+from quorumlog.partitions.repair.hidden_batches import HiddenBatches
+from quorumlog.partitions.repair.patching import PATCHED_PATH
+from quorumlog.partitions.repair.segment_patcher import SegmentPatcher
+from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.steps import Faults, RepairSteps, Securing
+from quorumlog.partitions.repair.surveying import NotPatched
 from quorumlog.partitions.results import CorruptRange, Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
@@ -35,44 +39,28 @@ from quorumlog.wire.ids import Offset
 from ..replication.effects import PartitionListener
 from ..replication.replicas import Replicas
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
-from .comparison_records import differs_from_leader
 from .diverged_logs import DivergedLogs
-from .hidden_batches import HiddenBatches, Securing, Truncation, last_possibly_committed
-from .range_server import METHOD, RangeServer, in_steps
+from .range_server import METHOD, RangeServer
 from .range_sources import RangeSources
 from .remembered_corruption import RememberedCorruption
-from .segment_patcher import FETCHED_BYTES_MAX, NotPatched, Outdated, SegmentPatcher, Surveyed
+from .repairing_node import RepairingNode
+from .runner import run_work
+from .strays import Strays
 
 logger = logging.getLogger(__name__)
 
 RETRY_PAUSE_MIN_S, RETRY_PAUSE_MAX_S = 0.1, 5.0
 OUTDATED_MAX = 8  # attempts in a row that a change of the log has interrupted; then the repair counts as stalled
-FRUITLESS_SURVEYS_MAX = 3  # a read fails at the same offset, and the survey finds nothing
 
 
 @dataclass(slots=True, eq=False)
-class _Repair:
+class _Repair(Faults):
     """The state of the repair of one partition, which has a task as long as something is left to do."""
 
-    partition: Partition
-    suspects: dict[Offset, Damage] = field(default_factory=dict)  # failed reads to examine, by the base offset of their segment
-    at_damage: Surveyed | None = None  # the segment in which recovery has stopped
-    given_up: list[CorruptRange] = field(default_factory=list)
     problem: str = ""  # why the repair is stalled; empty while it makes progress
     situation: object = None  # of a damaged replica: if it changes, the next attempt is due at once
     wake: asyncio.Event = field(default_factory=asyncio.Event)
     task: asyncio.Task[None] | None = None
-
-    @property
-    def ranges(self) -> list[CorruptRange]:
-        log = self.partition.log
-        if log.is_cut_short:
-            is_certain = self.partition.damage is not None and self.partition.damage.is_certain
-            return _before_torn_tail(self.at_damage) if self.at_damage is not None and is_certain else []
-        return [corrupt for segment in log.segments for corrupt in segment.corrupt_ranges]
-
-    def is_given_up(self, corrupt: CorruptRange) -> bool:
-        return any(given_up.covers(corrupt) for given_up in self.given_up)
 
 
 class RangeRepairs(PartitionListener):
@@ -81,6 +69,7 @@ class RangeRepairs(PartitionListener):
     def __init__(
         self,
         replicas: Replicas,
+        strays: Strays,
         diverged_logs: DivergedLogs,
         peers: Peers,
         disk: Disk,
@@ -89,19 +78,19 @@ class RangeRepairs(PartitionListener):
         *,
         has_room: Callable[[int], bool],
     ) -> None:
-        self._replicas = replicas
         self._peers = peers
         self._disk = disk
         self._tasks = tasks
         self._server = RangeServer(replicas)
         self._sources = RangeSources(replicas, peers, self._server)
-        self._patcher = SegmentPatcher(replicas, self._sources, clock, has_room=has_room)
+        node = RepairingNode(replicas, strays, clock)
+        self._patcher = SegmentPatcher(node, self._sources, has_room=has_room)
         self._hidden_batches = HiddenBatches(
-            replicas, diverged_logs, self._sources, has_room=has_room, differs_from_leader=differs_from_leader
+            node, diverged_logs, self._sources, has_room=has_room, differs_from_leader=differs_from_leader
         )
+        self._steps = RepairSteps(node, self._sources, self._patcher)
         self._remembered = RememberedCorruption(disk)
         self._repairs: dict[Partition, _Repair] = {}
-        self._fruitless: dict[Partition, tuple[Offset, int]] = {}  # the offset of the last such survey, and their number
         replicas.effects.subscribe(self)
 
     def start(self) -> None:
@@ -180,7 +169,7 @@ class RangeRepairs(PartitionListener):
 
     def on_role_changed(self, partition: Partition) -> None:
         if partition.status.is_retired:
-            self._fruitless.pop(partition, None)
+            self._steps.forget(partition)
         if (repair := self._repairs.get(partition)) is not None:
             repair.wake.set()
             return
@@ -247,7 +236,7 @@ class RangeRepairs(PartitionListener):
             case Step.PATCH_RANGES:
                 return await self._repair_ranges(repair)
             case Step.PATCH_DAMAGE:
-                await self._patch_damage(repair)
+                await run_work(self._steps.patch_damage(repair), Stamp.of(repair.partition).ignoring(Change.LEADER))
             case Step.SECURE_TORN_TAIL:
                 await self._prepare_truncation(repair, self._hidden_batches.secure_torn_tail, tries_patch=False)
             case Step.PATCH_OR_SECURE_HIDDEN_BATCHES:
@@ -277,21 +266,7 @@ class RangeRepairs(PartitionListener):
             partition.log.directory, [segment.base_offset for segment in segments if segment.corrupt_ranges]
         )
 
-    async def _survey(self, partition: Partition, offset: Offset) -> Surveyed:
-        """Read the whole segment that contains `offset`, and return its corrupt ranges. Raises Outdated or NotPatched."""
-        segment = stored_segment_at(partition.log, offset)
-        ranges: list[CorruptRange] = []
-        surveyed = Surveyed(partition, segment, ranges, partition.log.version)
-        try:
-            async for finding in in_steps(self._replicas.cold_reads, segment.survey()):
-                if isinstance(finding, CorruptRange):
-                    ranges.append(finding)
-        except StorageError as error:
-            raise NotPatched(str(error)) from error
-        surveyed.check_current()
-        return surveyed
-
-    # --- corrupt ranges that readers have found
+    # --- steps of two runs; the second reads the replica's state anew, or shares the stamp of the first
 
     async def _repair_ranges(self, repair: _Repair) -> bool:
         """Take one step in the repair of a working replica. Return True if nothing is left. Raises NotPatched or Outdated."""
@@ -302,152 +277,25 @@ class RangeRepairs(PartitionListener):
                 await self._examine(partition, base_offset, failed_read)
             if repair.suspects.get(base_offset) is failed_read or log.segment_at(base_offset).corrupt_ranges:
                 repair.suspects.pop(base_offset, None)
-        ranges = repair.ranges
-        if not ranges or partition.damage is not None:
+        first_corrupt = next((segment for segment in log.segments if segment.corrupt_ranges), None)
+        if first_corrupt is None or partition.damage is not None:
             return partition.damage is None
-        if sum(corrupt.size for corrupt in ranges) > FETCHED_BYTES_MAX and await self._refetch_all(
-            partition, ranges[0], "they are many"
-        ):
-            return False
-        problems: dict[str, None] = {}
-        for segment in [segment for segment in log.segments if segment.corrupt_ranges]:
-            if partition.status.is_retired or partition.damage is not None or segment not in log.segments:
-                raise Outdated
-            surveyed = Surveyed(partition, stored_segment_at(log, segment.base_offset), segment.corrupt_ranges, log.version)
-            try:
-                await self._patcher.patch(surveyed, repair.is_given_up)
-            except NotPatched as error:
-                problems[str(error)] = None
-            except Outdated:  # more of the segment may have become corrupt
-                repair.suspects.setdefault(segment.base_offset, Damage(segment.base_offset, f"{segment.path} has changed"))
-                raise
-            else:
-                return False
-        if await self._refetch_all(partition, ranges[0], "; ".join(problems)):
-            return False
-        raise NotPatched("; ".join(problems))
-
-    async def _examine(self, partition: Partition, base_offset: Offset, failed_read: Damage) -> None:
-        """Survey the segment in which a read has failed, and mark its corrupt ranges.
-
-        If there are none, the fault may have passed. If it returns, the index or the open file is wrong, and the segment is
-        written anew. If that does not help either, the replica counts as damaged.
-        """
-        log = partition.log
-        surveyed = await self._survey(partition, base_offset)
-        segment = log.segment_at(base_offset)
-        for corrupt in set(surveyed.ranges) - set(segment.corrupt_ranges):
-            logger.error("%s is damaged at offset %d: %s", partition.tp, corrupt.start_offset, failed_read.reason)
-        log.mark_corrupt(segment, surveyed.ranges)
-        self._replicas.reads.wake(partition.tp)
-        if surveyed.ranges:
-            return
-        logger.warning("%s: a read has failed, but the segment is valid: %s", partition.tp, failed_read.reason)
-        last_offset, count = self._fruitless.get(partition, (-1, 0))
-        count = count + 1 if last_offset == failed_read.offset else 1
-        self._fruitless[partition] = failed_read.offset, count
-        if count == FRUITLESS_SURVEYS_MAX:
-            await self._patcher.rewrite(surveyed)
-        elif count >= 2 * FRUITLESS_SURVEYS_MAX:
-            self._declare_damaged(partition, failed_read)
-
-    async def _refetch_all(self, partition: Partition, first: CorruptRange, cause: str) -> bool:
-        """Declare the replica damaged from its first corrupt range on, if a complete replica has an intact log from there.
-
-        Return whether that was done. It then leaves the ISR, and is truncated.
-        """
-        version = partition.log.version
-        end = max(partition.log_end_offset, first.start_offset + 1)
-        committed = last_possibly_committed(partition, end)
-        for node in partition.status.other_complete_replicas:
-            is_intact = await self._sources.has_intact(node, partition, first.start_offset, end, committed=committed)
-            if partition.status.is_retired or partition.log.version != version:
-                raise Outdated  # also after a refusal, because the caller would continue with its former ranges
-            if is_intact:
-                self._declare_damaged(partition, Damage(first.start_offset, f"{first} are corrupt, and are not patched: {cause}"))
-                return True
+        await run_work(self._steps.patch_ranges(repair), Stamp.of(partition, first_corrupt).ignoring(Change.LEADER))
         return False
 
-    def _declare_damaged(self, partition: Partition, damage: Damage) -> None:
-        partition.status.note_damage(damage)
-        self._replicas.effects.perform(partition)
-
-    # --- damaged replicas
+    async def _examine(self, partition: Partition, base_offset: Offset, failed_read: Damage) -> None:
+        """Survey the segment in which a read has failed, and write it anew if its reads keep failing although it is valid."""
+        stamp = Stamp.of(partition, partition.log.segment_at(base_offset)).ignoring(Change.LEADER)
+        to_rewrite = await run_work(self._steps.examine(partition, base_offset, failed_read), stamp.ignoring(Change.DAMAGE))
+        if to_rewrite is not None:
+            await run_work(self._patcher.rewrite(to_rewrite), stamp)
 
     async def _prepare_truncation(self, repair: _Repair, secure: Securing, *, tries_patch: bool) -> None:
         """Make sure that a truncation at the damage destroys no last copy, and ask the leader for it. A patch may avoid it.
 
-        Raises NotPatched or Outdated.
+        An election does not interrupt the patch, but all that follows it. Raises NotPatched or Outdated.
         """
-        partition = repair.partition
-        damage, leader_epoch = partition.damage, partition.leader_epoch
-        assert damage is not None, partition.tp
-        problem = f"node {partition.leader_id} cannot send the records from offset {damage.offset} on again"
-        valid_end = await self._end_of_valid_batches(partition)
-        truncation = Truncation(partition, damage, leader_epoch, valid_end, problem)
-        if valid_end > damage.offset:
-            if tries_patch:
-                try:
-                    await self._patch_damage(repair)
-                    return
-                except NotPatched as error:
-                    truncation = replace(truncation, problem=str(error))
-            await secure(truncation)
-        truncation.check_current()
-        partition.status.on_event(Event.COPIES_SECURED)
-        self._replicas.effects.perform(partition)
-        self._replicas.effects.follow_again(partition)  # by the position that the leader knows, it may be about to join the ISR
-
-    async def _patch_damage(self, repair: _Repair) -> None:
-        """Repair the segment in which recovery has stopped, and open the log again. Raises NotPatched or Outdated."""
-        partition = repair.partition
-        damage = partition.damage
-        if partition.status.is_retired or damage is None:
-            raise Outdated
-        if repair.at_damage is None:
-            repair.at_damage = await self._survey(partition, damage.offset)
-        wanted = _before_torn_tail(repair.at_damage)
-        is_before_valid_data = repair.at_damage.segment.is_end_known or all(corrupt.epoch_after >= 0 for corrupt in wanted)
-        if damage.is_certain and not is_before_valid_data:  # it may have hidden more records than a patch can restore
-            self._on_patch_failed(partition)
-        if partition.status.repair_step is Step.WAIT:
-            raise Outdated
-        if not wanted:
-            repair.at_damage = None
-            raise NotPatched(f"its segment has no invalid batch now, so a restart of node {partition.node_id} may help")
-        try:
-            await self._patcher.patch(repair.at_damage, repair.is_given_up, only=wanted)
-        except Outdated:
-            repair.at_damage = None
-            raise
-        except NotPatched as error:
-            if not error.may_pass:
-                self._on_patch_failed(partition)
-            raise
-        self._replicas.open_again(partition)
-
-    def _on_patch_failed(self, partition: Partition) -> None:
-        partition.status.on_event(Event.PATCH_FAILED)
-        self._replicas.effects.perform(partition)
-
-    async def _end_of_valid_batches(self, partition: Partition) -> Offset:
-        """Return the offset after the last valid batch in the files of a damaged replica, or a higher one."""
-        log = partition.log
-        if not log.is_cut_short:
-            return log.end_offset
-        segment = stored_segment_at(log, OFFSET_MAX)
-        start = survey_start(log, segment, OFFSET_MAX)
-        end = start.offset
-        try:
-            if start.position < segment.size:
-                async for finding in in_steps(self._replicas.cold_reads, segment.survey(start)):
-                    end = finding.header.next_offset if isinstance(finding, LocatedBatch) else end
-        except StorageError as error:
-            raise NotPatched(str(error)) from error
-        return end
-
-
-def _before_torn_tail(surveyed: Surveyed) -> list[CorruptRange]:
-    """Return the corrupt ranges of a log that is cut short, without those that a crash may have left of unsynced writes."""
-    end = max(surveyed.segment.epochs_known_to, surveyed.partition.log.end_offset + 1)
-    return [corrupt for corrupt in surveyed.ranges if corrupt.start_offset < end]
+        stamp = Stamp.of(repair.partition)
+        truncation = await run_work(self._steps.plan_truncation(repair, tries_patch=tries_patch), stamp.ignoring(Change.LEADER))
+        if truncation is not None:
+            await run_work(self._steps.request_truncation(truncation, secure), stamp)

@@ -2,14 +2,13 @@
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple
 
 from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.patches import Copy, is_exact, merged, missing_offsets, salvaged, usable_copies
+from quorumlog.partitions.repair.patches import Copy, is_exact, merged, missing_offsets, salvaged, usable_copies
+from quorumlog.partitions.repair.ports import Search, Source, Sources
 from quorumlog.partitions.results import CommittedRecord, CorruptRange
 from quorumlog.proto.replication_pb2 import RangeRequest, RangeResponse
 from quorumlog.wire.batches import CRC_START, iterate_headers
@@ -23,32 +22,7 @@ CALL_TIMEOUT_S = 20.0
 FENCED_TIMEOUT_S = 1.0  # a fenced node is probably dead, but may be starting
 
 
-class Source(NamedTuple):
-    """The replica on a node, or the bucket, which is read through the leader's node."""
-
-    node: NodeId
-    is_bucket: bool = False
-
-    def __str__(self) -> str:
-        return "the bucket" if self.is_bucket else f"node {self.node}"
-
-
-@dataclass(slots=True)
-class Search:
-    """The result of asking all sources for one corrupt range."""
-
-    copies: list[Copy] = field(default_factory=list)
-    is_complete: bool = False  # the copies are the whole range
-    is_usable: bool = True  # False if the range needs an exact copy, and this is none (`partitions/patches.py`)
-    is_cut_off: bool = False  # the search has stopped at its limit of bytes, so the sources may have more
-    remarks: list[str] = field(default_factory=list)  # for an operator: why each source has not helped
-
-    @property
-    def size(self) -> int:
-        return sum(copy.header.size for copy in self.copies)
-
-
-class RangeSources:
+class RangeSources(Sources):
     """The client of the call `ReadRange`. `RangeRepairs` owns it."""
 
     def __init__(self, replicas: Replicas, peers: Peers, own_server: RangeServer) -> None:

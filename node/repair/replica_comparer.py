@@ -8,8 +8,8 @@
                            -> _finish -> StoreComparison   each replica stores the result
 
 A round can take hours, so requested and periodic comparisons have a lane each, in which one round runs at a time.
-`partitions/differences.py` makes the decisions. A difference is only reported, because the node cannot know which replica is
-right.
+`partitions/repair/differences.py` makes the decisions. A difference is only reported, because the node cannot know which
+replica is right.
 """
 
 import asyncio
@@ -22,9 +22,10 @@ from uuid import UUID
 from quorumlog.host.ports import Clock, PeerGone, Peers, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.host.waiting import pause_after
-from quorumlog.partitions.differences import Bounds, Comparison, ComparisonRecord
-from quorumlog.partitions.digests import Digest, Part
 from quorumlog.partitions.partition import Partition, ReplicaRole
+from quorumlog.partitions.repair.comparison_records import read_record, store_record
+from quorumlog.partitions.repair.differences import Bounds, Comparison, ComparisonRecord
+from quorumlog.partitions.repair.digests import Digest, Part
 from quorumlog.proto import digests_pb2 as pb
 from quorumlog.proto.digests_pb2 import ComparisonResult, DigestRequest, DigestResponse
 from quorumlog.wire.ids import LeaderEpoch, NodeId, PartitionEpoch
@@ -33,7 +34,6 @@ from quorumlog.wire.reports import ReplicaComparison
 from ..peers.parsing import parsed
 from ..replication.replicas import Replicas
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
-from .comparison_records import read_record, store_record
 from .digest_server import METHOD, DigestServer, bounds_of
 from .due_comparisons import DueComparisons, is_due
 from .range_server import UUID_BYTES

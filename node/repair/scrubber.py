@@ -9,16 +9,19 @@ It reads at a limited rate, and less if the node is busy.
 
 import asyncio
 import logging
+from contextlib import closing, suppress
 
 from quorumlog.host.ports import Clock, StorageError, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.scrubbing import ScrubbedAmount, SegmentCheck
+from quorumlog.partitions.repair.scrubbing import ScrubbedAmount, SegmentCheck
+from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
 
 from ..replication.effects import PartitionListener
 from ..replication.replicas import Replicas
 from ..tasks import Tasks, wait_at_most
+from .runner import run_work
 
 logger = logging.getLogger(__name__)
 
@@ -138,18 +141,20 @@ class Scrubber(PartitionListener):
                 return
             if check is None:
                 return
-            try:
-                await self._read(check)
-            except DamagedBatch as damage:
-                if partition.scrubbing.is_current(check):
-                    partition.scrubbing.damaged += 1
-                    self.report_damage(partition, damage)
-            finally:
-                check.close()
-            if not self._closing.is_set():
-                partition.scrubbing.end(check)
+            with closing(check), suppress(Outdated):  # the next check then begins with what the log has now
+                await self._read(partition, check)
 
-    async def _read(self, check: SegmentCheck) -> None:
-        while not self._closing.is_set() and (read := await self._worker.run(check.step)) is not None:
-            self.bytes_read += read.bytes
-            await self.rest(read)
+    async def _read(self, partition: Partition, check: SegmentCheck) -> None:
+        """Check one segment, and record the result. Raises Outdated."""
+        stamp = Stamp.of(partition, check.checked).ignoring(Change.LEADER | Change.DAMAGE | Change.SWAP)
+        work = check.read_all(self._worker.run, self._count_and_rest)
+        try:
+            await run_work(work, stamp, is_wanted=lambda: not self._closing.is_set())
+        except DamagedBatch as damage:
+            partition.scrubbing.damaged += 1
+            self.report_damage(partition, damage)
+        partition.scrubbing.end(check)
+
+    async def _count_and_rest(self, read: ScrubbedAmount) -> None:
+        self.bytes_read += read.bytes
+        await self.rest(read)

@@ -9,8 +9,8 @@ from quorumlog.metadata.internal_topics import INTERNAL_TOPICS
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, parse_directory_name
-from quorumlog.partitions.log.patching import PATCHED_PATH
 from quorumlog.partitions.log.segment import CLEANED_SUFFIX
+from quorumlog.partitions.repair.patching import PATCHED_PATH
 from quorumlog.wire.reports import DISK_USES, DISK_WARNING, DiskUses
 
 from ..coordination import snapshots

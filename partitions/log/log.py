@@ -41,6 +41,7 @@ from ..keys import (
 )
 from ..pausable import Pausable, run_to_end
 from ..producers.states import ProducerStates
+from ..repair.patching import PatchedSegment
 from ..results import Batches, CacheMiss, CorruptRange, Damage, DivergingEpoch
 from ..settings import PartitionSettings
 from .derived import Derived
@@ -50,7 +51,6 @@ from .index import IndexEntry, OffsetIndex
 from .obsolete import ObsoleteSegments
 from .open_files import OpenFiles
 from .part import DiscardPoint, StoredBatch
-from .patching import PatchedSegment
 from .recovery import RecoveredLog, RecoveryReport, empty_log_state, recover
 from .residence import PrefetchedRanges
 from .rolling import roll_after_ms, segment_bytes_max

@@ -1,4 +1,10 @@
-"""Finding and repairing the damage of one replica, without destroying a last copy. `node/repair/` runs this work.
+"""Finding and repairing the damage of one replica, without destroying a last copy. `node/repair/` schedules and runs this work.
 
-Change here: what is saved under `stray/` before a truncation.
+    work.py, stamp.py, ports.py    the form of a step, the changes that stop it, and what it needs of the node
+    steps.py                       the steps of a repair, with segment_patcher.py and hidden_batches.py
+    diverged_copy.py, saving.py    copies for `stray/`
+    serving.py                     reads for the repair of another replica
+    scrubbing.py, digesting.py     the searches for damage and for differences
+
+Change here: which copies are safe to use, what is saved before a truncation, how replicas are compared.
 """

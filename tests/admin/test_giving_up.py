@@ -7,8 +7,10 @@ from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.giving_up import in_turns
-from quorumlog.node.repair.range_repairs import RangeRepairs
-from quorumlog.node.repair.segment_patcher import NotPatched, SegmentPatcher
+from quorumlog.partitions.repair import steps
+from quorumlog.partitions.repair.segment_patcher import SegmentPatcher
+from quorumlog.partitions.repair.surveying import NotPatched
+from quorumlog.partitions.repair.work import call
 from quorumlog.testing import Cluster
 from quorumlog.wire.giving_up import IN_DOUBT_WARNING
 from quorumlog.wire.reports import CorruptRecords
@@ -84,18 +86,19 @@ def test_a_replica_that_cannot_give_a_range_up_holds_up_no_other(cluster, admin,
     zero_batches(cluster, [1, 2, 3], [2])
     admin.logs.verify("orders")
     ranges = stalled_ranges(admin, 3)
-    replace = SegmentPatcher._replace
+    replace = SegmentPatcher._replace_segment
 
-    async def fail_on_first_node(patcher, surveyed, patches):
+    def fail_on_first_node(patcher, surveyed, patches):
         if surveyed.partition.node_id == 1:
             raise NotPatched("node 1 has no room")
-        await replace(patcher, surveyed, patches)
+        yield from replace(patcher, surveyed, patches)
 
-    async def keep_log(*_):
+    def keep_log(*_):
+        yield from ()
         return False
 
-    monkeypatch.setattr(SegmentPatcher, "_replace", fail_on_first_node)
-    monkeypatch.setattr(RangeRepairs, "_refetch_all", keep_log)
+    monkeypatch.setattr(SegmentPatcher, "_replace_segment", fail_on_first_node)
+    monkeypatch.setattr(steps.RepairSteps, "_refetch_all", keep_log)
     with pytest.raises(AdminError, match="node 1 cannot give up offsets 2 to 2 of orders-0: node 1 has no room"):
         admin.logs.give_up(ranges, stalled_s=STALLED_S)
     assert [records.node for records in admin.logs.corrupt_records("orders")] == [1]
@@ -123,13 +126,13 @@ def test_all_markers_that_a_start_finds_lost_are_given_up_at_once(cluster, admin
     zero_batches(cluster, [1, 2, 3], [3, 7, 11, 15, 19])
     start_all(cluster, wait=False)
     ranges = stalled_ranges(admin, 15)
-    survey = RangeRepairs._survey
+    survey = steps.survey_segment
 
-    async def survey_large_segment(*arguments):
-        await asyncio.sleep(0.7)
-        return await survey(*arguments)
+    def survey_large_segment(*arguments):
+        yield from call(asyncio.sleep, 0.7)
+        return (yield from survey(*arguments))
 
-    monkeypatch.setattr(RangeRepairs, "_survey", survey_large_segment)
+    monkeypatch.setattr(steps, "survey_segment", survey_large_segment)
     admin.logs.give_up(ranges, stalled_s=STALLED_S)
     for node in (1, 2, 3):
         assert len(list(batches(bytes(first_segment(cluster, node, "orders"))))) == 24

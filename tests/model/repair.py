@@ -1,7 +1,7 @@
 """What a replica saves under `stray/`, and the product's check before it truncates a damaged log."""
 
-from quorumlog.node.repair.hidden_batches import HiddenBatches, Truncation
-from quorumlog.node.repair.segment_patcher import NotPatched
+from quorumlog.partitions.repair.hidden_batches import HiddenBatches, Truncation
+from quorumlog.partitions.repair.surveying import NotPatched
 from quorumlog.partitions.results import CommittedRecord
 from quorumlog.wire.ids import NodeId, Offset
 
@@ -37,7 +37,7 @@ class _LeaderLog:
     def __init__(self, records: frozenset[RecordId] | None) -> None:
         self._records = records
 
-    async def has_intact(
+    def has_intact(
         self, node: NodeId, partition: Replica, start: Offset, end: Offset, *, committed: CommittedRecord | None, **_: bool
     ) -> bool:
         return self._records is not None and (committed is None or (committed.offset, committed.leader_epoch) in self._records)
@@ -49,10 +49,12 @@ def secure_log_end(partition: Replica, strays: Strays, leader_records: frozenset
         None, strays, _LeaderLog(leader_records), has_room=lambda size: True, differs_from_leader=lambda partition: False
     )
     truncation = Truncation(partition, partition.damage, partition.leader_epoch, partition.log_end_offset, problem="")
+    work = check.secure_log_end(truncation)
     try:
-        check.secure_log_end(truncation).send(None)
+        request = next(work)
+        while True:
+            request = work.send(request.start())  # the leader responds at once, so the replica cannot change
     except NotPatched:
         return False
     except StopIteration:
         return True
-    raise AssertionError("secure_log_end waits for something that the model does not have")

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumlog.partitions.differences import NOT_OPEN, PART_BYTES, Bounds, Comparison, ComparisonRecord
-from quorumlog.partitions.digests import Digest, Part
+from quorumlog.partitions.repair.differences import NOT_OPEN, PART_BYTES, Bounds, Comparison, ComparisonRecord
+from quorumlog.partitions.repair.digests import Digest, Part
 from quorumlog.wire.reports import Difference, ReplicaGroup
 
 WHOLE = Bounds(0, 30, NOT_OPEN, False)

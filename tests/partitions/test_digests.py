@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.partitions import digests
-from quorumlog.partitions.digests import Digester, Part, SegmentDigest, TooManyKeys
+from quorumlog.partitions.repair import digests
+from quorumlog.partitions.repair.digests import Digester, Part, SegmentDigest, TooManyKeys
 from quorumlog.wire.batches import HEADER_SIZE, read_header
 from quorumlog.wire.records.compression import Compression
 from tests.partitions.appending import inspect_and_append, to_verify

@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.scrubbing import SegmentCheck
+from quorumlog.partitions.repair.scrubbing import SegmentCheck
 from tests.partitions.stage import Host, send
 
 DAY_MS = 86_400_000
@@ -105,18 +105,3 @@ def test_a_changed_byte_is_found(at: int) -> None:
     assert second is not None
     with pytest.raises(DamagedBatch):
         read(second)
-    assert partition.scrubbing.is_current(second)
-
-
-@pytest.mark.parametrize("is_truncated", [False, True])
-def test_a_check_is_stale_after_truncation_or_retention(is_truncated: bool) -> None:
-    """A running segment check becomes stale if the log is truncated or its start offset is raised."""
-    partition = filled(Host())
-    check = begin(partition)
-    assert check is not None
-    if is_truncated:
-        partition.follower._truncate(50)
-    else:
-        partition.log.raise_start(40)
-    assert not partition.scrubbing.is_current(check)
-    check.close()

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumlog.partitions.differences import Comparison
+from quorumlog.partitions.repair.differences import Comparison
 from tests.sim.run import DRAWINGS, run_plan
 
 

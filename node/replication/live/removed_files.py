@@ -12,8 +12,8 @@ from itertools import islice
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.log.segment import Segment
-from quorumlog.partitions.log.stored import file_size
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.repair.stored import file_size
 
 from ...chunks import PAUSE_S
 

@@ -3,7 +3,7 @@
 import asyncio
 from unittest.mock import patch
 
-from quorumlog.node.repair import digest_server
+from quorumlog.partitions.repair import digesting
 from quorumlog.proto.digests_pb2 import DigestRequest, DigestResponse, Part
 from tests.node.cluster import TOPIC, on_nodes
 from tests.node.repair.compared_logs import give_up_without_node_3, report
@@ -60,7 +60,7 @@ def test_a_deleted_segment_is_not_opened():
             assert not await delete_records(cluster[1], len(VALUES) - 1)
             await asyncio.sleep(0.3)
 
-        opening = patch.object(digest_server, "SegmentDigest", wraps=digest_server.SegmentDigest)
+        opening = patch.object(digesting, "SegmentDigest", wraps=digesting.SegmentDigest)
         with opening as opened, change_during(server._scrubber, "rest", delete_all_but_one):
             response = await server.read(request_for(cluster, end=len(VALUES)))
         assert opened.call_count == 1

@@ -6,8 +6,8 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.host.ports import PeerGone, StorageError
-from quorumlog.node.repair.diverged_logs import DivergedLogs
 from quorumlog.node.repair.range_sources import RangeSources
+from quorumlog.partitions.repair.diverged_copy import DivergedCopy
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.giving_up import give_up_offset
 from tests.node.cluster import on_nodes
@@ -143,12 +143,12 @@ def fail_next_open(disk, _segment):
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("fault", [remove_file, fail_next_open])
 def test_a_fault_of_the_copied_file_costs_no_record(fault):
-    faults, copy_segment = [fault], DivergedLogs._copy
+    faults, copy_segment = [fault], DivergedCopy._copy
 
-    async def copy_after_fault(self, divergence, segment, *place):
+    def copy_after_fault(self, segment, *place):
         if faults:
-            faults.pop()(self._disk, segment)
-        await copy_segment(self, divergence, segment, *place)
+            faults.pop()(self._partition.log.disk, segment)
+        yield from copy_segment(self, segment, *place)
 
     async def script(cluster):
         await cluster[2].stop()
@@ -157,7 +157,7 @@ def test_a_fault_of_the_copied_file_costs_no_record(fault):
         await wait_for_isr(cluster, {1, 2}, timeout_s=30)
         assert (faults, isr(cluster), values_in_stray(cluster[2])) == ([], {1, 2}, VALUES[FIRST_GIVEN_UP:])
 
-    with patch.object(DivergedLogs, "_copy", copy_after_fault):
+    with patch.object(DivergedCopy, "_copy", copy_after_fault):
         scenario(2, **ONE_SEGMENT)(script, [1, 2])
 
 

@@ -143,7 +143,7 @@ def test_too_many_hidden_batches_wait_until_the_lost_one_is_given_up(tmp_path):
         await wait_for_isr(cluster, {2, 3, 4}, timeout_s=20)
         assert (state_of(cluster).isr, set_aside(cluster[4], tmp_path)) == ((2, 3, 4), VALID_LATE)
 
-    with patch("quorumlog.node.repair.hidden_batches.SAVED_BYTES_MAX", 100):
+    with patch("quorumlog.partitions.repair.hidden_batches.SAVED_BYTES_MAX", 100):
         run_without_journal(script, node_count=4)
 
 

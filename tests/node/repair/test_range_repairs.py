@@ -6,8 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
-from quorumlog.node.repair import range_repairs, segment_patcher
-from quorumlog.partitions.log.patching import PATCHED_PATH
+from quorumlog.partitions.repair import segment_patcher, steps
+from quorumlog.partitions.repair.patching import PATCHED_PATH
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.giving_up import give_up_offset
 from tests.node.repair.damaged_logs import (
@@ -88,7 +88,7 @@ def test_a_removed_segment_file_is_fetched_again(fetched_bytes_max):
 
     with (
         patch.object(segment_patcher, "FETCHED_BYTES_MAX", fetched_bytes_max),
-        patch.object(range_repairs, "FETCHED_BYTES_MAX", fetched_bytes_max),
+        patch.object(steps, "FETCHED_BYTES_MAX", fetched_bytes_max),
     ):
         scenario(2)(script, [1, 2])
 

@@ -1,19 +1,25 @@
-"""A step of a repair has no effect if the replica changes while the step waits.
+"""Each step of a repair has the stamp that it needs: it stops at the changes that outdate it, and at no others.
 
 The tests take each step themselves, on the follower of a cluster with two nodes.
 """
 
 import asyncio
 from functools import partial
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
 from quorumlog.host.ports import PeerGone
-from quorumlog.node.repair import diverged_logs, range_repairs, range_server
-from quorumlog.node.repair.hidden_batches import Truncation
-from quorumlog.node.repair.segment_patcher import NotPatched, Outdated
+from quorumlog.node.repair import range_repairs, range_server
+from quorumlog.node.repair.runner import run_work
+from quorumlog.partitions.health import Health
 from quorumlog.partitions.partition import ReplicaRole
+from quorumlog.partitions.repair import diverged_copy, steps
+from quorumlog.partitions.repair.hidden_batches import Truncation
+from quorumlog.partitions.repair.stamp import Outdated, Stamp
+from quorumlog.partitions.repair.surveying import survey_segment
+from quorumlog.partitions.repair.work import call
 from quorumlog.partitions.results import Damage
 from quorumlog.proto.replication_pb2 import RangeRequest
 from quorumlog.wire.codes import ApiKey
@@ -39,10 +45,16 @@ class Follower:
         self.cold_reads = self.machine.node.replicas.cold_reads
         self.diverged_logs = self.machine.node.diverged_logs
 
+    async def survey(self, offset):
+        return await run_work(survey_segment(self.cold_reads.run, self.partition, offset), Stamp.of(self.partition))
+
+    async def repair_ranges(self):
+        return await self.repairs._repair_ranges(range_repairs._Repair(self.partition))
+
     async def corrupt(self, offset=CORRUPT):
         """Corrupt a batch and mark its range, without starting a repair. Return the survey of its segment."""
         corrupt_batch_at(self.machine, offset)
-        surveyed = await self.repairs._survey(self.partition, offset)
+        surveyed = await self.survey(offset)
         self.log.mark_corrupt(self.log.segment_at(offset), surveyed.ranges)
         return surveyed
 
@@ -61,6 +73,10 @@ def replace_a_segment(follower):
 
 def find_damage(follower):
     follower.partition.status.note_damage(Damage(1, "found meanwhile"))
+
+
+def begin_an_epoch(follower):
+    follower.partition.replica.leader_epoch += 1
 
 
 async def delete_topic(follower):
@@ -104,53 +120,71 @@ def test_a_range_is_read_again_after_a_compaction():
 def test_a_survey_of_a_changed_log_is_discarded(change):
     async def script(follower):
         with change_during(follower.cold_reads, "run", partial(change, follower)), pytest.raises(Outdated):
-            await follower.repairs._survey(follower.partition, CORRUPT)
+            await follower.repairs._examine(follower.partition, CORRUPT, Damage(CORRUPT, "a failed read"))
 
     on_follower(script)
 
 
 def test_no_segment_is_replaced_after_a_change_during_any_read_or_write():
     async def script(follower):
-        async def rewrite(call):
-            surveyed = await follower.repairs._survey(follower.partition, 0)
-            with change_during(follower.cold_reads, "run", partial(replace_a_segment, follower), call=call) as calls:
+        async def rewrite(number):
+            surveyed = await follower.survey(0)
+            with change_during(follower.cold_reads, "run", partial(replace_a_segment, follower), call=number) as calls:
                 try:
-                    await follower.patcher.rewrite(surveyed)
+                    await run_work(follower.patcher.rewrite(surveyed), Stamp.of(follower.partition))
                 except Outdated:
-                    assert call > 0
+                    assert number > 0
             return len(calls)
 
-        steps = await rewrite(call=0)
+        count = await rewrite(0)
         segment = follower.log.segments[0]
-        steps_taken = [await rewrite(call) for call in range(1, steps + 1)]
+        steps_taken = [await rewrite(number) for number in range(1, count + 1)]
         assert follower.log.segments[0] is segment
         assert steps_taken[0] == 1, "the copying stops at once"
 
     on_follower(script)
 
 
-@pytest.mark.parametrize("step", ["search", "markers"])
-def test_no_patch_is_built_for_a_changed_log(step):
+@pytest.mark.parametrize("change", [truncate, replace_a_segment, find_damage, delete_topic, delete_old_segments])
+def test_no_segment_is_patched_after_a_change_during_the_search(change):
     async def script(follower):
-        surveyed = await follower.corrupt()
-        change = partial(replace_a_segment, follower)
-        if step == "search":
-            with change_during(follower.repairs._sources, "search", change), pytest.raises(Outdated):
-                await follower.patcher._collect_patches(surveyed, surveyed.ranges, lambda _: False)
-        else:
-            with change_during(follower.cold_reads, "run", change), pytest.raises(Outdated):
-                await follower.patcher._lost_markers(surveyed, surveyed.ranges[0], [])
+        await follower.corrupt()
+        await follower.corrupt(CORRUPT + 8)
+        with (
+            patch.object(follower.patcher, "_replace_segment") as replace,
+            change_during(follower.repairs._sources, "search", partial(change, follower)) as searches,
+            pytest.raises(Outdated),
+        ):
+            await follower.repair_ranges()
+        assert (len(searches), replace.call_count) == (1, 0)
 
     on_follower(script)
 
 
-@pytest.mark.parametrize("change", [replace_a_segment, find_damage])
-def test_the_wait_for_the_sync_of_a_segment_ends_at_a_change(change):
+def test_elections_do_not_starve_a_survey_or_a_patch():
     async def script(follower):
-        surveyed = await follower.corrupt()
-        change(follower)
+        corrupt_batch_at(follower.machine, CORRUPT)
+        base_offset = follower.log.segment_at(CORRUPT).base_offset
+        repair = range_repairs._Repair(follower.partition, suspects={base_offset: Damage(CORRUPT, "a failed read")})
+        run_in_thread = follower.cold_reads.run
+
+        async def after_an_election(blocking):
+            begin_an_epoch(follower)
+            return await run_in_thread(blocking)
+
+        with patch.object(follower.cold_reads, "run", after_an_election):
+            await follower.repairs._repair_ranges(repair)
+        assert stored(follower.machine) == VALUES
+
+    on_follower(script)
+
+
+def test_no_segment_of_a_damaged_replica_is_written_anew():
+    async def script(follower):
+        surveyed = await follower.survey(0)
+        find_damage(follower)
         with pytest.raises(Outdated):
-            await follower.patcher._close_segment(surveyed)
+            await run_work(follower.patcher.rewrite(surveyed), Stamp.of(follower.partition))
 
     on_follower(script)
 
@@ -161,27 +195,11 @@ def test_a_changed_log_is_not_declared_damaged_for_its_former_ranges(answer, cha
     async def script(follower):
         await follower.corrupt()
         sources = follower.repairs._sources
-        monkeypatch.setattr(range_repairs, "FETCHED_BYTES_MAX", 1)
+        monkeypatch.setattr(steps, "FETCHED_BYTES_MAX", 1)
         monkeypatch.setattr(sources, "has_intact", AsyncMock(side_effect=[answer, True]))
         with change_during(sources, "has_intact", partial(change, follower)), pytest.raises(Outdated):
-            await follower.repairs._repair_ranges(range_repairs._Repair(follower.partition))
+            await follower.repair_ranges()
         assert follower.partition.damage is None
-
-    on_follower(script)
-
-
-@pytest.mark.parametrize("change", [truncate, delete_topic, find_damage])
-def test_the_next_segment_is_not_patched_after_a_change(change):
-    async def script(follower):
-        await follower.corrupt()
-        await follower.corrupt(CORRUPT + 8)
-        with (
-            patch.object(follower.patcher, "patch", side_effect=NotPatched("the file cannot be opened")),
-            change_during(follower.patcher, "patch", partial(change, follower)) as patches,
-            pytest.raises(Outdated),
-        ):
-            await follower.repairs._repair_ranges(range_repairs._Repair(follower.partition))
-        assert len(patches) == 1
 
     on_follower(script)
 
@@ -201,8 +219,9 @@ def test_damage_that_is_found_during_a_survey_is_repaired_first():
     async def script(follower):
         corrupt_batch_at(follower.machine, 2)
         repair = range_repairs._Repair(follower.partition, suspects={0: Damage(2, "a failed read")})
-        with change_during(follower.repairs, "_examine", partial(find_damage, follower)):
+        with change_during(follower.cold_reads, "run", partial(find_damage, follower)):
             assert not await follower.repairs._repair_ranges(repair)
+        assert [corrupt.start_offset for corrupt in repair.ranges] == [2]
 
     on_follower(script)
 
@@ -224,9 +243,9 @@ def test_nothing_is_fetched_for_a_segment_that_was_restored_since_its_survey():
     async def script(follower):
         surveyed = await follower.corrupt()
         follower.machine._disk.delete(surveyed.segment.path)
-        with patch.object(follower.patcher, "_collect_patches") as collect, pytest.raises(Outdated):
-            await follower.patcher.patch(surveyed, lambda _: False)
-        collect.assert_not_called()
+        with patch.object(follower.repairs._sources, "search") as search, pytest.raises(Outdated):
+            await follower.repair_ranges()
+        search.assert_not_called()
 
     on_follower(script)
 
@@ -260,72 +279,65 @@ def test_nothing_is_set_aside_for_damage_that_has_moved(step, monkeypatch):
         partition = follower.partition
         sources = follower.repairs._sources
         hidden = follower.repairs._hidden_batches
-        damage = partition.damage
         change = partial(find_damage, follower)
-        monkeypatch.setattr("quorumlog.node.repair.hidden_batches._may_have_last_copies", lambda *_: True)
+        monkeypatch.setattr("quorumlog.partitions.repair.hidden_batches._may_have_last_copies", lambda *_: True)
         answers = {"scan": [True]}.get(step, [True, False])
         secure = {"torn-tail": hidden.secure_behind_torn_tail, "late-damage": hidden.secure_log_end}
-        truncation = Truncation(partition, damage, partition.leader_epoch, len(VALUES), "")
-        securing = secure.get(step, hidden.secure_behind_corruption)(truncation)
+        securing = secure.get(step, hidden.secure_behind_corruption)
         monkeypatch.setattr(Truncation, "last_committed", lambda _: None)
         awaited = (follower.cold_reads, "run") if step == "scan" else (sources, "has_intact")
         with (
             patch.object(sources, "has_intact", side_effect=answers),
             change_during(*awaited, change, call=len(answers)),
+            patch.object(steps, "end_of_valid_batches", lambda *_: call(asyncio.sleep, 0, len(VALUES))),
             pytest.raises(Outdated),
         ):
-            await securing
-        assert follower.strays.diverged_count() == 0
+            await follower.repairs._prepare_truncation(range_repairs._Repair(partition), securing, tries_patch=False)
+        assert follower.machine.node.strays.diverged_count() == 0
 
     on_follower(script)
 
 
-def test_the_scan_for_hidden_batches_ends_if_the_damage_has_moved(monkeypatch):
-    async def script(follower):
-        monkeypatch.setattr(range_repairs.RangeRepairs, "on_damaged", lambda *_: None)
-        await restart_and_scan(follower.cluster, {2: CORRUPT})
-        follower = Follower(follower.cluster)
-        partition = follower.partition
-        truncation = Truncation(partition, partition.damage, partition.leader_epoch, len(VALUES), "")
-        with change_during(follower.cold_reads, "run", partial(find_damage, follower)), pytest.raises(Outdated):
-            async for _ in follower.repairs._hidden_batches._valid_batches(truncation, CORRUPT):
-                pass
-
-    on_follower(script)
-
-
-def test_a_replica_is_not_cleared_for_damage_that_has_moved(monkeypatch):
+@pytest.mark.parametrize("change", [find_damage, begin_an_epoch, delete_topic])
+@pytest.mark.parametrize("during", ["plan", "check"])
+def test_a_replica_is_not_cleared_after_a_change(during, change, monkeypatch):
     async def script(follower):
         monkeypatch.setattr(range_repairs.RangeRepairs, "on_damaged", lambda *_: None)
         follower.partition.status.note_damage(Damage(CORRUPT, "found first"))
-
-        async def secure(_truncation):
-            find_damage(follower)
-
-        with pytest.raises(Outdated):
-            await follower.repairs._prepare_truncation(range_repairs._Repair(follower.partition), secure, tries_patch=False)
+        follower.partition.status.health = Health.EXCLUDED
+        waits = SimpleNamespace(plan=AsyncMock(return_value=len(VALUES)), check=AsyncMock())
+        monkeypatch.setattr(steps, "end_of_valid_batches", lambda *_: call(waits.plan))
+        repair = range_repairs._Repair(follower.partition)
+        with change_during(waits, during, partial(change, follower)), pytest.raises(Outdated):
+            await follower.repairs._prepare_truncation(repair, lambda _: call(waits.check), tries_patch=False)
+        assert follower.partition.status.health is not Health.CLEARED
 
     on_follower(script)
 
 
-@pytest.mark.parametrize(("step", "copies"), [("_copy", 0), ("_save", 1)], ids=["copy", "save"])
-def test_a_follower_that_is_elected_during_the_copy_keeps_its_records(step, copies):
+@pytest.mark.parametrize("change", ["election", "compaction"])
+def test_only_an_election_during_the_copy_lets_a_follower_keep_its_records(change, monkeypatch):
     async def script(follower):
-        with change_during(follower.diverged_logs, step, lambda: follower.cluster.elect("t", [2, 1])):
+        is_elected = change == "election"
+        changing = partial(follower.cluster.elect, "t", [2, 1]) if is_elected else partial(replace_a_segment, follower)
+        monkeypatch.setattr(follower.diverged_logs, "_worker", AsyncMock())
+        with change_during(follower.diverged_logs._worker, "run", changing):
             follower.diverged_logs.on_diverged(follower.partition, len(VALUES) - 1, may_be_committed=True)
             await asyncio.sleep(2)
-        assert (stored(follower.machine), follower.strays.diverged_count()) == (VALUES, copies)
+        expected = 0 if is_elected else 1
+        assert (follower.log.truncations, follower.machine.node.strays.diverged_count()) == (expected, expected)
+        assert stored(follower.machine) == VALUES
 
     on_follower(script)
 
 
 def test_a_truncated_segment_is_not_copied_further(monkeypatch):
     async def script(follower):
-        monkeypatch.setattr(diverged_logs, "CHUNK_BYTES", 100)
+        monkeypatch.setattr(diverged_copy, "CHUNK_BYTES", 100)
         monkeypatch.setattr(follower.diverged_logs, "_worker", AsyncMock())
         with change_during(follower.diverged_logs._worker, "run", partial(truncate, follower)) as syncs:
             follower.diverged_logs.on_diverged(follower.partition, 0, may_be_committed=True)
             await asyncio.sleep(2)
-        assert (len(syncs), follower.strays.diverged_count()) == (1, 0)
+        assert (len(syncs), follower.machine.node.strays.diverged_count()) == (1, 0)
 
     on_follower(script)

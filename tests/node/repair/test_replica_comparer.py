@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.node.repair import digest_server, replica_comparer
-from quorumlog.partitions import differences, digests
+from quorumlog.partitions.repair import differences, digests
 from quorumlog.proto.digests_pb2 import DigestRequest
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
@@ -137,16 +137,15 @@ def test_busy_replicas_agree(monkeypatch, settings):
 @pytest.mark.extended
 @on_nodes(2, **SETTINGS, scrub_interval_s="60")
 async def test_an_endless_periodic_comparison_becomes_overdue_and_delays_no_request(cluster):
-    async def read_slowly(server, job, reading):
-        while job.partition.tp.topic == "huge" and not may_end.is_set():
-            server._check_current(job, reading.offset)
+    async def compute_slowly(server, job):
+        while job.partition.tp.topic == "huge" and server._jobs.get(job.partition) is job and not may_end.is_set():
             server.bytes_read += 1
             await asyncio.sleep(0.5)
-        await read(server, job, reading)
+        return await compute(server, job)
 
-    read, may_end = digest_server.DigestServer._read, asyncio.Event()
+    compute, may_end = digest_server.DigestServer._compute, asyncio.Event()
     comparer = cluster[1].node.replica_comparer
-    with patch.object(digest_server.DigestServer, "_read", read_slowly):
+    with patch.object(digest_server.DigestServer, "_compute", compute_slowly):
         for topic in ("huge", "t"):
             await cluster.create(topic, [1, 2], settings={"retention.ms": "-1"})
             assert not await cluster[1].produce(topic, [Record(timestamp=1, value=b"a")])

@@ -6,11 +6,13 @@ from dataclasses import replace
 from unittest.mock import patch
 from uuid import UUID
 
+import pytest
+
 from quorumlog.node.repair.scrubber import Scrubber
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.scrubbing import SegmentCheck
+from quorumlog.partitions.repair.scrubbing import SegmentCheck
 from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.stage import TOPIC_ID, Host, send
 from tests.sim.runners import SlowWorker
@@ -77,22 +79,28 @@ def test_an_invalid_batch_is_noted_for_the_repair() -> None:
     run(drive())
 
 
-def test_an_invalid_batch_of_a_truncated_log_is_no_damage() -> None:
+@pytest.mark.parametrize("removal", ["truncation", "retention"])
+def test_an_invalid_batch_that_has_left_the_log_is_no_damage(removal) -> None:
     async def drive() -> None:
         harness = ScrubberHarness()
         harness.rot()
+        log = harness.partition.log
+        rotten = log.segments[1]
         step = SegmentCheck.step
 
-        def truncate_meanwhile(check):
+        def remove_meanwhile(check):
             try:
                 return step(check)
             except DamagedBatch:
-                harness.partition.log.truncate(1)
+                if removal == "truncation":
+                    log.truncate(1)
+                else:
+                    log.raise_start(rotten.next_offset)
                 raise
 
-        with patch.object(SegmentCheck, "step", truncate_meanwhile):
+        with patch.object(SegmentCheck, "step", remove_meanwhile):
             await asyncio.sleep(INTERVAL_S)
-        assert (harness.partition.log_end_offset, harness.performed, harness.scrubber.damaged) == (1, [], 0)
+        assert (rotten in log.segments, harness.performed, harness.scrubber.damaged) == (False, [], 0)
         await harness.close()
 
     run(drive())

@@ -77,9 +77,9 @@ class Node:
         )
         disk, effects = self.replicas._disk, self.replicas.effects
         strays = Strays(disk, clock, AgreedClock(clock), self.tasks)
-        self.diverged_logs = DivergedLogs(strays, disk, clock, InlineWorker(), effects, self.tasks, has_room=lambda _: True)
+        self.diverged_logs = DivergedLogs(strays, clock, InlineWorker(), effects, self.tasks, has_room=lambda _: True)
         self.range_repairs = RangeRepairs(
-            self.replicas, self.diverged_logs, peers, disk, clock, self.tasks, has_room=lambda _: True
+            self.replicas, strays, self.diverged_logs, peers, disk, clock, self.tasks, has_room=lambda _: True
         )
         self.range_repairs.start()
         self.in_thread = 0

@@ -8,9 +8,11 @@ import pytest
 
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.replicas import handovers
-from quorumlog.node.repair import diverged_logs
 from quorumlog.node.repair.damage_reports import DamageReports
+from quorumlog.node.repair.diverged_logs import DivergedLogs
 from quorumlog.node.repair.stray_names import is_diverged
+from quorumlog.partitions.repair.diverged_copy import DivergedCopy
+from quorumlog.partitions.repair.stamp import Stamp
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
@@ -135,13 +137,21 @@ def test_a_power_cut_at_any_step_leaves_the_records_in_the_log_or_under_stray(tm
         async with cluster_of(3, **SETTINGS) as cluster:
             await two_histories(cluster)
             machine, copies = cluster[3], []
-            check_current = diverged_logs.DivergedLogs._check_current
 
-            def copy_disk(*arguments):
-                copies.append(copy.deepcopy((machine._disk, machine._store)))
-                check_current(*arguments)
+            def after_a_copy_of_the_disk(owner, method):
+                original = getattr(owner, method)
 
-            with patch.object(diverged_logs.DivergedLogs, "_check_current", copy_disk):
+                def with_copy(*arguments):
+                    copies.append(copy.deepcopy((machine._disk, machine._store)))
+                    return original(*arguments)
+
+                return patch.object(owner, method, with_copy)
+
+            with (
+                after_a_copy_of_the_disk(DivergedCopy, "_copy"),
+                after_a_copy_of_the_disk(Stamp, "changes"),
+                after_a_copy_of_the_disk(DivergedLogs, "_on_saved"),
+            ):
                 await start_and_catch_up(cluster, 3)
             copies.append(copy.deepcopy((machine._disk, machine._store)))
             assert len(copies) > 5

@@ -8,7 +8,7 @@ import pytest
 
 from quorumlog.host.ports import WriteBatch
 from quorumlog.node.replication.catching_up.backlog import Backlog
-from quorumlog.partitions.differences import ComparisonRecord
+from quorumlog.partitions.repair.differences import ComparisonRecord
 from quorumlog.partitions.replication.purges import CATCH_UP_MS
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode

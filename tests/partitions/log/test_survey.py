@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.stored import stored_segment_at
+from quorumlog.partitions.repair.stored import stored_segment_at
 from quorumlog.partitions.results import CorruptRange
 from quorumlog.wire.batches import PREFIX
 from quorumlog.wire.records.record import Record, build_batch

@@ -1,6 +1,6 @@
 """The invariant that the comparison of replicas reports no difference without a cause."""
 
-from quorumlog.partitions.differences import ComparisonRecord
+from quorumlog.partitions.repair.differences import ComparisonRecord
 from quorumlog.wire.reports import Difference
 
 from .copies import ObservedReplica

@@ -46,7 +46,7 @@ OUTAGES: tuple[Mutant, ...] = (
         "swaps-in-without-a-sync",
         "The repaired copy of a segment is durable before it replaces the segment.",
         "Repairs of the same segment on all replicas.",
-        edit("quorumlog.partitions.log.patching:write_patched", ("file.sync()", "pass")),
+        edit("quorumlog.partitions.repair.patching:write_patched", ("file.sync()", "pass")),
         seeds=120,
     ),
     _in_outages(

@@ -9,11 +9,13 @@ SCRUBBING: tuple[Mutant, ...] = (
         needs="A comparison while one replica has more records than another.",
         edits=(
             edit(
-                "quorumlog.partitions.digests:Digester.covers",
+                "quorumlog.partitions.repair.digests:Digester.covers",
                 ("<= header.last_offset < self._part.end", "<= header.last_offset"),
             ),
-            edit("quorumlog.partitions.digests:SegmentDigest._runs", ("batch.header.next_offset >= self._part.end", "False")),
-            edit("quorumlog.partitions.differences:Comparison._is_confirmed", ("groups == self._suspected", "True")),
+            edit(
+                "quorumlog.partitions.repair.digests:SegmentDigest._runs", ("batch.header.next_offset >= self._part.end", "False")
+            ),
+            edit("quorumlog.partitions.repair.differences:Comparison._is_confirmed", ("groups == self._suspected", "True")),
         ),
         seeds=20,
         judge="scrub",

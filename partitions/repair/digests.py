@@ -23,10 +23,10 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import record_slices, timestamp_delta
 
-from .log.log import Log
-from .log.scan import LocatedBatch, read_bytes, walk
-from .log.segment import Segment
-from .producers.aborted import AbortedTransaction
+from ..log.log import Log
+from ..log.scan import LocatedBatch, read_bytes, walk
+from ..log.segment import Segment
+from ..producers.aborted import AbortedTransaction
 from .scrubbing import STEP_BATCHES, STEP_BYTES, ScrubbedAmount
 
 KEYS_MAX = 500_000  # in one slice; they take about 65 MB

@@ -12,7 +12,7 @@ from quorumlog.wire.batches import CRC_START, HEADER, HEADER_SIZE, NO_SEQUENCE, 
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.markers import ABORT, COMMIT, CONTROL_BYTES_MAX
 
-from .results import CorruptRange
+from ..results import CorruptRange
 
 REMAINS_BYTES_MAX = 4 << 20  # of a larger range, only the beginning is examined
 MARKER_BYTES, TYPE_POSITION = 78, 69  # the size of a marker without a note, and the last byte of its record's key

@@ -24,14 +24,14 @@ from quorumlog.wire.batches import BatchHeader, read_header, stamped_prefix
 from quorumlog.wire.ids import LeaderEpoch, Offset, ProducerEpoch
 from quorumlog.wire.records.markers import Marker, build_marker, read_marker
 
-from .log.log import Log
-from .log.scan import LocatedBatch
-from .log.stored import OFFSET_MAX, stored_segment_at
-from .log.survey import Finding, StoredSegment
+from ..log.log import Log
+from ..log.scan import LocatedBatch
+from ..log.survey import Finding, StoredSegment
+from ..producers.history import ProducerSnapshot
+from ..producers.states import ProducerStates
+from ..results import CorruptRange
 from .marker_remains import REMAINS_BYTES_MAX, recognize
-from .producers.history import ProducerSnapshot
-from .producers.states import ProducerStates
-from .results import CorruptRange
+from .stored import OFFSET_MAX, stored_segment_at
 
 
 class LostMarker(NamedTuple):

@@ -5,17 +5,18 @@ node. Each segment is read through a separate file in another thread, while the 
 its segment is still part of the log: retention, a truncation or a compaction may have removed it meanwhile.
 """
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from typing import NamedTuple
 
 from quorumlog.host.ports import WriteBatch
 from quorumlog.wire.ids import Offset
 
-from .keys import ScrubProgress, put_scrub, read_scrub
-from .log.log import Log
-from .log.scan import DamagedBatch, walk
-from .log.segment import Segment
-from .status import ReplicaStatus
+from ..keys import ScrubProgress, put_scrub, read_scrub
+from ..log.log import Log
+from ..log.scan import DamagedBatch, walk
+from ..log.segment import Segment
+from ..status import ReplicaStatus
+from .work import InThread, Work, call, call_in_thread
 
 STEP_BATCHES, STEP_BYTES = 100, 256 << 10  # a step holds the interpreter's lock for less than a millisecond
 
@@ -38,10 +39,14 @@ class SegmentCheck:
         """Open a separate file for the segment. Raises StorageError if that fails."""
         self.checked = segment  # the log's own object; `_segment` is the copy that is read
         self.end_offset = segment.next_offset
-        self.truncations = log.truncations
         self._epochs = log.epochs.copy()
         self._segment = segment.opened_copy()
         self._steps = self._read()
+
+    def read_all(self, in_thread: InThread, rest: Callable[[ScrubbedAmount], Awaitable[None]]) -> Work[None]:
+        """Check the whole segment, with a `rest` after each step. Raises DamagedBatch."""
+        while (amount := (yield from call_in_thread(in_thread, self.step))) is not None:
+            yield from call(rest, amount)
 
     def step(self) -> ScrubbedAmount | None:
         """Check the next few batches, and return how much was read, or None at the end. Raises DamagedBatch."""
@@ -106,14 +111,8 @@ class ScrubSchedule:
         return None if segment.is_pinned else SegmentCheck(self._log, segment)  # a compaction is about to rename a pinned one
 
     def end(self, check: SegmentCheck) -> None:
-        """Record that a segment has been checked, so that the pass continues after it. An outdated check is ignored."""
-        if self.is_current(check):
-            self._save(self._state._replace(checked_to=check.end_offset))
-
-    def is_current(self, check: SegmentCheck) -> bool:
-        """Return whether a check's result still applies: the log is in use, still has its segment, and was not truncated."""
-        log = self._log
-        return not self._status.is_retired and log.truncations == check.truncations and check.checked in log.segments
+        """Record that a segment has been checked, so that the pass continues after it."""
+        self._save(self._state._replace(checked_to=check.end_offset))
 
     def note_damaged_segment(self, base_offset: Offset) -> bool:
         """Record that a segment has an invalid batch, and return False if that was known. Several readers may find it."""

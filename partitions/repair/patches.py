@@ -17,10 +17,10 @@ from quorumlog.wire.batches import CRC_START, HEADER_SIZE, BatchError, BatchHead
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.records.rewriting import filler
 
-from .log.epochs import UNDEFINED_EPOCH
-from .log.survey import StoredSegment
+from ..log.epochs import UNDEFINED_EPOCH
+from ..log.survey import StoredSegment
+from ..results import CorruptRange
 from .lost_markers import LostMarker
-from .results import CorruptRange
 
 STILL_MISSING = bytes(HEADER_SIZE)  # no valid batch, so the offsets that it stands for remain a corrupt range
 OFFSETS_PER_BATCH_MAX = 2**31 - 1

@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from quorumlog.host.ports import Buffer
 from quorumlog.wire.batches import NO_TIMESTAMP
 
+from ..log.index import IndexEntry, encode_blocks
+from ..log.scan import CHUNK_BYTES
+from ..log.survey import Finding, StoredSegment
 from ..results import CorruptRange
-from .index import IndexEntry, encode_blocks
-from .scan import CHUNK_BYTES
-from .survey import Finding, StoredSegment
 
 PATCHED_PATH = "repair.tmp"  # in the data directory; a node repairs one segment at a time
 STEP_BYTES = 8 * CHUNK_BYTES  # copied and synced at a time, so that the flushes of other logs do not wait for a whole segment

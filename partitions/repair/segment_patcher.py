@@ -1,65 +1,31 @@
 """Replaces a segment with a copy in which its corrupt ranges are filled, after that copy has been synced and read back."""
 
-import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
 
-from quorumlog.host.ports import Buffer, Clock, StorageError
-from quorumlog.host.sleep import sleep
-from quorumlog.partitions.keys import add_given_up
-from quorumlog.partitions.log.index import IndexEntry
-from quorumlog.partitions.log.patching import PATCHED_PATH, PatchedSegment, PatchedSummary, Patches, patched_copy, write_patched
-from quorumlog.partitions.log.stored import OFFSET_MAX, stored_segment_at
-from quorumlog.partitions.log.survey import StoredSegment
-from quorumlog.partitions.lost_markers import LostMarker, LostMarkers, Outcomes
-from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.patches import Copy, missing_offsets, patch_giving_up, patch_of_copies
-from quorumlog.partitions.results import CorruptRange
+from quorumlog.host.ports import Buffer, StorageError
 from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.giving_up import IN_DOUBT_WARNING
 from quorumlog.wire.ids import Offset
 
-from ..replication.live.removed_files import restore_removed
-from ..replication.replicas import Replicas
-from .range_server import in_steps
-from .range_sources import RangeSources, Source
+from ..keys import add_given_up
+from ..log.index import IndexEntry
+from ..log.survey import StoredSegment
+from ..partition import Partition
+from ..results import CorruptRange
+from .lost_markers import LostMarker, LostMarkers, Outcomes
+from .patches import Copy, missing_offsets, patch_giving_up, patch_of_copies
+from .patching import PATCHED_PATH, PatchedSegment, PatchedSummary, Patches, patched_copy, write_patched
+from .ports import RepairNode, Source, Sources
+from .stamp import Outdated
+from .stored import OFFSET_MAX, stored_segment_at
+from .surveying import NotPatched, Surveyed, next_findings
+from .work import Work, acquire, call, call_in_thread
 
 logger = logging.getLogger(__name__)
 
 FETCHED_BYTES_MAX = 32 << 20  # for one copy of a segment; what is left of a larger range needs another one
-SEARCHES_MAX = 4  # at once; each may hold that many bytes
 FLUSH_POLL_S, FLUSH_POLLS_MAX = 0.02, 500
-
-
-class NotPatched(Exception):
-    """The segment stays as it is. The message says why, for an operator. `may_pass` means that a source has not answered."""
-
-    def __init__(self, message: str, *, may_pass: bool = False) -> None:
-        super().__init__(message)
-        self.may_pass = may_pass
-
-
-class Outdated(Exception):
-    """The log has changed during the repair, which must begin again."""
-
-
-@dataclass(frozen=True, slots=True)
-class Surveyed:
-    """A segment of a partition and its corrupt ranges, with the state of the log in which they were found."""
-
-    partition: Partition
-    segment: StoredSegment
-    ranges: Sequence[CorruptRange]
-    log_version: tuple[int, int]
-    in_doubt: dict[CorruptRange, list[Offset]] = field(default_factory=dict)  # `Outcomes.in_doubt`, kept for the next attempt
-
-    def check_current(self) -> None:
-        """Raise Outdated if the partition was closed or truncated, or if a segment was replaced, or this one deleted."""
-        log = self.partition.log
-        is_deleted = self.segment.base_offset < log.segments[0].base_offset
-        if self.partition.status.is_retired or is_deleted or self.log_version != log.version:
-            raise Outdated
 
 
 class SegmentPatcher:
@@ -68,47 +34,42 @@ class SegmentPatcher:
     `has_room` returns whether the disk has room for a copy of so many bytes.
     """
 
-    def __init__(self, replicas: Replicas, sources: RangeSources, clock: Clock, *, has_room: Callable[[int], bool]) -> None:
-        self._replicas = replicas
+    def __init__(self, node: RepairNode, sources: Sources, *, has_room: Callable[[int], bool]) -> None:
+        self._node = node
         self._sources = sources
-        self._clock = clock
         self._has_room = has_room
-        self._searches = asyncio.Semaphore(SEARCHES_MAX)
-        self._turn = asyncio.Lock()  # for the one file in which copies are written
 
-    async def patch(
+    def patch(
         self, surveyed: Surveyed, is_given_up: Callable[[CorruptRange], bool], *, only: Sequence[CorruptRange] = ()
-    ) -> None:
+    ) -> Work[None]:
         """Repair the segment's ranges, or `only` these, as far as the sources have them, and fill those that are given up.
 
-        A log that recovery has cut short must then be opened again. Raises NotPatched if nothing has changed, or Outdated.
+        A log that recovery has cut short must then be opened again. Raises NotPatched if the segment stays as it is.
         """
-        async with self._searches:
-            surveyed.check_current()
-            restore_removed(surveyed.partition, [surveyed.partition.log.segment_at(surveyed.segment.base_offset)])
-            surveyed.check_current()
+        with (yield from acquire(self._node.searches)):
+            self._node.restore_removed(surveyed.partition, [surveyed.partition.log.segment_at(surveyed.segment.base_offset)])
             try:
-                patches, lost = await self._collect_patches(surveyed, only or surveyed.ranges, is_given_up)
+                patches, lost = yield from self._collect_patches(surveyed, only or surveyed.ranges, is_given_up)
             except StorageError as error:  # the segment cannot be opened
                 raise NotPatched(str(error)) from error
-            async with self._turn:
-                await self._replace(surveyed, patches)
+            with (yield from acquire(self._node.patched_file)):
+                yield from self._replace_segment(surveyed, patches)
         for corrupt in patches:
             if corrupt in lost:
                 logger.error("%s: %s are given up, and consumers skip them", surveyed.partition.tp, corrupt)
             else:
                 logger.warning("%s: %s are repaired, as far as other copies have them", surveyed.partition.tp, corrupt)
 
-    async def rewrite(self, surveyed: Surveyed) -> None:
-        """Replace a segment with an unchanged copy, which has a new index and a new file. Raises NotPatched or Outdated."""
-        async with self._turn:
-            await self._replace(surveyed, {})
+    def rewrite(self, surveyed: Surveyed) -> Work[None]:
+        """Replace a segment with an unchanged copy, which has a new index and a new file. Raises NotPatched."""
+        with (yield from acquire(self._node.patched_file)):
+            yield from self._replace_segment(surveyed, {})
 
     # --- inside
 
-    async def _collect_patches(
+    def _collect_patches(
         self, surveyed: Surveyed, ranges: Sequence[CorruptRange], is_given_up: Callable[[CorruptRange], bool]
-    ) -> tuple[Patches, list[CorruptRange]]:
+    ) -> Work[tuple[Patches, list[CorruptRange]]]:
         """Return the new bytes of the ranges that can change now, and which of these lose records. Raises NotPatched."""
         partition, segment = surveyed.partition, surveyed.segment
         patches: dict[CorruptRange, Sequence[Buffer]] = {}
@@ -117,15 +78,16 @@ class SegmentPatcher:
         silent_sources: set[Source] = set()
         bytes_left = FETCHED_BYTES_MAX
         for corrupt in ranges:
-            search = await self._sources.search(partition, segment, corrupt, bytes_max=bytes_left, silent=silent_sources)
+            search = yield from call(
+                self._sources.search, partition, segment, corrupt, bytes_max=bytes_left, silent=silent_sources
+            )
             if not search.is_complete:
-                await self._check_still_corrupt(surveyed, corrupt)
-            surveyed.check_current()
+                yield from self._check_still_corrupt(surveyed, corrupt)
             is_deleted = corrupt.end_offset <= partition.log.start_offset
             if search.is_complete:
                 patches[corrupt] = [copy.data for copy in search.copies]
             elif (is_deleted or is_given_up(corrupt)) and not search.is_cut_off:
-                markers = await self._lost_markers(surveyed, corrupt, search.copies)
+                markers = yield from self._lost_markers(surveyed, corrupt, search.copies)
                 patches[corrupt] = patch_giving_up(segment, corrupt, search.copies, markers)
                 partition.log.derived.history.forget_snapshots_inside(corrupt.start_offset, corrupt.end_offset)
                 if not is_deleted:
@@ -143,7 +105,7 @@ class SegmentPatcher:
                 break
         if not patches:
             problem = "; ".join(remarks) or "the partition has no other replica"
-            if in_doubt := await self._transactions_in_doubt(surveyed, ranges):
+            if in_doubt := (yield from self._transactions_in_doubt(surveyed, ranges)):
                 others = f" and of {len(in_doubt) - 1} more" if len(in_doubt) > 1 else ""
                 problem += f"; the outcome of the transaction from offset {in_doubt[0]}{others} is unknown, {IN_DOUBT_WARNING}"
             raise NotPatched(problem, may_pass=bool(silent_sources))
@@ -154,18 +116,18 @@ class SegmentPatcher:
         if partition.is_compacted and missing:
             add_given_up(partition.log.store, partition.log.keys, missing)
 
-    async def _check_still_corrupt(self, surveyed: Surveyed, corrupt: CorruptRange) -> None:
+    def _check_still_corrupt(self, surveyed: Surveyed, corrupt: CorruptRange) -> Work[None]:
         """Read a range once more, and raise Outdated if it has changed: a fault may pass, or an operator restore the bytes."""
         survey = surveyed.segment.survey(IndexEntry(corrupt.start_offset, corrupt.position, NO_TIMESTAMP))
-        found = await self._replicas.cold_reads.run(lambda: next(survey, None))
+        found = yield from call_in_thread(self._node.in_thread, lambda: next(survey, None))
         if not isinstance(found, CorruptRange) or found.end_offset != corrupt.end_offset:
             raise Outdated
 
-    async def _lost_markers(self, surveyed: Surveyed, corrupt: CorruptRange, copies: Sequence[Copy]) -> list[LostMarker]:
+    def _lost_markers(self, surveyed: Surveyed, corrupt: CorruptRange, copies: Sequence[Copy]) -> Work[list[LostMarker]]:
         """Return the transaction markers for a range that is given up, and log them."""
         tp = surveyed.partition.tp
         finder = LostMarkers(surveyed.partition.log, corrupt, copies, missing_offsets(corrupt, copies))
-        markers, in_doubt = await self._outcomes(surveyed, finder)
+        markers, in_doubt = yield from self._outcomes(finder)
         for first_offset in in_doubt:
             logger.error("%s: the outcome of the transaction from offset %d is lost with %s", tp, first_offset, corrupt)
         for marker in markers:
@@ -175,7 +137,7 @@ class SegmentPatcher:
             )
         return markers
 
-    async def _transactions_in_doubt(self, surveyed: Surveyed, ranges: Sequence[CorruptRange]) -> list[Offset]:
+    def _transactions_in_doubt(self, surveyed: Surveyed, ranges: Sequence[CorruptRange]) -> Work[list[Offset]]:
         """Return the first offsets of the transactions whose outcome would be a guess if these ranges were given up."""
         partition = surveyed.partition
         if not partition.log.is_cut_short or partition.damage is None or not partition.damage.is_certain:
@@ -184,28 +146,27 @@ class SegmentPatcher:
             if corrupt in surveyed.in_doubt:
                 continue
             finder = LostMarkers(partition.log, corrupt, [], missing_offsets(corrupt, []))
-            surveyed.in_doubt[corrupt] = [] if finder.has_later_state else (await self._outcomes(surveyed, finder)).in_doubt
+            surveyed.in_doubt[corrupt] = [] if finder.has_later_state else (yield from self._outcomes(finder)).in_doubt
             if finder.has_later_state or (finder.scan_start <= ranges[0].start_offset and not finder.has_met_transactions):
                 surveyed.in_doubt.update({earlier: [] for earlier in ranges if earlier.position < corrupt.position})
         return sorted({offset for offsets in surveyed.in_doubt.values() for offset in offsets})
 
-    async def _outcomes(self, surveyed: Surveyed, finder: LostMarkers) -> Outcomes:
-        async for _ in in_steps(self._replicas.cold_reads, finder.scan()):
+    def _outcomes(self, finder: LostMarkers) -> Work[Outcomes]:
+        scan = finder.scan()
+        while (yield from next_findings(self._node.in_thread, scan)):
             pass
-        surveyed.check_current()
         return finder.result()
 
-    async def _replace(self, surveyed: Surveyed, patches: Patches) -> None:
+    def _replace_segment(self, surveyed: Surveyed, patches: Patches) -> Work[None]:
         partition = surveyed.partition
         log = partition.log
-        surveyed.check_current()
         if not self._has_room(patched_copy(surveyed.segment, patches).size):
             raise NotPatched(f"node {partition.node_id} has no room for a repaired copy of {surveyed.segment.path}")
         if not log.is_cut_short:
-            await self._close_segment(surveyed)
+            yield from self._close_segment(surveyed)
         source = stored_segment_at(log, surveyed.segment.base_offset)  # an active segment may have grown
         try:
-            patched = await self._write_copy(surveyed, source, patches)
+            patched = yield from self._write_copy(surveyed, source, patches)
             if log.is_cut_short:
                 log.location.replace_file(source.base_offset, OFFSET_MAX, patched.path, created_ms=log.active.created_ms)
             else:
@@ -213,39 +174,39 @@ class SegmentPatcher:
         except NotPatched, Outdated:
             log.disk.delete(PATCHED_PATH)
             raise
-        self._replicas.reads.wake(partition.tp)
+        self._node.wake_readers(partition)
 
-    async def _close_segment(self, surveyed: Surveyed) -> None:
+    def _close_segment(self, surveyed: Surveyed) -> Work[None]:
         """Roll the segment if it is the active one, and wait until it is synced."""
         partition = surveyed.partition
         log = partition.log
         segment = log.segment_at(surveyed.segment.base_offset)
         if segment is log.active and segment.size and partition.damage is None:
-            log.roll(self._clock.wall_ms())
-            self._replicas.effects.perform(partition)
+            log.roll(self._node.wall_ms())
+            self._node.notify(partition)
+        if segment is log.active or partition.damage is not None:
+            raise Outdated
         for _ in range(FLUSH_POLLS_MAX):
-            surveyed.check_current()
-            if segment is log.active or partition.damage is not None:
-                raise Outdated
             if segment.next_offset <= log.durable.end_offset:
                 return
-            await sleep(FLUSH_POLL_S)
+            yield from call(self._node.sleep, FLUSH_POLL_S)
         raise NotPatched(f"the disk of node {partition.node_id} does not finish a sync")
 
-    async def _write_copy(self, surveyed: Surveyed, source: StoredSegment, patches: Patches) -> PatchedSegment:
+    def _write_copy(self, surveyed: Surveyed, source: StoredSegment, patches: Patches) -> Work[PatchedSegment]:
         """Write the repaired copy and read it back. Raises Outdated unless it has every batch that the survey found valid."""
-        cold_reads = self._replicas.cold_reads
+        in_thread = self._node.in_thread
         summary = PatchedSummary(patched_copy(source, patches), surveyed.partition.log.index.interval_bytes)
         source.disk.delete(PATCHED_PATH)
         try:
             steps = write_patched(source, patches)
-            while await cold_reads.run(lambda: next(steps, None)) is not None:
-                surveyed.check_current()
-            async for finding in in_steps(cold_reads, patched_copy(source, patches).survey()):
-                summary.add(finding)
+            while (yield from call_in_thread(in_thread, lambda: next(steps, None))) is not None:
+                pass
+            survey = patched_copy(source, patches).survey()
+            while findings := (yield from next_findings(in_thread, survey)):
+                for finding in findings:
+                    summary.add(finding)
         except StorageError as error:
             raise NotPatched(f"node {surveyed.partition.node_id} cannot write a repaired copy: {error}") from error
-        surveyed.check_current()
         patched = summary.result()
         if not all(any(known.covers(left) for known in surveyed.ranges) for left in patched.corrupt_ranges):
             raise Outdated

@@ -1,8 +1,9 @@
 """Stores the result of a partition's last comparison of replicas with its log, and reads it."""
 
 from quorumlog.host.ports import WriteBatch
-from quorumlog.partitions.differences import ComparisonRecord
-from quorumlog.partitions.partition import Partition
+
+from ..partition import Partition
+from .differences import ComparisonRecord
 
 
 def read_record(partition: Partition) -> ComparisonRecord | None:

@@ -7,13 +7,13 @@ from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset
 
 from ..keys import GAPS_ANYWHERE, read_checkpoint
+from ..log.epochs import LeaderEpochs
+from ..log.index import IndexEntry
+from ..log.log import Log
+from ..log.scan import LocatedBatch
+from ..log.segment import base_offset_of, file_name
+from ..log.survey import StoredSegment
 from ..results import CommittedRecord
-from .epochs import LeaderEpochs
-from .index import IndexEntry
-from .log import Log
-from .scan import LocatedBatch
-from .segment import base_offset_of, file_name
-from .survey import StoredSegment
 
 OFFSET_MAX = 1 << 62  # above all offsets
 

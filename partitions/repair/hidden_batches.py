@@ -4,22 +4,21 @@ Recovery stops at the first invalid batch, so the later ones are in the files, b
 leader lacks them, and are reported if they may be committed. So do the batches behind damage that is found after recovery.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 
 from quorumlog.host.ports import StorageError
-from quorumlog.partitions.log.scan import LocatedBatch
-from quorumlog.partitions.log.stored import batches_beyond_end, last_committed_below, stored_segment_at, survey_start
-from quorumlog.partitions.log.survey import StoredSegment
-from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.results import CommittedRecord, Damage
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from ..replication.replicas import Replicas
-from .diverged_logs import DivergedLogs
-from .range_server import in_steps
-from .range_sources import RangeSources
-from .segment_patcher import NotPatched, Outdated
+from ..log.scan import LocatedBatch
+from ..log.survey import StoredSegment
+from ..partition import Partition
+from ..results import CommittedRecord, Damage
+from .ports import RepairNode, SavingQueue, Sources
+from .saving import save_behind_torn_tail, save_hidden_batches
+from .stored import batches_beyond_end, last_committed_below, stored_segment_at, survey_start
+from .surveying import NotPatched, next_findings
+from .work import Work, call
 
 SAVED_BYTES_MAX = 64 << 20  # they are copied in one step; with more, the repair stalls until the corrupt range is given up
 
@@ -34,78 +33,78 @@ class Truncation:
     valid_end: Offset
     problem: str  # for an operator: what has prevented a repair in place
 
-    def check_current(self) -> None:
-        """Raise Outdated if the partition was closed, or its damage or its leader has changed."""
-        partition = self.partition
-        if partition.status.is_retired or (partition.damage, partition.leader_epoch) != (self.damage, self.leader_epoch):
-            raise Outdated
-
     def last_committed(self) -> CommittedRecord | None:
         """Return the last record in the files that is known to be committed. A leader with another history lacks it."""
         return last_committed_below(self.partition.log, self.valid_end, self.partition.high_watermark)
 
 
-Securing = Callable[[Truncation], Awaitable[None]]
+@dataclass(slots=True)
+class _LaterBatches:
+    """The valid batches behind a corrupt range."""
+
+    first: list[tuple[StoredSegment, LocatedBatch]] = field(default_factory=list)  # as many as fit into SAVED_BYTES_MAX
+    size: int = 0  # of all
+    last_record: CommittedRecord | None = None
+
+    def add(self, segment: StoredSegment, batch: LocatedBatch) -> None:
+        self.last_record = _last_record_of(batch)
+        self.size += batch.header.size
+        if self.size <= SAVED_BYTES_MAX:
+            self.first.append((segment, batch))
 
 
 class HiddenBatches:
     """The last check before a damaged log is truncated. `RangeRepairs` owns it.
 
-    Each public method returns when the truncation destroys no last copy, or raises NotPatched or Outdated.
+    Each public method returns when the truncation destroys no last copy, or raises NotPatched.
     """
 
     def __init__(
         self,
-        replicas: Replicas,
-        diverged_logs: DivergedLogs,
-        sources: RangeSources,
+        node: RepairNode,
+        diverged_logs: SavingQueue,
+        sources: Sources,
         *,
         has_room: Callable[[int], bool],
         differs_from_leader: Callable[[Partition], bool],
     ) -> None:
-        self._replicas = replicas
+        self._node = node
         self._diverged_logs = diverged_logs
         self._sources = sources
         self._has_room = has_room
         self._differs = differs_from_leader
 
-    async def secure_torn_tail(self, truncation: Truncation) -> None:
+    def secure_torn_tail(self, truncation: Truncation) -> Work[None]:
         """Check that the leader can replace a torn tail that has only empty segments behind it."""
-        if not await self._is_intact_at_leader(truncation, committed=None):
+        if not (yield from self._is_intact_at_leader(truncation, committed=None)):
             raise NotPatched(truncation.problem)
 
-    async def secure_behind_torn_tail(self, truncation: Truncation) -> None:
+    def secure_behind_torn_tail(self, truncation: Truncation) -> Work[None]:
         """Save the valid batches behind a torn tail, unless the leader has them all."""
         partition = truncation.partition
-        await self._check_leader_is_valid(truncation)
-        lacks_commit = not await self._is_intact_at_leader(truncation, committed=truncation.last_committed())
+        yield from self._check_leader_is_valid(truncation)
+        lacks_commit = not (yield from self._is_intact_at_leader(truncation, committed=truncation.last_committed()))
         batches = list(batches_beyond_end(partition.log))
-        if not batches or (not lacks_commit and await self._leader_has(truncation, _last_record_of(batches[-1][1]))):
+        if not batches or (not lacks_commit and (yield from self._leader_has(truncation, _last_record_of(batches[-1][1])))):
             return
         may_be_committed = lacks_commit or _may_have_last_copies(partition, partition.log.epochs.latest)
         if self._may_save(truncation, sum(batch.header.size for _, batch in batches), may_be_committed=may_be_committed):
-            self._diverged_logs.save_behind_torn_tail(partition, truncation.leader_epoch, may_be_committed=may_be_committed)
+            save_behind_torn_tail(self._node.strays, partition, truncation.leader_epoch, may_be_committed=may_be_committed)
 
-    async def secure_behind_corruption(self, truncation: Truncation) -> None:
+    def secure_behind_corruption(self, truncation: Truncation) -> Work[None]:
         """Check that the leader has the committed batches behind a corrupt range, and save the later ones unless it has them.
 
         Under a leader with another history, the log must be whole before its committed records can be set aside.
         """
         partition, damage = truncation.partition, truncation.damage
-        truncation.check_current()
         committed = truncation.last_committed()
-        if not await self._is_intact_at_leader(truncation, committed=committed):
+        if not (yield from self._is_intact_at_leader(truncation, committed=committed)):
             raise NotPatched(truncation.problem)
         start = damage.offset if committed is None else max(damage.offset, committed.offset + 1)
-        batches = []
-        size = 0
-        last = None
-        async for segment, batch in self._valid_batches(truncation, start):
-            last = _last_record_of(batch)
-            size += batch.header.size
-            if size <= SAVED_BYTES_MAX:
-                batches.append((segment, batch))
-        if last is None or await self._leader_has(truncation, last):
+        later = yield from self._valid_batches(truncation, start)
+        last = later.last_record
+        size = later.size
+        if last is None or (yield from self._leader_has(truncation, last)):
             return
         leader = partition.leader_id
         may_be_committed = _may_have_last_copies(partition, last.leader_epoch)
@@ -115,24 +114,24 @@ class HiddenBatches:
             )
         if self._may_save(truncation, min(size, SAVED_BYTES_MAX), may_be_committed=may_be_committed):
             reason = f"the log was corrupt at offset {damage.offset}, and leader {leader} did not confirm the later records"
-            self._diverged_logs.save_hidden_batches(
-                partition, truncation.leader_epoch, batches, reason, may_be_committed=may_be_committed
+            save_hidden_batches(
+                self._node.strays, partition, truncation.leader_epoch, later.first, reason, may_be_committed=may_be_committed
             )
 
-    async def secure_log_end(self, truncation: Truncation) -> None:
+    def secure_log_end(self, truncation: Truncation) -> Work[None]:
         """Have the end of a log that was usable after its recovery saved, unless the leader has it.
 
         A truncation finds damage in such a log when it reads the remaining part. A fetch finds it if the log ends inside a range
         that the leader has given up. A log that is known to differ from the leader's is always saved: it may be the right one.
         """
         partition, damage = truncation.partition, truncation.damage
-        await self._check_leader_is_valid(truncation)
+        yield from self._check_leader_is_valid(truncation)
         if self._diverged_logs.is_set_aside(partition, damage.offset):
             return
         committed = last_possibly_committed(partition, truncation.valid_end)
-        lacks_commit = self._differs(partition) or not await self._is_intact_at_leader(truncation, committed=committed)
+        lacks_commit = self._differs(partition) or not (yield from self._is_intact_at_leader(truncation, committed=committed))
         last = CommittedRecord(partition.log.epochs.latest, truncation.valid_end - 1)
-        if not lacks_commit and await self._leader_has(truncation, last):
+        if not lacks_commit and (yield from self._leader_has(truncation, last)):
             return
         first_offset = damage.offset if lacks_commit or committed is None else max(damage.offset, committed.offset + 1)
         if self._diverged_logs.is_set_aside(partition, first_offset):
@@ -143,18 +142,18 @@ class HiddenBatches:
 
     # --- inside
 
-    async def _check_leader_is_valid(self, truncation: Truncation) -> None:
+    def _check_leader_is_valid(self, truncation: Truncation) -> Work[None]:
         """Raise NotPatched unless the leader has read what it has of the range, and found no invalid batch."""
-        if not await self._is_intact_at_leader(truncation, committed=None, accepts_given_up=True):
+        if not (yield from self._is_intact_at_leader(truncation, committed=None, accepts_given_up=True)):
             raise NotPatched(truncation.problem)
 
-    async def _is_intact_at_leader(
+    def _is_intact_at_leader(
         self, truncation: Truncation, *, committed: CommittedRecord | None, accepts_given_up: bool = False
-    ) -> bool:
+    ) -> Work[bool]:
         """Return whether the leader's copy of the truncated range is valid, and has the `committed` record."""
         partition = truncation.partition
-        truncation.check_current()
-        is_intact = await self._sources.has_intact(
+        is_intact = yield from call(
+            self._sources.has_intact,
             partition.leader_id,
             partition,
             truncation.damage.offset,
@@ -164,12 +163,11 @@ class HiddenBatches:
         )
         return _answered(is_intact, truncation)
 
-    async def _leader_has(self, truncation: Truncation, record: CommittedRecord) -> bool:
+    def _leader_has(self, truncation: Truncation, record: CommittedRecord) -> Work[bool]:
         """Return whether the leader has this record, and so the same history up to there."""
         partition = truncation.partition
-        truncation.check_current()
-        is_intact = await self._sources.has_intact(
-            partition.leader_id, partition, record.offset, record.offset + 1, committed=record
+        is_intact = yield from call(
+            self._sources.has_intact, partition.leader_id, partition, record.offset, record.offset + 1, committed=record
         )
         return _answered(is_intact, truncation)
 
@@ -180,20 +178,22 @@ class HiddenBatches:
             raise NotPatched(f"{truncation.problem}; the disk has no room to set {size} bytes of later records aside")
         return has_room
 
-    async def _valid_batches(self, truncation: Truncation, offset: Offset) -> AsyncIterator[tuple[StoredSegment, LocatedBatch]]:
-        """Yield the valid batches in the log's files from `offset` on. Raises NotPatched or Outdated."""
+    def _valid_batches(self, truncation: Truncation, offset: Offset) -> Work[_LaterBatches]:
+        """Find the valid batches in the log's files from `offset` on. Raises NotPatched."""
         log = truncation.partition.log
+        later = _LaterBatches()
         while True:
             segment = stored_segment_at(log, offset)
             try:
-                async for finding in in_steps(self._replicas.cold_reads, segment.survey(survey_start(log, segment, offset))):
-                    if isinstance(finding, LocatedBatch) and finding.header.next_offset > offset:
-                        yield segment, finding
+                survey = segment.survey(survey_start(log, segment, offset))
+                while findings := (yield from next_findings(self._node.in_thread, survey)):
+                    for finding in findings:
+                        if isinstance(finding, LocatedBatch) and finding.header.next_offset > offset:
+                            later.add(segment, finding)
             except StorageError as error:
                 raise NotPatched(str(error)) from error
-            truncation.check_current()
             if not segment.is_end_known:
-                return
+                return later
             offset = segment.end_offset
 
 
@@ -214,7 +214,6 @@ def _may_have_last_copies(partition: Partition, epoch: LeaderEpoch) -> bool:
 
 def _answered(is_intact: bool | None, truncation: Truncation) -> bool:
     """Return the leader's answer. Raise NotPatched if there is none, because that does not show that it lacks records."""
-    truncation.check_current()
     if is_intact is None:
         raise NotPatched(truncation.problem)
     return is_intact

@@ -18,8 +18,8 @@ import msgspec
 from quorumlog.wire.ids import NodeId, Offset, PartitionEpoch
 from quorumlog.wire.reports import Difference, ReplicaGroup
 
+from ..log.segment import Segment
 from .digests import Digest, Part
-from .log.segment import Segment
 
 PART_BYTES = 64 << 20  # a part of a comparison by batches has whole segments, and at least this size
 SPLIT_MAX = 16  # a slice with too many keys is divided into at most so many at once
