@@ -97,7 +97,7 @@ class Partition:
         self.reader = PartitionReader(status, log, replica, settings, tier)
         self.leader = Leader(status, log, replica, tier)
         self.comparison = LogComparison(status, log, replica, wait_s=settings.replica_lag_time_max_s)
-        self.follower = Follower(status, log, replica)
+        self.follower = Follower(status, log, replica, settings)
         self.flushes = Flushes(status, log, replica, settings)
         self.compaction = ReplicaCompaction(status, log, replica, settings)
         self.scrubbing = ScrubSchedule(status, log)

@@ -154,21 +154,28 @@ class OutOfRange(Value, frozen=True):
     log_start_offset: Offset
 
 
-class EarlierProducers(Value, frozen=True):
-    """A snapshot of some of the producers whose records precede a follower's empty log.
+class StatePart(Enum):
+    """A part of a log's derived data that outlives the records from which it was derived (`TransferredState`)."""
 
-    The follower needs it to recognize a retry of such records.
-    """
-
-    snapshot: bytes
-    next_id: int | None = None  # the leader has further producers up to this id
+    EVENT_IDS = "event ids"
+    PRODUCERS = "producers"
 
 
-class EarlierEventIds(Value, frozen=True):
-    """A part of the event ids that the leader remembers of the records before a follower's empty log."""
+class LackedState(Value, frozen=True):
+    """A follower's request for a part of the state that the records before its empty log have left."""
 
+    part: StatePart
+    cursor: int  # where the next page begins; only the part knows what the number means
+    takes_pages: bool = True  # false for a follower of version 0.6, which takes the first page for the whole
+
+
+class EarlierState(Value, frozen=True):
+    """The leader's response to `LackedState`: one page of that part. The follower stores the part with the last page."""
+
+    part: StatePart
     encoded: bytes
-    is_last: bool
+    is_last: bool = True
+    next_cursor: int | None = None  # of the next page, unless the follower can tell it from this one
 
 
 class UncomparedEpoch(Value, frozen=True):
@@ -185,7 +192,7 @@ class Purged(Value, frozen=True):
 
 
 # The follower acts on a refusal, and sends a new position.
-Refusal = DivergingEpoch | OutOfRange | EarlierProducers | EarlierEventIds | UncomparedEpoch | Purged
+Refusal = DivergingEpoch | OutOfRange | EarlierState | UncomparedEpoch | Purged
 
 
 class FollowerPosition(Value, frozen=True):
@@ -196,13 +203,11 @@ class FollowerPosition(Value, frozen=True):
     flushed_offset: Offset
     last_epoch: LeaderEpoch  # of its last record, -1 without any
     log_start_offset: Offset = 0  # the start of its log, as its disk has it
-    lacks_producers: bool = False  # records were deleted before its empty log, and it may not know their producers
+    lacked_state: tuple[LackedState, ...] = ()  # of an empty log that begins after deleted records
     last_committed: CommittedRecord | None = None  # the last record of its log that it knows to be committed
     epoch_starts: tuple[tuple[LeaderEpoch, Offset], ...] = ()  # after its restart: its newest epochs, with their first offsets
     uncompared_epoch: LeaderEpoch = 0  # `Log.uncompared_epoch`
     copy_of: CopySource | None = None  # set if the whole log was copied after a `Purged`
-    event_ids_end: Offset | None = None  # of an empty log with deduplication: it knows no event id from there on
-    producers_up_to: int | None = None  # with `lacks_producers`: it has got those with higher ids; None from version 0.6
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch | None:
         """Return the leader epoch that the follower's log has at `offset`, or None if `epoch_starts` does not say."""

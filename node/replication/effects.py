@@ -16,8 +16,8 @@ A *round* is one Produce request, one message of a replication stream, or one sy
 *Partition tasks* are the background work of a partition's leader (`node/leading/partition_tasks.py`).
 
 The partition tracks what has changed since the last call, so the caller need not say it. If an error interrupts a change, the
-next call sends the notifications. The replication streams also notify directly: receiver.py wakes the waiting consumers
-when its stream ends, and sender.py calls `PartitionListener.on_acknowledged`.
+next call sends the notifications. The replication streams also notify directly: a follower wakes the waiting consumers
+when its stream ends, and a leader calls `PartitionListener.on_acknowledged`.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -3,20 +3,22 @@
 from collections.abc import Callable, Collection
 
 from quorumlog.host.ports import Clock, Peers
-from quorumlog.partitions.dedup.fetched import FetchedIds
 from quorumlog.partitions.partition import Partition, ReplicaRole
+from quorumlog.partitions.replication.following import Inspected, Inspection
+from quorumlog.partitions.replication.stream.follower_stream import FollowerStream
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..controller.failure_detector import FailureDetector
 from ..tasks import Tasks
 from .catching_up.throttle import Throttle
 from .effects import PartitionListener
+from .following_node import FollowingNode
 from .receiver import ReplicaReceiver, RunInThread
 from .replicas import Replicas
 
 
-async def _run_here(work: Callable[[], FetchedIds]) -> FetchedIds:
-    return work()
+async def _run_here(inspection: Inspection) -> Inspected:
+    return inspection()
 
 
 class FollowerSide(PartitionListener):
@@ -42,26 +44,22 @@ class FollowerSide(PartitionListener):
         """Subscribe to the changes of the partitions.
 
         `broker_epoch` returns the epoch of this node's registration. `take_room` returns whether the disk has room for so many
-        bytes of records, and `has_last_room` whether it has room for internal topics. `run_in_thread` decompresses large batches
-        of topics that deduplicate.
+        bytes of records, and `has_last_room` whether it has room for internal topics. `run_in_thread` runs the inspections of
+        batches that would block the event loop.
         """
         self._node_id = replicas.node_id
         throttle = Throttle("follower", replicas)
-        self._new_receiver: Callable[[NodeId], ReplicaReceiver] = lambda leader: ReplicaReceiver(
-            leader,
-            replicas,
-            peers,
-            failure_detector,
-            clock,
-            ping_s,
-            tasks,
-            broker_epoch,
-            throttle,
-            take_room,
-            has_last_room=has_last_room,
-            run_in_thread=run_in_thread,
-            on_idle=self._on_idle,
-        )
+
+        def new_receiver(leader: NodeId) -> ReplicaReceiver:
+            node = FollowingNode(
+                leader, replicas, throttle, broker_epoch=broker_epoch, take_room=take_room, has_last_room=has_last_room
+            )
+            core = FollowerStream(node, ping_s=ping_s)
+            return ReplicaReceiver(
+                leader, core, peers, failure_detector, clock, tasks, run_in_thread=run_in_thread, on_idle=self._on_idle
+            )
+
+        self._new_receiver = new_receiver
         self._receivers: dict[NodeId, ReplicaReceiver] = {}
         self._receiver_of: dict[Partition, ReplicaReceiver] = {}
         self._is_closed = False
@@ -78,7 +76,7 @@ class FollowerSide(PartitionListener):
 
     def on_followers_flushed(self, partitions: Collection[Partition]) -> None:
         for receiver in self._receivers.values():
-            receiver.acknowledge(partitions)
+            receiver.on_flushed(partitions)
 
     def _follow(self, partition: Partition) -> None:
         """Follow the partition's leader in its present epoch."""
@@ -103,7 +101,7 @@ class FollowerSide(PartitionListener):
     def on_low_space(self) -> None:
         """Request all leaders to pause their records until the disk has room. Internal topics continue for longer."""
         for receiver in self._receivers.values():
-            receiver.pause_all()
+            receiver.on_low_space()
 
     async def close(self) -> None:
         """Close all replication streams.

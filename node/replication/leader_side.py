@@ -8,13 +8,15 @@ from collections.abc import Callable, Collection
 
 from quorumlog.host.ports import Clock, PeerStream
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.replication.stream.outgoing_rounds import unpinned
+from quorumlog.partitions.replication.stream.progress import CAUGHT_UP
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from .catching_up.throttle import Throttle
 from .effects import AppendedBatches, PartitionListener
-from .live.outgoing_rounds import unpinned
 from .replicas import Replicas
-from .sender import ReplicaSender, Senders
+from .sender import ReplicaSender
+from .senders import Senders
 
 
 class LeaderSide(PartitionListener):
@@ -28,7 +30,8 @@ class LeaderSide(PartitionListener):
 
         `has_readers` says that consumers may read from followers (KIP-392), which then need each high watermark soon.
         """
-        self._senders = senders = Senders()
+        senders: Senders[ReplicaSender] = Senders()
+        self._senders = senders
         throttle = Throttle("leader", replicas)
         self._new_sender: Callable[[PeerStream], ReplicaSender] = lambda stream: ReplicaSender(
             stream, replicas, clock, senders=senders, throttle=throttle, message_bytes=message_bytes, has_readers=has_readers
@@ -37,20 +40,15 @@ class LeaderSide(PartitionListener):
 
     async def serve(self, stream: PeerStream) -> None:
         """Handle one follower's stream until it ends."""
-        sender = self._new_sender(stream)
-        try:
-            await sender.run()
-        finally:
-            sender.end()
+        await self._new_sender(stream).run()
 
     def broker_epoch_of(self, partition: Partition, node_id: NodeId) -> BrokerEpoch:
         """Return the broker epoch that the follower sent with its position in the partition; -1 if it has no stream now."""
-        epochs = (sender.broker_epoch_in(partition) for sender in self._senders.of(partition) if sender.follower == node_id)
-        return max(epochs, default=-1)
+        return max((sender.core.progress[partition].broker_epoch for sender in self._senders.to(node_id, partition)), default=-1)
 
-    def is_current(self, partition: Partition, node_id: NodeId) -> bool:
+    def is_caught_up(self, partition: Partition, node_id: NodeId) -> bool:
         """Return whether the follower receives new batches as they are appended. False while it catches up, or has no stream."""
-        return any(sender.is_current(partition) for sender in self._senders.of(partition) if sender.follower == node_id)
+        return any(sender.core.progress[partition].state is CAUGHT_UP for sender in self._senders.to(node_id, partition))
 
     @property
     def led_count(self) -> int:
@@ -69,16 +67,12 @@ class LeaderSide(PartitionListener):
             return
         kept = [(partition, unpinned(batch)) for partition, batch in batches]
         for sender in senders:
-            sender.queue_batches(kept)
+            sender.on_appended(kept)
 
     def on_watermarks(self, partitions: Collection[Partition]) -> None:
         for sender in self._senders.of_any(partitions):
-            sender.queue_watermarks(partitions)
+            sender.on_watermarks(partitions)
 
     def on_role_changed(self, partition: Partition) -> None:
-        """Stop sending the partition, because its leader epoch has ended. The followers begin again in the new one."""
         for sender in list(self._senders.of(partition)):
-            if partition.config.quorumlog_early_acks_enable:  # the follower may wait for this: leader_changes.py
-                sender.dismiss(partition)
-            else:
-                sender.drop(partition)
+            sender.on_epoch_ended(partition)

@@ -31,7 +31,7 @@ from ..keys import Keys, delete_kind
 from ..log.directory import Location
 from ..log.part import DiscardPoint, DropPoint, StoredBatch
 from ..pausable import Pausable
-from ..results import EarlierEventIds
+from ..results import EarlierState, LackedState, StatePart
 from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
 from .content import hash_content, hash_key_and_value
 from .event_ids import EventIds, Pair, hashed, scoped
@@ -197,12 +197,17 @@ class Dedup:
             self._remember(ordered, wall_ms)
             self._inherited_to = self.ids.end_offset
 
-    def earlier_ids(self, start: Offset, end: Offset) -> EarlierEventIds | None:
-        """Return the next event ids from `start` on, for a follower whose log begins at `end`. Return None if there are none."""
-        pieces = Chunk.of((), list(islice(self.remembered(start, end), SENT_IDS_MAX + 1))).pieces(SENT_IDS_MAX)
-        return EarlierEventIds(pieces[0].encode(), is_last=len(pieces) == 1) if pieces else None
+    def lacked_from(self) -> Offset:
+        """Return the offset from which this empty log knows no event id."""
+        return self.ids.end_offset
 
-    def adopt(self, earlier: EarlierEventIds, wall_ms: int) -> None:
+    def earlier_state(self, lacked: LackedState, end_offset: Offset) -> EarlierState | None:
+        """Return the next event ids for a follower whose log begins at `end_offset`, or None if there are none."""
+        remembered = self.remembered(lacked.cursor, end_offset)
+        pieces = Chunk.of((), list(islice(remembered, SENT_IDS_MAX + 1))).pieces(SENT_IDS_MAX)
+        return EarlierState(StatePart.EVENT_IDS, pieces[0].encode(), is_last=len(pieces) == 1) if pieces else None
+
+    def adopt(self, earlier: EarlierState, wall_ms: int) -> None:
         """Remember the leader's event ids of records before this empty log. Raises struct.error if they are malformed."""
         if pairs := Chunk.decode(earlier.encoded).between(self.ids.end_offset, OFFSET_MAX).pairs():
             self._remember(pairs, wall_ms)

@@ -2,7 +2,7 @@
 
 The segments contain all that is needed, so a node that has lost its store can derive this data again. To add a kind of data,
 implement `part.DerivedData` and add it to the list in `_list_parts`. If ordinary batches change it, also add it to `on_append`
-and `catch_up`.
+and `catch_up`. If it outlives its records, also implement `part.TransferredState`, and add it to `transferred`.
 
 Small ordinary batches are applied later, many at once. The parts that they change are properties, which catch up first.
 """
@@ -20,14 +20,16 @@ from ..delays.index import EntryIndex
 from ..keys import delete_kind
 from ..pausable import Pausable
 from ..producers.aborted import AbortedIndex
+from ..producers.earlier import EarlierProducers
 from ..producers.history import ProducerHistory
 from ..producers.states import Overflow, ProducerStates
 from ..producers.stored import StoredProducers
+from ..results import StatePart
 from ..settings import PartitionSettings
 from .directory import Location
 from .epochs import LeaderEpochs
 from .index import OffsetIndex, SegmentPlace
-from .part import DerivedData, DiscardPoint, DropPoint, StoredBatch
+from .part import DerivedData, DiscardPoint, DropPoint, StoredBatch, TransferredState
 from .segment import Segment
 
 # A snapshot pays off after this many new log bytes per producer; each producer takes about 150 bytes in it.
@@ -58,6 +60,7 @@ class Derived:
             overflow=Overflow(budgets.producers, StoredProducers(store, keys, is_blank=is_blank)),
         )
         self._history = ProducerHistory(store, keys, self._producers, self.aborted, is_blank=is_blank)
+        self._earlier_producers = EarlierProducers(self._producers)
         self.entries = EntryIndex(store, keys, is_blank=is_blank)  # the offsets of the entries of delayed records
         self.dedup: Dedup | None = None  # None if the topic does not deduplicate
         # The log adds the headers of small ordinary batches here, after `expect_small_batches`.
@@ -91,6 +94,13 @@ class Derived:
     def history(self) -> ProducerHistory:
         self.catch_up()
         return self._history
+
+    @property
+    def transferred(self) -> dict[StatePart, TransferredState]:
+        """The parts that a leader sends to a follower whose log begins after deleted records, in the order of their transfer."""
+        self._update_producers()
+        event_ids = {} if self.dedup is None else {StatePart.EVENT_IDS: self.dedup}
+        return {**event_ids, StatePart.PRODUCERS: self._earlier_producers}
 
     def apply_config(self, config: TopicConfig) -> None:
         """Apply the topic's index interval, and start, adjust or stop deduplication."""
@@ -208,6 +218,7 @@ class Derived:
         self.catch_up()
         for part in self._parts:
             part.forget_from(cut, batch)
+        self._earlier_producers.on_truncated()
         self._dropped_to = 0  # the log may continue below it
         # The catalogue no longer describes that segment. Without its entry, the next recovery scans it.
         keys = self._location.keys

@@ -9,6 +9,7 @@ from quorumlog.host.ports import Buffer, WriteBatch
 from quorumlog.wire.batches import BatchHeader
 from quorumlog.wire.ids import Offset
 
+from ..results import EarlierState, LackedState
 from .segment import Segment
 
 
@@ -67,3 +68,19 @@ class DerivedData(Protocol):
 
     def has_data_from(self, offset: Offset) -> bool:
         """Return whether the store has any data that was derived from batches at or above `offset`."""
+
+
+class TransferredState(Protocol):
+    """Derived data that outlives its records, so that a follower whose log begins after them must get it from the leader.
+
+    The follower requests one page with each position, and the leader accepts the position only when no page is left.
+    """
+
+    def lacked_from(self) -> int | None:
+        """Return the cursor of the first page that this empty log lacks, or None if it needs no further page."""
+
+    def earlier_state(self, lacked: LackedState, end_offset: Offset) -> EarlierState | None:
+        """Return the requested page of what the records below `end_offset` have left, or None if the follower needs none."""
+
+    def adopt(self, earlier: EarlierState, wall_ms: int) -> None:
+        """Add a page from the leader to this empty log. Raises struct.error if it is malformed."""

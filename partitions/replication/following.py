@@ -1,6 +1,8 @@
 """The follower's part of a partition: append what the leader sends, and truncate where the logs diverge."""
 
 import struct
+from collections.abc import Callable
+from functools import partial
 from typing import NoReturn
 
 from crc32c import crc32c
@@ -11,28 +13,38 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..checks.admission import Overlap, validate_fetched_batches
-from ..dedup.fetched import FetchedIds
+from ..dedup.fetched import FetchedIds, fetched_ids, fetched_ids_if_small
 from ..health import DamageKind, Event, Health
 from ..keys import is_inferred_start, put_log_start
 from ..log.log import SMALL_BYTES_MAX, Log
 from ..log.scan import DamagedBatch
-from ..producers.stored import PRODUCER_ID_MAX
 from ..results import (
     FOLLOWER,
     CommittedRecord,
     Damage,
     DivergingEpoch,
-    EarlierEventIds,
-    EarlierProducers,
+    EarlierState,
     FollowerPosition,
+    LackedState,
     Purged,
     UncomparedEpoch,
 )
+from ..settings import PartitionSettings
 from ..status import ReplicaStatus
 from . import purges
 from .replica import ReplicaCore
 
 REPORTED_EPOCHS_MAX = 16  # in a position; records of older epochs are below the high watermark that it reports
+
+Inspected = FetchedIds | None  # what the log needs to know of the records in some batches; None if it needs nothing
+Inspection = Callable[[], Inspected]  # safe to call from a worker thread
+
+
+class SlowInspection(Exception):
+    """Batches are too large to inspect on the event loop. The caller must run `inspection` in a thread."""
+
+    def __init__(self, inspection: Inspection) -> None:
+        self.inspection = inspection
 
 
 class MustSaveRecords(Exception):
@@ -53,14 +65,13 @@ class Follower:
     The partition owns it.
     """
 
-    def __init__(self, status: ReplicaStatus, log: Log, replica: ReplicaCore) -> None:
+    def __init__(self, status: ReplicaStatus, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
         self._status = status
         self._log = log
         self._replica = replica
+        self._settings = settings
         self.is_start_confirmed = log.start_offset == 0  # otherwise `confirm_start` must precede the first `apply`
         self._lost_end: tuple[Offset, int] | None = None  # the end offset and truncation count after invalid bytes were removed
-        # The log's truncation count when it last got producers from a leader, and `EarlierProducers.next_id`.
-        self._got_producers: tuple[int, int | None] | None = None
 
     @property
     def has_lost_end(self) -> bool:
@@ -77,21 +88,32 @@ class Follower:
         damage = self._status.damage
         is_whole = damage is None or damage.kind is DamageKind.OUTDATED or damage.offset >= log.end_offset
         end_offset = log.end_offset if damage is None or is_whole else damage.offset
-        producers_up_to = self._lacked_producers_up_to()
         return FollowerPosition(
             replica.leader_epoch,
             end_offset,
             replica.flushed_offset,
             log.epochs.latest if is_whole else log.epochs.epoch_at(end_offset - 1),
             log.durable.start_offset,
-            producers_up_to is not None,
+            self._lacked_state(),
             self._last_committed(),
             () if replica.is_log_confirmed else log.epochs.newest_starts(REPORTED_EPOCHS_MAX),
             log.uncompared_epoch,
             log.compaction.copy_of,
-            self._event_ids_end(),
-            producers_up_to,
         )
+
+    def inspect(self, data: memoryview) -> Inspected:
+        """Read from the leader's batches what `apply` and `append_live` need: the event ids, if the topic deduplicates.
+
+        Raises SlowInspection if the batches expand too much when they are decompressed.
+        """
+        dedup = self._log.derived.dedup
+        if dedup is None:
+            return None
+        bytes_max = self._settings.decompressed_bytes_max
+        event_ids = fetched_ids_if_small(data, bytes_max, has_ids_alone=dedup.has_ids_alone)
+        if event_ids is None:
+            raise SlowInspection(partial(fetched_ids, data, bytes_max, has_ids_alone=dedup.has_ids_alone))
+        return event_ids
 
     def apply(
         self,
@@ -101,12 +123,12 @@ class Follower:
         high_watermark: Offset,
         log_start_offset: Offset,
         wall_ms: int,
-        event_ids: FetchedIds | None = None,
+        inspected: Inspected = None,
     ) -> None:
         """Append batches from the leader, and adopt its high watermark and log start offset.
 
-        The batches must continue this log. Raises ClusterError, and then appends none. `event_ids` are those that the caller has
-        already read.
+        The batches must continue this log. Raises ClusterError, and then appends none. `inspected` is the result of `inspect`,
+        without which the append decompresses the batches itself.
         """
         status = self._status
         log = self._log
@@ -115,12 +137,12 @@ class Follower:
         if not status.is_matched:
             status.on_matched()  # the leader sends records only after it has matched this log
         if data:
-            self._append_any(memoryview(data), high_watermark, wall_ms, event_ids)
+            self._append_any(memoryview(data), high_watermark, wall_ms, inspected)
         replica.on_leader_high_watermark(high_watermark)
         if log_start_offset > log.start_offset < replica.high_watermark:
             log.raise_start(min(log_start_offset, replica.high_watermark))
 
-    def append_live(self, data: memoryview, wall_ms: int, event_ids: FetchedIds | None = None) -> None:
+    def append_live(self, data: memoryview, wall_ms: int, inspected: Inspected = None) -> None:
         """Append a batch of a round, or the batches that the leader has appended at once. Raises ClusterError.
 
         A leader sends rounds only after a section, so `apply` has been called in this leader epoch.
@@ -130,7 +152,7 @@ class Follower:
         replica = self._replica
         if status.role is not FOLLOWER or status.damage is not None:
             status.check_follows(replica.leader_epoch)
-        if len(data) <= SMALL_BYTES_MAX and not event_ids and status.has_fetched:
+        if len(data) <= SMALL_BYTES_MAX and not inspected and status.has_fetched:
             batch = bytes(data)
             try:
                 header = read_header(batch)
@@ -141,7 +163,7 @@ class Follower:
             if is_next and is_valid and log.append_if_small(batch, header, wall_ms):
                 replica.on_appended(log.end_offset, 0.0)
                 return
-        self._append_any(data, replica.high_watermark, wall_ms, event_ids)
+        self._append_any(data, replica.high_watermark, wall_ms, inspected)
 
     def confirm_start(self, needed_from: Offset) -> bool:
         """Check a log start that recovery has only inferred from the files against the first offset that the leader replicates.
@@ -185,8 +207,9 @@ class Follower:
     def on_diverging(self, leader_epoch: LeaderEpoch, diverging: DivergingEpoch) -> None:
         """Truncate the log to the point of divergence that the leader has reported (KIP-101, KIP-595).
 
-        The caller then sends the new position, because several rounds may be needed; `log/epochs.py` has an example. Once batches
-        were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises ClusterError.
+        The caller then sends the new position, because it may need several truncations; `log/epochs.py` has an example. Once
+        batches were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises
+        ClusterError.
 
         Records that may be committed, or that precede an outage, are never truncated here. Raises MustSaveRecords; the caller
         must save them, and then call `discard_from`. If they may have replaced earlier records, the whole log counts as damaged.
@@ -231,37 +254,20 @@ class Follower:
         self._log.reset(offset)
         self._replica.on_reset(offset)
 
-    def on_earlier_producers(self, leader_epoch: LeaderEpoch, earlier: EarlierProducers) -> None:
-        """Remember producers whose records precede this empty log, and store all with the last part. Raises ClusterError.
+    def on_earlier_state(self, leader_epoch: LeaderEpoch, earlier: EarlierState, wall_ms: int) -> None:
+        """Adopt a page of the state that the records before this empty log have left, and store it with the last page.
 
-        The part is ignored if the log has records or all producers by now, or starts at offset 0.
+        The page is ignored if the log has records or the whole part by now, or starts at offset 0. Raises ClusterError.
         """
         status = self._status
         status.check_follows(leader_epoch)
-        if self._lacked_producers_up_to() is None:  # a late response to an older position
+        if all(lacked.part is not earlier.part for lacked in self._lacked_state()):  # a late response to an older position
             return
         try:
-            self._log.producers.adopt(earlier.snapshot)
+            self._log.derived.transferred[earlier.part].adopt(earlier, wall_ms)
         except struct.error as error:
-            message = f"{status.tp}: producers from node {status.leader_id}: {error}"
+            message = f"{status.tp}: {earlier.part.value} from node {status.leader_id}: {error}"
             raise ClusterError(ErrorCode.corrupt_message, message) from error
-        self._got_producers = self._log.truncations, earlier.next_id
-        if earlier.next_id is None:
-            self._log.save_adopted()
-
-    def on_earlier_event_ids(self, leader_epoch: LeaderEpoch, earlier: EarlierEventIds, wall_ms: int) -> None:
-        """Remember event ids of the records before this empty log, and store all with the last part. Raises ClusterError."""
-        status = self._status
-        dedup = self._log.derived.dedup
-        status.check_follows(leader_epoch)
-        if dedup is None or self._event_ids_end() is None:
-            return
-        try:
-            dedup.adopt(earlier, wall_ms)
-        except struct.error as error:
-            raise ClusterError(
-                ErrorCode.corrupt_message, f"{status.tp}: event ids from node {status.leader_id}: {error}"
-            ) from error
         if earlier.is_last:
             self._log.save_adopted()
 
@@ -309,7 +315,7 @@ class Follower:
 
     # --- inside
 
-    def _append_any(self, view: memoryview, high_watermark: Offset, wall_ms: int, event_ids: FetchedIds | None) -> None:
+    def _append_any(self, view: memoryview, high_watermark: Offset, wall_ms: int, inspected: Inspected) -> None:
         """Check and append any number of batches, between which offsets may be missing below the leader's `high_watermark`."""
         log = self._log
         replica = self._replica
@@ -323,10 +329,10 @@ class Follower:
         if has_gaps and not log.allows_gaps(end_offset):
             log.allow_gaps(max(end_offset, high_watermark))  # one sync for the whole copy
         first = batches[0]
-        if len(batches) == 1 and first.header.base_offset == log.end_offset and not event_ids:
+        if len(batches) == 1 and first.header.base_offset == log.end_offset and not inspected:
             log.append((view,), first.header, wall_ms)
         else:
-            log.append_run(view, batches, wall_ms, event_ids or {})
+            log.append_run(view, batches, wall_ms, inspected or {})
         self._status.on_fetched()
         replica.on_appended(log.end_offset, 0.0)
 
@@ -366,24 +372,13 @@ class Follower:
             return None
         return CommittedRecord(self._log.epochs.epoch_at(offset), offset)
 
-    def _lacked_producers_up_to(self) -> int | None:
-        """Return the highest id of the producers that an empty log above offset 0 must get from its leader; otherwise None.
-
-        After a restart it requests all again, because its snapshot may have been written between two parts.
-        """
+    def _lacked_state(self) -> tuple[LackedState, ...]:
+        """Return what an empty log that starts above offset 0 must request from its leader. Any other log lacks nothing."""
         log = self._log
         if not 0 < log.start_offset == log.end_offset:
-            return None
-        if self._got_producers is None or self._got_producers[0] != log.truncations:
-            return PRODUCER_ID_MAX
-        return self._got_producers[1]
-
-    def _event_ids_end(self) -> Offset | None:
-        """Return the offset from which an empty log that starts above 0 knows no event id; None for any other log."""
-        log = self._log
-        if not 0 < log.start_offset == log.end_offset or log.derived.dedup is None:
-            return None
-        return log.derived.dedup.ids.end_offset
+            return ()
+        cursors = {part: state.lacked_from() for part, state in log.derived.transferred.items()}
+        return tuple(LackedState(part, cursor) for part, cursor in cursors.items() if cursor is not None)
 
     def _refuse(self, error: BatchError) -> NoReturn:
         """Raise the ClusterError for invalid batches from the leader. An overlap shows that this log is damaged."""

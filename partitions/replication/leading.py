@@ -6,10 +6,9 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 
 from ..log.log import Log
-from ..producers.stored import PRODUCER_ID_MAX
 from ..remote.retention import may_skip_uploaded
 from ..remote.tier import Tier
-from ..results import DivergingEpoch, EarlierEventIds, EarlierProducers, FollowerPosition, OutOfRange, Refusal, UncomparedEpoch
+from ..results import DivergingEpoch, EarlierState, FollowerPosition, OutOfRange, Refusal, UncomparedEpoch
 from ..status import ReplicaStatus
 from . import purges
 from .replica import ReplicaCore
@@ -67,9 +66,7 @@ class Leader:
         if (purged := purges.missed_by(position, log)) is not None:
             self._replica.on_copy_due(follower)
             return purged
-        if position.event_ids_end is not None and (earlier_ids := self._earlier_ids(position.event_ids_end, position)):
-            return earlier_ids
-        if position.lacks_producers and (earlier := self._earlier_producers(position)):
+        if (earlier := self._earlier_state(position)) is not None:
             return earlier  # first, because the position could make it eligible as a leader
         self._replica.on_position(follower, position.flushed_offset, now, log_start_offset=position.log_start_offset)
         return None
@@ -107,17 +104,14 @@ class Leader:
             return None
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset)
 
-    def _earlier_producers(self, position: FollowerPosition) -> EarlierProducers | None:
-        """Return the next producers that a follower cannot learn from records, or None if it need not get any."""
-        highest_id = PRODUCER_ID_MAX if position.producers_up_to is None else position.producers_up_to
-        earlier, next_id = self._log.producers.before(position.fetch_offset, highest_id)
-        has_parts = position.producers_up_to is not None and (next_id is not None or highest_id < PRODUCER_ID_MAX)
-        return EarlierProducers(earlier.encode(), next_id) if earlier or has_parts else None
-
-    def _earlier_ids(self, start: Offset, position: FollowerPosition) -> EarlierEventIds | None:
-        """Return event ids from `start` on that a follower cannot learn from records, because its log begins after them."""
-        dedup = self._log.derived.dedup
-        return None if dedup is None else dedup.earlier_ids(start, position.fetch_offset)
+    def _earlier_state(self, position: FollowerPosition) -> EarlierState | None:
+        """Return the next page of the state that a follower cannot learn from records, or None if it needs none."""
+        for lacked in position.lacked_state:
+            state = self._log.derived.transferred.get(lacked.part)
+            earlier = None if state is None else state.earlier_state(lacked, position.fetch_offset)
+            if earlier is not None:
+                return earlier
+        return None
 
     def _start_of_new_replica(self, follower: NodeId) -> Offset:
         """Return the offset at which a follower restarts its log. It may skip what is in the object store (KIP-1023)."""

@@ -1,25 +1,53 @@
-"""The follower's part of a node's shell. It stands for receiver.py and range_repairs.py."""
+"""The follower's part of a node's shell: it connects the product's `FollowerStream` with the model's network."""
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from quorumlog.host.ports import NEVER
+from quorumlog.node.replication.messages import decode_leader_message, encode_follower_message
 from quorumlog.partitions.health import Event, Step
-from quorumlog.partitions.replication.following import MustSaveRecords
-from quorumlog.partitions.results import DivergingEpoch, Purged, UncomparedEpoch
-from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.partitions.replication.stream.alarm import AT_ONCE
+from quorumlog.partitions.replication.stream.follower_stream import Followed, FollowerStream
+from quorumlog.partitions.replication.stream.messages import Refused, Sections
+from quorumlog.wire.ids import NodeId
+from tests.partitions.replication.stream.bare import BareFollowerNode
 
-from . import rounds
-from .messages import Acknowledgment, Begin, Handle, Range, ReadRange, Refused, Section, StreamEnd
+from .messages import Connection, Range, ReadRange, StreamEnd, ToFollower, ToLeader
 from .repair import secure_log_end
+from .replica import LATER, NOW
 from .snapshots import Action, action
 
 if TYPE_CHECKING:
     from .node import Node
 
 
+class _FollowerNode(BareFollowerNode):
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    def broker_epoch(self):
+        return self._node.broker_epoch
+
+    def on_diverged(self, partition, divergence):
+        self._node.strays.on_diverged(partition, divergence.offset, may_be_committed=divergence.may_be_committed)
+
+    def on_repaired(self, partition):
+        self._node.receivers[partition.leader_id].core.remove(partition)
+
+
+@dataclass(slots=True, eq=False)
+class Receiver:
+    """A follower's stream to one leader."""
+
+    core: FollowerStream
+    connection: Connection | None = None
+
+
 def actions(node: Node) -> Iterator[Action]:
     leader = node.partition.leader_id
-    if node.handle is not None:
+    followed = _followed(node)
+    if node.range_request is not None or (followed is not None and followed.has_handle):
         yield action(f"loses its stream to node {leader}", disconnect, cost="disconnects")
         return
     yield action(f"sends its position to node {leader}", begin)
@@ -27,22 +55,50 @@ def actions(node: Node) -> Iterator[Action]:
         yield action("prepares the truncation at its damage", prepare_truncation)
 
 
+def after_action(node: Node) -> None:
+    """Send what is due, unless that is a position."""
+    for leader, receiver in node.receivers.items():
+        is_beginning = not all(followed.has_handle for followed in receiver.core.followed.values())
+        while receiver.connection is not None and receiver.core.alarm.at == AT_ONCE and not is_beginning:
+            _send(node, leader, NOW)
+
+
 def begin(node: Node) -> None:
+    """Connect to the leader if necessary, end any backoff, and send the position."""
     partition = node.partition
-    node.send(partition.leader_id, Begin(_open_handle(node), partition.follower.position(), partition.damage is not None))
+    leader = partition.leader_id
+    if leader not in node.receivers:
+        node.receivers[leader] = Receiver(FollowerStream(_FollowerNode(node), ping_s=NEVER))
+    receiver = node.receivers[leader]
+    if partition not in receiver.core.followed:
+        receiver.core.add(partition)
+    is_first = receiver.connection is None
+    if is_first:
+        receiver.connection = _connection(node)
+        receiver.core.on_connected()
+    _send(node, leader, LATER, is_first=is_first)
 
 
-def acknowledge(node: Node) -> None:
-    if not rounds.acknowledge(node) and node.handle is not None:
-        node.send(node.partition.leader_id, Acknowledgment(node.handle, node.partition.flushed_offset))
+def on_synced(node: Node) -> None:
+    for receiver in node.receivers.values():
+        receiver.core.on_flushed([node.partition])
+
+
+def on_new_epoch(node: Node) -> None:
+    node.range_request = None
+    if not node.scope.shares_streams:
+        node.receivers.clear()  # the leader closes its end when it learns of the epoch
+    for receiver in node.receivers.values():
+        if receiver.core.followed:
+            receiver.core.remove(node.partition)
 
 
 def disconnect(node: Node) -> None:
-    node.handle = None
-    node.connection += 1
-    node.incoming.clear()
-    node.partition.status.on_leader_lost()
-    node.send(node.partition.leader_id, StreamEnd())
+    leader = node.partition.leader_id
+    node.range_request = None
+    if leader in node.receivers and node.receivers[leader].connection is not None:
+        node.send(leader, StreamEnd(node.receivers[leader].connection))
+        _close(node, node.receivers[leader])
 
 
 def prepare_truncation(node: Node) -> None:
@@ -50,45 +106,64 @@ def prepare_truncation(node: Node) -> None:
     if partition.damage.offset == partition.log_end_offset:  # no valid batch follows
         partition.status.on_event(Event.COPIES_SECURED)
     else:
-        node.send(partition.leader_id, ReadRange(_open_handle(node)))
+        node.range_request = _connection(node)
+        node.send(partition.leader_id, ReadRange(node.range_request))
 
 
-def on_message(node: Node, message: Section | Refused | Range) -> None:
-    """Handle a message of the leader. Anything but a valid section ends the handle, so the follower begins again."""
-    if message.handle != node.handle:
+def on_range(node: Node, message: Range) -> None:
+    if message.connection == node.range_request:
+        node.range_request = None
+        if secure_log_end(node.partition, node.strays, message.records):
+            node.partition.status.on_event(Event.COPIES_SECURED)
+
+
+def on_message(node: Node, leader: NodeId, message: ToFollower) -> None:
+    receiver = node.receivers.get(leader)
+    if receiver is None or message.connection != receiver.connection:
         return
-    partition = node.partition
-    follower = partition.follower
-    epoch = partition.leader_epoch
-    node.handle = None
-    try:
-        match message:
-            case Section(handle, record, high_watermark):
-                data = b"" if record is None else record.encode()
-                follower.apply(epoch, data, high_watermark=high_watermark, log_start_offset=0, wall_ms=0)
-                node.handle = handle
-            case Refused(_, DivergingEpoch() as diverging):
-                follower.on_diverging(epoch, diverging)
-                begin(node)
-            case Refused(_, UncomparedEpoch() as uncompared):
-                follower.on_uncompared_epoch(uncompared)
-                node.log.store.sync()
-                begin(node)
-            case Refused(_, Purged() as purged):
-                follower.on_purged(epoch, purged)
-            case Refused(_, ErrorCode.ineligible_replica):
-                follower.repair()
-            case Refused(_, reason):
-                assert isinstance(reason, ErrorCode), reason
-            case Range(_, records):
-                if secure_log_end(partition, node.strays, records):
-                    partition.status.on_event(Event.COPIES_SECURED)
-    except MustSaveRecords as divergence:
-        node.strays.on_diverged(partition, divergence.offset, may_be_committed=divergence.may_be_committed)
-    except ClusterError:
-        pass
+    if message.data is None:
+        _close(node, receiver)
+        return
+    decoded = decode_leader_message(message.data)
+    followed = receiver.core.followed.get(node.partition)
+    inspection = receiver.core.on_message(decoded, NOW, 0)
+    assert inspection is None
+    if node.scope.shares_streams:  # the sync of another partition can cause a message at any time
+        receiver.core.alarm.ring()
+    if followed is not None and isinstance(decoded, Sections):
+        _forget_refusals(receiver.core, followed, decoded)
 
 
-def _open_handle(node: Node) -> Handle:
-    node.handle = Handle(node.broker_epoch, node.connection, node.partition.leader_epoch)
-    return node.handle
+def _forget_refusals(core: FollowerStream, followed: Followed, message: Sections) -> None:
+    """Reset the two counters that each refusal raises, because the states would otherwise have no end.
+
+    A refusal is the last message of its handle, so the next position may have the same one, unless a round still names it.
+    """
+    followed.failure_count = 0
+    is_refused = any(isinstance(entry, Refused) and entry.handle == followed.handle for entry in message.entries)
+    in_rounds = {handle for _, parts in core._rounds.unsynced for handle, _ in parts.values()}
+    if is_refused and followed.handle not in in_rounds:
+        core._next_handle = followed.handle
+
+
+def _followed(node: Node) -> Followed | None:
+    """Return the partition's state on the stream to its leader, or None if it is not on a connected one."""
+    receiver = node.receivers.get(node.partition.leader_id)
+    return None if receiver is None or receiver.connection is None else receiver.core.followed.get(node.partition)
+
+
+def _connection(node: Node) -> Connection:
+    return Connection(node.broker_epoch, node.lost_stream_count, node.partition.leader_epoch)
+
+
+def _close(node: Node, receiver: Receiver) -> None:
+    receiver.connection = None
+    receiver.core.on_disconnected()
+    node.lost_stream_count += 1
+
+
+def _send(node: Node, leader: NodeId, now: float, *, is_first: bool = False) -> None:
+    receiver = node.receivers[leader]
+    message = receiver.core.on_alarm(now)
+    if message is not None and (data := encode_follower_message(message)):
+        node.send(leader, ToLeader(receiver.connection, data, is_first))

@@ -10,13 +10,18 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.keys import CompactionRecord, Keys
 from quorumlog.partitions.log.epochs import LeaderEpochs
 from quorumlog.partitions.log.log import Log
-from quorumlog.wire.batches import BatchHeader
+from quorumlog.partitions.producers.earlier import EarlierProducers
+from quorumlog.partitions.producers.states import ProducerStates
+from quorumlog.partitions.results import Batches, StatePart
+from quorumlog.wire.batches import BatchHeader, read_header
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.records import record as wire
 from quorumlog.wire.records.rewriting import filler
 from tests.metadata.given import TOPIC_ID
 
 RecordId = tuple[Offset, LeaderEpoch]
+UNKNOWN_EPOCH = -1  # of the offsets below the one at which a log was restarted
+_NO_DELAYED_RECORDS = SimpleNamespace(newest=-1, kept_from=lambda high_watermark: high_watermark)
 
 
 class Record(NamedTuple):
@@ -31,10 +36,16 @@ class Record(NamedTuple):
     def id(self) -> RecordId:
         return self.offset, self.epoch
 
+    @property
+    def producer_id(self) -> int:
+        return self.key[0]
+
     def encode(self) -> bytes:
+        """Return the record as the first batch of a producer that only writes this key."""
         if self.key is None:
             return filler(self.offset, self.offset + 1, self.epoch)
-        return wire.build_batch([wire.Record(self.offset, 0, self.key, self.value)], leader_epoch=self.epoch)
+        records = [wire.Record(self.offset, 0, self.key, self.value)]
+        return wire.build_batch(records, leader_epoch=self.epoch, producer_id=self.producer_id, producer_epoch=0, base_sequence=0)
 
 
 Records = tuple[Record, ...]
@@ -52,6 +63,7 @@ class MemoryLog:
     # The log is never deleted from its start, is not tiered, and has no producers or corrupt ranges.
     start_offset = local_start_offset = 0
     durable = SimpleNamespace(start_offset=0)
+    derived = SimpleNamespace(dedup=None, entries=_NO_DELAYED_RECORDS)
     producers = disk = None
     has_gaps = is_cut_short = False
     truncations = 0  # nothing runs beside a truncation, so no result can be outdated
@@ -76,13 +88,23 @@ class MemoryLog:
     def epochs(self) -> LeaderEpochs:
         return _epochs_of(self.records)
 
+    def add(self, record: Record) -> None:
+        self.records += (record,)
+
     def append(self, buffers: tuple[Buffer], header: BatchHeader, wall_ms: int) -> None:
         content = next(wire.keys_and_values(buffers[0], header, decompressed_bytes_max=1 << 10), ())
-        self.records += (Record(header.base_offset, header.leader_epoch, *content),)
+        self.add(Record(header.base_offset, header.leader_epoch, *content))
 
     def append_if_small(self, batch: bytes, header: BatchHeader, wall_ms: int) -> bool:
         self.append((batch,), header, wall_ms)
         return True
+
+    def read(self, offset: Offset, **_: object) -> Batches:
+        data = self.records[offset].encode()
+        return Batches([data], len(data), offset + 1)
+
+    def last_stable_offset(self, high_watermark: Offset) -> Offset:
+        return high_watermark
 
     def truncate(self, offset: Offset, *, at_damage: bool = False) -> None:
         if offset < self.end_offset:
@@ -106,6 +128,19 @@ class MemoryLog:
         self.records = (*cleaned, *self.records[limit:])
         self.compaction = replace(self.compaction, purged_to=max(self.compaction.purged_to, purged_to))
         self.purge_count += purged_to > 0
+
+    def recover(self, end_offset: Offset, *, is_power_cut: bool) -> None:
+        """Keep what a restart finds: the records up to `end_offset`, and after a power cut only the store's synced keys."""
+        self.records = self.records[:end_offset]
+        if is_power_cut:
+            self.uncompared_epoch = self.synced_uncompared_epoch
+        self.sync()
+
+    def sync_start(self) -> None:
+        """Make the log start offset durable, which in this log never changes."""
+
+    def retried(self) -> frozenset[tuple[int, Offset]] | None:
+        """Return None, because this log does not know its producers."""
 
     # --- what the cores call on their way to the files
 
@@ -134,7 +169,87 @@ class MemoryLog:
         self.synced_uncompared_epoch = self.uncompared_epoch
 
 
+class DeletableLog(MemoryLog):
+    """A log of one segment whose start can rise, with the product's state of producers.
+
+    Deleted records stay in the segment. After a reset, `records` has only the places of the earlier offsets.
+    """
+
+    config = TopicConfig()
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.start_offset = 0
+        self.synced_start_offset = 0
+        self.snapshot = ProducerStates(expiration_ms=1).encode()  # the saved producers of the records before `snapshot_offset`
+        self.snapshot_offset = 0
+        self.producers = ProducerStates(expiration_ms=1)
+        self.earlier_producers = EarlierProducers(self.producers)
+
+    @property
+    def local_start_offset(self) -> Offset:
+        return self.start_offset
+
+    @property
+    def durable(self) -> SimpleNamespace:
+        return SimpleNamespace(start_offset=self.synced_start_offset)
+
+    @property
+    def derived(self) -> SimpleNamespace:
+        return SimpleNamespace(dedup=None, entries=_NO_DELAYED_RECORDS, transferred={StatePart.PRODUCERS: self.earlier_producers})
+
+    def add(self, record: Record) -> None:
+        super().add(record)
+        self.producers.update(read_header(record.encode()), 0)
+
+    def raise_start(self, offset: Offset) -> None:
+        self.start_offset = max(self.start_offset, offset)
+
+    def sync_start(self) -> None:
+        self.synced_start_offset = self.start_offset
+
+    def truncate(self, offset: Offset, *, at_damage: bool = False) -> None:
+        super().truncate(offset)
+        self.sync_start()
+        self._restore_producers()
+
+    def reset(self, offset: Offset) -> None:
+        self.records = tuple(Record(earlier, UNKNOWN_EPOCH) for earlier in range(offset))
+        self.start_offset = offset
+        self.producers.clear()
+        self.earlier_producers.on_truncated()
+        self.save_adopted()
+
+    def save_adopted(self) -> None:
+        self.snapshot = self.producers.encode()
+        self.snapshot_offset = self.end_offset
+        self.sync_start()
+        self.sync()
+
+    def recover(self, end_offset: Offset, *, is_power_cut: bool) -> None:
+        super().recover(end_offset, is_power_cut=is_power_cut)
+        if is_power_cut:
+            self.start_offset = self.synced_start_offset
+        self.sync_start()
+        self._restore_producers()
+
+    def retried(self) -> frozenset[tuple[int, Offset]]:
+        """Return the producer id and offset of each batch whose retry this log would recognize after a restart."""
+        producers = ProducerStates(expiration_ms=1)
+        self._replay(producers)
+        return frozenset((number, batch.first_offset) for number, state in producers.known() for batch in state.batches)
+
+    def _restore_producers(self) -> None:
+        self._replay(self.producers)
+        self.earlier_producers.on_truncated()
+
+    def _replay(self, producers: ProducerStates) -> None:
+        producers.restore(self.snapshot)
+        for record in self.records[self.snapshot_offset :]:
+            producers.update(read_header(record.encode()), 0)
+
+
 @cache
 def _epochs_of(records: Records) -> LeaderEpochs:
-    starts = {record.epoch: record.offset for record in reversed(records)}
+    starts = {record.epoch: record.offset for record in reversed(records) if record.epoch != UNKNOWN_EPOCH}
     return LeaderEpochs(MemoryLog.keys, sorted(starts.items()))

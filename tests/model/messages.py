@@ -1,25 +1,26 @@
-"""The messages between the model's shells. Positions, refusals and requests inside them are the product's own values."""
+"""The messages between the model's shells. Those of a replication stream are the product's own bytes."""
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from quorumlog.metadata.image import PartitionState
 from quorumlog.metadata.requests import Request
-from quorumlog.partitions.results import FollowerPosition, Refusal
+from quorumlog.node.replication.messages import decode_follower_message, decode_leader_message
+from quorumlog.partitions.replication.stream.messages import Refused, Round, Section
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
+from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId
 
-from .memory_log import Record, RecordId
+from .memory_log import RecordId
 
 CONTROLLER = 0  # its address; it runs beside the nodes
 NODES = (1, 2, 3)
 
 
-@dataclass(frozen=True, slots=True)
-class Handle:
-    """Identifies what a follower has begun. Messages with another handle than its present one are ignored."""
+class Connection(NamedTuple):
+    """Identifies a connection by the state of the follower that has opened it."""
 
     broker_epoch: BrokerEpoch
-    connection: int
+    lost_stream_count: int
     leader_epoch: LeaderEpoch
 
 
@@ -27,39 +28,28 @@ class Handle:
 
 
 @dataclass(frozen=True, slots=True)
-class Begin:
-    handle: Handle
-    position: FollowerPosition
-    is_damaged: bool
+class ToLeader:
+    connection: Connection
+    data: bytes
+    is_first: bool  # it opens the connection
 
     def __str__(self) -> str:
-        return f"the position {self.position.fetch_offset} in epoch {self.position.leader_epoch}"
-
-
-@dataclass(frozen=True, slots=True)
-class Acknowledgment:
-    handle: Handle
-    flushed_offset: Offset
-
-    def __str__(self) -> str:
-        return f"the acknowledgment of offset {self.flushed_offset} in epoch {self.handle.leader_epoch}"
-
-
-@dataclass(frozen=True, slots=True)
-class RoundsSynced:
-    number: int
-    leader_broker_epoch: BrokerEpoch  # identifies the stream
-    open_handle: Handle | None  # the follower has ended all others
-
-    def __str__(self) -> str:
-        return f"the acknowledgment of round {self.number}"
+        message = decode_follower_message(self.data)
+        parts = [f"the acknowledgment of round {message.synced_round}"] if message.synced_round else []
+        if (requests := message.requests) is not None:
+            parts += (f"the end of handle {handle}" for handle in requests.ends)
+            for begin in requests.begins:
+                parts.append(f"the position {begin.position.fetch_offset} in epoch {begin.position.leader_epoch}")
+            for synced in requests.acknowledgments:
+                parts.append(f"the acknowledgment of offsets {synced.log_start_offset} to {synced.flushed_offset}")
+        return " and ".join(parts)
 
 
 @dataclass(frozen=True, slots=True)
 class ReadRange:
     """A damaged follower's question which records the leader has."""
 
-    handle: Handle
+    connection: Connection
 
     def __str__(self) -> str:
         return "the request to read its log"
@@ -67,6 +57,8 @@ class ReadRange:
 
 @dataclass(frozen=True, slots=True)
 class StreamEnd:
+    connection: Connection | None = None  # None if the follower's process has ended
+
     def __str__(self) -> str:
         return "the end of the stream"
 
@@ -75,41 +67,31 @@ class StreamEnd:
 
 
 @dataclass(frozen=True, slots=True)
-class Section:
-    handle: Handle
-    record: Record | None
-    high_watermark: Offset
+class ToFollower:
+    connection: Connection
+    data: bytes | None  # None if the leader does not know the connection
 
     def __str__(self) -> str:
-        record = "" if self.record is None else f"record {self.record.offset} and "
-        return f"{record}the high watermark {self.high_watermark} in epoch {self.handle.leader_epoch}"
+        if self.data is None:
+            return "the reset of its connection"
+        message = decode_leader_message(self.data)
+        if isinstance(message, Round):
+            return f"round {message.number} with {len(message.records)} records and watermarks {list(message.high_watermarks)}"
+        return " and ".join(map(_described, message.entries))
 
 
-@dataclass(frozen=True, slots=True)
-class Round:
-    number: int
-    leader_broker_epoch: BrokerEpoch  # identifies the stream
-    records: tuple[tuple[Handle, Record], ...]
-    watermark: tuple[Handle, Offset] | None
-
-    def __str__(self) -> str:
-        return f"round {self.number} with the records {[record.offset for _, record in self.records]}"
-
-
-@dataclass(frozen=True, slots=True)
-class Refused:
-    handle: Handle
-    reason: Refusal | ErrorCode
-
-    def __str__(self) -> str:
-        return f"the refusal {self.reason.name if isinstance(self.reason, ErrorCode) else self.reason}"
+def _described(entry: Section | Refused) -> str:
+    if isinstance(entry, Refused):
+        return f"the refusal {ErrorCode(entry.reason).name if isinstance(entry.reason, int) else type(entry.reason).__name__}"
+    record = "a record and " if entry.size else ""
+    return f"{record}the watermarks {entry.log_start_offset} and {entry.high_watermark} in epoch {entry.leader_epoch}"
 
 
 @dataclass(frozen=True, slots=True)
 class Range:
     """The response to `ReadRange`. It has no records if the leader's log is damaged, or not open."""
 
-    handle: Handle
+    connection: Connection
     records: frozenset[RecordId] | None
 
     def __str__(self) -> str:
@@ -143,6 +125,4 @@ class Update:
         return f"the metadata of partition epoch {self.state.partition_epoch}{response}"
 
 
-Message = (
-    Begin | Acknowledgment | RoundsSynced | ReadRange | StreamEnd | Section | Round | Refused | Range | Silence | Update | Request
-)
+Message = ToLeader | ReadRange | StreamEnd | ToFollower | Range | Silence | Update | Request

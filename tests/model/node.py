@@ -18,36 +18,19 @@ from quorumlog.metadata.requests import (
     Request,
 )
 from quorumlog.node.replication.isr_updates import FINAL_REFUSALS
-from quorumlog.node.replication.live.incoming_rounds import IncomingRounds
-from quorumlog.node.replication.live.outgoing_rounds import OutgoingRounds
 from quorumlog.partitions.health import Event, Health
 from quorumlog.partitions.results import FOLLOWER, LEADER
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
+from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 from tests.metadata.given import TOPIC_ID
 
-from . import following, leading, rounds
+from . import following, leading
 from .controller import FIRST_BROKER_EPOCH, FIRST_STATE
-from .memory_log import MemoryLog, Record, RecordId, Records, ids_of
-from .messages import (
-    CONTROLLER,
-    NODES,
-    Acknowledgment,
-    Begin,
-    Handle,
-    Message,
-    Range,
-    ReadRange,
-    Refused,
-    Round,
-    RoundsSynced,
-    Section,
-    StreamEnd,
-    Update,
-)
+from .memory_log import DeletableLog, MemoryLog, Record, RecordId, Records, ids_of
+from .messages import CONTROLLER, NODES, Connection, Message, Range, ReadRange, StreamEnd, ToFollower, ToLeader, Update
 from .repair import Strays
 from .replica import NOW, Replica
-from .scopes import Delay, Failure
+from .scopes import Delay, Failure, Scope
 from .snapshots import Action, action
 
 _NOWHERE = Endpoint("", 0)
@@ -67,41 +50,47 @@ class NodeFacts(NamedTuple):
     saved: frozenset[RecordId]
     reported: frozenset[RecordId]
     live: frozenset[NodeId]
+    start_offset: Offset
+    durable_start_offset: Offset
+    retried: frozenset[tuple[int, Offset]] | None  # `MemoryLog.retried`
     leader: NodeId = -1  # in its own metadata
     leader_epoch: LeaderEpoch = -1
     health: Health = Health.HEALTHY
     effective_isr: tuple[NodeId, ...] = ()  # the replicas for which its commits wait
     accepts_writes: bool = False
     tells_log_end: bool = False
+    low_watermark: Offset = -1
 
 
 class Node:
     """One node with its disk. It begins as a member of the first ISR, with an empty log."""
 
-    def __init__(self, node_id: NodeId, delays: Delay, *, has_rounds: bool) -> None:
+    def __init__(self, node_id: NodeId, scope: Scope) -> None:
         self.outbox: list[tuple[int, Message]] = []
         self.node_id = node_id
-        self.delays = delays
-        self.has_rounds = has_rounds
+        self.scope = scope
         self.broker_epoch = FIRST_BROKER_EPOCH
-        self.log = MemoryLog()
+        self.log = self._new_log()
         self.strays = Strays()
         self.checkpoint = 0  # the high watermark with which the log is opened
         self._forget_process()
         self.is_up = True
         self._on_update(Update(FIRST_STATE, frozenset(NODES)))
 
+    def _new_log(self) -> MemoryLog:
+        return DeletableLog() if self.scope.budget.deletions else MemoryLog()
+
     def _forget_process(self) -> None:
         self.is_up = False
         self.partition: Replica | None = None  # open from the node's registration on
         self.live: frozenset[NodeId] = frozenset()  # only a leader needs to know of the others
         self.awaited: frozenset[Request] = frozenset()  # requests without a response; at most one of each type
-        self.streams: dict[NodeId, leading.Stream] = {}  # of a leader
-        self.outgoing: dict[NodeId, OutgoingRounds] = {}
-        self.incoming: dict[tuple[NodeId, BrokerEpoch], IncomingRounds] = {}  # by the leader's process
+        self.senders: dict[NodeId, leading.Sender] = {}  # by follower
+        self.announced: tuple[Offset, Offset] | None = None  # the high watermark and log start offset that the senders know
         self.handover: Handover | None = None  # of a leader
-        self.connection = 0  # of a follower: counts its lost streams
-        self.handle: Handle | None = None  # of a follower that expects messages from its leader
+        self.receivers: dict[NodeId, following.Receiver] = {}  # by leader
+        self.lost_stream_count = 0
+        self.range_request: Connection | None = None  # of a damaged follower that waits for the response
         self.log.purge_count = 0
         self.strays.last_saved = None
 
@@ -121,6 +110,9 @@ class Node:
             self.strays.saved,
             self.strays.reported,
             self.live,
+            self.log.start_offset,
+            self.log.durable.start_offset,
+            self.log.retried(),
         )
         if partition is None:
             return facts
@@ -131,13 +123,15 @@ class Node:
             effective_isr=tuple(sorted(partition.replica.effective_isr)),
             accepts_writes=partition.accepts_writes,
             tells_log_end=partition.tells_log_end,
+            low_watermark=partition.leader.low_watermark,
         )
 
     def actions(self) -> Iterator[Action]:
         partition = self.partition
         if partition is None:
             return
-        if partition.flushed_offset < partition.log_end_offset and partition.damage is None:
+        yield from leading.stream_actions(self)
+        if partition.has_unsynced and partition.damage is None:
             yield action("syncs", Node.sync)
         if partition.role is LEADER:
             yield from leading.actions(self)
@@ -157,22 +151,28 @@ class Node:
         match message:
             case Update():
                 self._on_update(message)
-            case Begin() | Acknowledgment() | ReadRange() | StreamEnd():
+            case ToLeader():
                 leading.on_message(self, sender, message)
-            case Section() | Refused() | Range():
-                following.on_message(self, message)
-            case Round():
-                rounds.on_round(self, sender, message)
-            case RoundsSynced():
-                rounds.on_synced(self, sender, message)
+            case StreamEnd():
+                leading.on_stream_end(self, sender, message)
+            case ReadRange():
+                leading.on_read_range(self, sender, message)
+            case ToFollower():
+                following.on_message(self, sender, message)
+            case Range():
+                following.on_range(self, message)
 
     def after_action(self) -> None:
         """Do what `Effects.perform` and its listeners do without a delay that matters."""
+        if self.partition is not None:
+            self._after_change()
+        leading.after_stream_action(self)
+        following.after_action(self)
+
+    def _after_change(self) -> None:
         partition = self.partition
-        if partition is None:
-            return
         status = partition.status
-        if Delay.SYNCS not in self.delays and partition.flushed_offset < partition.log_end_offset:
+        if Delay.SYNCS not in self.scope.delays and partition.has_unsynced:
             self.sync()
         if partition.role is LEADER:
             leading.after_action(self)
@@ -191,11 +191,9 @@ class Node:
         log = self.log
         if self.partition is not None:
             self.checkpoint = self.partition.high_watermark
-        log.records = log.records[:end_offset]
+        log.recover(end_offset, is_power_cut=kind is Failure.POWER_CUT)
         if kind is Failure.POWER_CUT:
-            self.checkpoint = 0
-            log.uncompared_epoch = log.synced_uncompared_epoch
-        log.sync()
+            self.checkpoint = log.start_offset
         self._forget_process()
         for node in NODES:
             if node != self.node_id:
@@ -220,14 +218,15 @@ class Node:
         self.start()
 
     def start_with_empty_disk(self) -> None:
-        self.log = MemoryLog()
+        self.log = self._new_log()
         self.strays = Strays()
         self.checkpoint = 0
         self.start(storage_id=100)
 
     def sync(self) -> None:
+        self.log.sync_start()
         self.partition.replica.on_flushed(self.log.end_offset)
-        following.acknowledge(self)
+        following.on_synced(self)
 
     def compact(self) -> None:
         self.log.compact(min(self.partition.high_watermark, self.partition.flushed_offset))
@@ -253,9 +252,8 @@ class Node:
         partition.comparison.on_state(update.state, NOW)
         partition.apply_state(update.state, NOW)
         if partition.leader_epoch != leader_epoch:
-            self.streams.clear()
-            self.handover = None
-            self.handle = None
+            leading.on_new_epoch(self)
+            following.on_new_epoch(self)
         if update.request in self.awaited:
             self.awaited -= {update.request}
             self._on_response(update.request, update.error_code)

@@ -8,8 +8,9 @@ from functools import cache
 from typing import NamedTuple
 
 from quorumlog.partitions.health import Health
-from quorumlog.wire.ids import NodeId
+from quorumlog.wire.ids import NodeId, Offset
 
+from . import leading
 from .memory_log import Record, RecordId, ids_of
 from .messages import CONTROLLER, NODES
 from .node import Node, NodeFacts
@@ -42,6 +43,8 @@ class History(NamedTuple):
     outdated: frozenset[RecordId] = frozenset()  # lost by an old disk
     abandoned: frozenset[RecordId] = frozenset()  # committed, and a leader was permitted to continue without them
     has_disk_fault: bool = False
+    deletable_to: Offset = 0  # a client has requested to delete the records below it
+    deleted_to: Offset = 0  # the highest low watermark, which a leader confirms to that client
 
     def after_change(self, node: NodeId, chosen: Action, before: NodeFacts, processes: Sequence[Snapshot]) -> History:
         """Return the history after a node's action. Raises Violation if that has destroyed a committed record."""
@@ -49,9 +52,13 @@ class History(NamedTuple):
         history = self
         if not after.committed <= self.committed:
             history = self._replace(committed=self.committed | after.committed)
+        if chosen.method is leading.delete:
+            history = history._replace(deletable_to=max(self.deletable_to, after.start_offset))
+        if after.low_watermark > self.deleted_to:
+            history = history._replace(deleted_to=after.low_watermark)
         if chosen.method not in _DISK_FAULTS:
             if not before.ids <= after.ids:
-                for record in (before.ids - after.ids) & _ids(self.committed):
+                for record in (before.ids - after.ids) & _ids(self.needed_by(after)):
                     _check_removal(self, record, node, processes)
             return history
         removed = before.ids - after.ids
@@ -61,6 +68,11 @@ class History(NamedTuple):
             hidden=self.hidden if chosen.method is Node.start_with_empty_disk else self.hidden | removed,
             outdated=self.outdated | removed if chosen.method is Node.start_from_old_disk else self.outdated,
         )
+
+    def needed_by(self, facts: NodeFacts) -> frozenset[Record]:
+        """Return the committed records, except those that this replica has deleted at a client's request."""
+        start_offset = min(facts.start_offset, self.deletable_to)
+        return frozenset(record for record in self.committed if record.offset >= start_offset) if start_offset else self.committed
 
     def is_lost_twice(self, record: RecordId) -> bool:
         return sum((record, node) in self.lost for node in NODES) >= 2
@@ -85,7 +97,7 @@ def after_serving(history: History, processes: Sequence[Snapshot], *, is_deadlin
     leader = processes[state.leader].facts
     if not leader.tells_log_end or leader.leader_epoch != state.leader_epoch:
         return history
-    missing = _ids(history.committed) - leader.ids - history.abandoned
+    missing = _ids(history.needed_by(leader)) - leader.ids - history.abandoned
     for record in missing:
         others = (processes[node].facts for node in leader.live)
         is_back = not is_deadline and any(other.is_up and record in other.ids for other in others)
@@ -96,15 +108,22 @@ def after_serving(history: History, processes: Sequence[Snapshot], *, is_deadlin
 
 
 def check_complete_replicas(history: History, processes: Sequence[Snapshot]) -> None:
-    """Raise Violation unless the members of the ISR and the ELR have synced the committed records, and mean the same by them."""
+    """Raise Violation unless the members of the ISR and the ELR could lead: with the committed records, and no others."""
     state = processes[CONTROLLER].facts.state
     for node in (*state.isr, *state.elr):
         facts = processes[node].facts
+        needed = history.needed_by(facts)
         # A disk that has lost records unnoticed breaks this rule. `after_serving` checks that the cluster then notices it.
-        for record in _ids(history.committed) - facts.synced - history.hidden:
+        for record in _ids(needed) - facts.synced - history.hidden:
             raise Violation("isr-is-complete", f"node {node} may be elected, and has not synced the committed {_named(record)}")
-        if not history.hidden and not _means_the_same(facts.records, history.committed):
+        if not history.hidden and not _means_the_same(facts.records[facts.start_offset :], needed):
             raise Violation("replicas-agree", f"node {node} may be elected, and its keys differ from the committed ones")
+        if facts.durable_start_offset < history.deleted_to:
+            raise Violation("deleted-stays", f"node {node} may be elected, and has records below offset {history.deleted_to}")
+        for record in history.committed if facts.retried is not None else ():
+            if (record.producer_id, record.offset) not in facts.retried:
+                detail = f"node {node} may be elected, and would store a retry of the committed {_named(record.id)}"
+                raise Violation("retry-is-recognized", detail)
 
 
 def is_at_rest(history: History, processes: Sequence[Snapshot]) -> bool:
@@ -116,7 +135,8 @@ def is_at_rest(history: History, processes: Sequence[Snapshot]) -> bool:
     if state.leader in running:
         leader = processes[state.leader].facts
         is_in_sync = state.isr == leader.effective_isr == running
-        return is_in_sync and leader.accepts_writes and leader.high_watermark == len(leader.records)
+        is_confirmed = leader.high_watermark == len(leader.records) and leader.low_watermark == leader.start_offset
+        return is_in_sync and leader.accepts_writes and is_confirmed
     complete = [processes[node].facts for node in running if node in (*state.isr, *state.elr)]
     is_torn_alone = len(complete) == 1 and complete[0].health is not Health.HEALTHY  # TORN_ALONE
     has_none_in_sync = not complete and history.has_disk_fault  # ONE_IN_SYNC

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 from quorumlog.partitions.appending import Appender
 from quorumlog.partitions.health import DamageKind
 from quorumlog.partitions.partition import Partition, PartitionSettings
+from quorumlog.partitions.reading import PartitionReader
 from quorumlog.partitions.replication.following import Follower
 from quorumlog.partitions.replication.leading import Leader
 from quorumlog.partitions.replication.log_comparison import LogComparison
@@ -34,7 +35,7 @@ class _NoTier:
 
 
 class _Admission(Appender):
-    """The appender's decision whether a producer may write."""
+    """The appender's decisions whether a client may write or delete."""
 
     def accepts_writes(self) -> bool:
         try:
@@ -69,7 +70,18 @@ class Replica(Partition):
         self.status = status = ReplicaStatus(self.tp, core, damage)
         self.leader = Leader(status, log, core, self.tier)
         self.comparison = LogComparison(status, log, core, wait_s=TIMEOUT_S)
-        self.follower = Follower(status, log, core)
+        self.follower = Follower(status, log, core, settings=None)  # it needs them only for event ids
+
+    @property
+    def reader(self) -> PartitionReader:
+        return PartitionReader(self.status, self.log, self.replica, self.settings, self.tier)
+
+    @property
+    def has_unsynced(self) -> bool:
+        return self.flushed_offset < self.log.end_offset or self.log.durable.start_offset < self.log.start_offset
+
+    def delete_records(self, offset: Offset) -> None:
+        _Admission(self.status, self.log, self.replica, self.settings).delete_records(offset)
 
     @property
     def accepts_writes(self) -> bool:

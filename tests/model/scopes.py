@@ -45,6 +45,7 @@ class Budget(NamedTuple):
     deadlines: int = 0  # a leader stops waiting for the other replicas' positions after an outage
     elections: int = 0  # of the preferred leader
     compactions: int = 0  # of one replica, with a purge of its tombstones
+    deletions: int = 0  # a leader raises its log start offset
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,11 +56,19 @@ class Scope:
     delays: Delay = Delay.NOTHING
     failure: Failure = Failure.POWER_CUT
     committed_count: int = 0  # so many of the writes are committed before the search begins
-    has_rounds: bool = False  # otherwise all followers get sections, as those that are behind do
+    # As if it carried other partitions, a stream outlives leader epochs, and the follower sends after each message of the leader.
+    # A round can have two records.
+    shares_streams: bool = False
 
     def __post_init__(self) -> None:
         # A refused proposal would be repeated within one step, while the reason for the refusal waits in a stream.
         assert Delay.PROPOSALS in self.delays or Delay.STREAMS not in self.delays, self.name
+        # A log whose start can rise has no compaction, and no earlier state.
+        budget = self.budget
+        assert not budget.deletions or not (budget.compactions or budget.old_disks or budget.torn_tails), self.name
+
+    def __hash__(self) -> int:
+        return hash(self.name)  # each state of a node has its scope
 
 
 ANY_FAILURE = Failure.CRASH | Failure.POWER_CUT
@@ -80,9 +89,12 @@ SMALL = (
     Scope("partial-catch-up", TWO_WRITES, Budget(failures=1, outages=1, old_disks=1), committed_count=2),
     Scope("empty-disk", ONE_WRITE, Budget(outages=1, empty_disks=1)),
     Scope("compaction", DELETION, Budget(failures=1, compactions=2)),
-    Scope("slow-copy", DELETION, Budget(lags=1, compactions=2), SLOW_STREAMS),
-    Scope("rounds-slow-disks", ONE_WRITE, Budget(failures=1), Delay.SYNCS, has_rounds=True),
-    Scope("rounds-slow-streams", TWO_WRITES, Budget(disconnects=1), SLOW_STREAMS | Delay.SYNCS, has_rounds=True),
+    Scope("slow-copy", DELETION, Budget(disconnects=1, lags=1, compactions=2), SLOW_STREAMS),
+    Scope("deletion", TWO_WRITES, Budget(failures=1, deletions=1)),
+    Scope("deletion-empty-disk", ONE_WRITE, Budget(failures=2, empty_disks=1, deletions=1), committed_count=1),
+    Scope("deletion-slow-disks", ONE_WRITE, Budget(failures=1, deletions=1), Delay.SYNCS | Delay.WATERMARKS, committed_count=1),
+    Scope("shared-slow-disks", ONE_WRITE, Budget(failures=1), Delay.SYNCS, shares_streams=True),
+    Scope("shared-slow-streams", TWO_WRITES, Budget(disconnects=1), SLOW_STREAMS | Delay.SYNCS, shares_streams=True),
 )
 LARGE = (
     Scope("two-outages", ONE_WRITE, Budget(lags=1, outages=2, old_disks=1, deadlines=1)),
@@ -95,7 +107,9 @@ LARGE = (
     Scope("torn-and-unsynced", TWO_WRITES, Budget(outages=1, torn_tails=1), Delay.SYNCS),
     Scope("long-absences", DELETION, Budget(failures=2, empty_disks=1, compactions=2)),
     Scope("compaction-and-outage", DELETION, Budget(lags=1, outages=1, torn_tails=1, compactions=2)),
-    Scope("rounds-two-writes", TWO_WRITES, Budget(failures=1), SLOW_STREAMS, has_rounds=True),
-    Scope("rounds-deposed-leader", ONE_WRITE, Budget(pauses=1), SLOW_STREAMS | Delay.METADATA | Delay.SYNCS, has_rounds=True),
+    Scope("deletion-two-failures", TWO_WRITES, Budget(failures=2, deletions=2), committed_count=1),
+    Scope("deletion-slow-streams", ONE_WRITE, Budget(failures=1, lags=1, deletions=1), SLOW_STREAMS | Delay.SYNCS),
+    Scope("shared-two-writes", TWO_WRITES, Budget(failures=1), SLOW_STREAMS, shares_streams=True),
+    Scope("shared-deposed-leader", ONE_WRITE, Budget(pauses=1), SLOW_STREAMS | Delay.METADATA | Delay.SYNCS, shares_streams=True),
 )
 SCOPES = {scope.name: scope for scope in (*SMALL, *LARGE)}

@@ -13,7 +13,15 @@ from .scopes import SCOPES, SMALL
 from .search import check
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-QUICK_SCOPES = ("two-failures", "slow-leader", "slow-disks", "empty-disk", "compaction", "rounds-slow-disks")
+QUICK_SCOPES = (
+    "two-failures",
+    "slow-leader",
+    "slow-disks",
+    "empty-disk",
+    "compaction",
+    "deletion-slow-disks",
+    "shared-slow-disks",
+)
 
 # A bug of tests/sim/mutants/, the scope that finds it, and the property that it violates there.
 PLANTED = [
@@ -32,8 +40,10 @@ PLANTED = [
     ("forgets-an-uncompared-epoch", "lagging-replica", "loss-is-reported"),
     ("destroys-a-tail-after-an-outage", "old-disks", "last-copy-stays"),
     ("keeps-a-log-that-missed-deletions", "compaction", "replicas-agree"),
-    ("acknowledges-an-unsynced-round", "rounds-slow-disks", "isr-is-complete"),
+    ("acknowledges-an-unsynced-round", "shared-slow-disks", "isr-is-complete"),
     ("copies-past-a-purge", "slow-copy", "replicas-agree"),
+    ("deletes-on-the-leader-alone", "deletion-slow-disks", "deleted-stays"),
+    ("follows-without-the-earlier-producers", "deletion", "retry-is-recognized"),
 ]
 
 

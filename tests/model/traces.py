@@ -38,6 +38,9 @@ def _metadata(state: PartitionState) -> str:
 
 def _log(facts: NodeFacts) -> str:
     words = [_record(record) + ("" if record.id in facts.synced else "?") for record in facts.records]
+    words[: facts.start_offset] = [
+        "deleted" if offset < facts.durable_start_offset else "deleted?" for offset in range(facts.start_offset)
+    ]
     words.insert(facts.high_watermark, "|")
     if not facts.is_up:
         words.append("(down)")

@@ -77,7 +77,7 @@ class Environment:
 
     def first_world(self) -> World:
         """Return the world in which node 1 leads, and the others follow it with the same log."""
-        nodes = (Node(node, self._scope.delays, has_rounds=self._scope.has_rounds) for node in NODES)
+        nodes = (Node(node, self._scope) for node in NODES)
         world = World(tuple(map(self._snapshots.of, (Controller(), *nodes))), (), 0, self._scope.budget, History())
         while True:
             cost = WRITE if world.write_count < self._scope.committed_count else None

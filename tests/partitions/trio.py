@@ -16,7 +16,7 @@ from quorumlog.metadata.image import NO_LEADER, PartitionState
 from quorumlog.partitions.flushing import Flush, sync_together
 from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole
 from quorumlog.partitions.replication.following import MustSaveRecords
-from quorumlog.partitions.results import DivergingEpoch, EarlierProducers, FollowerPosition, OutOfRange, Purged
+from quorumlog.partitions.results import DivergingEpoch, EarlierState, FollowerPosition, OutOfRange, Purged
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.appending import inspect_and_append
@@ -31,9 +31,7 @@ EXPECTED = {
     ErrorCode.offset_out_of_range,
 }
 
-Sent = (
-    DivergingEpoch | OutOfRange | EarlierProducers | tuple[bytes, int, int]
-)  # the last: records, high watermark, log start offset
+Sent = DivergingEpoch | OutOfRange | EarlierState | tuple[bytes, int, int]  # the last: records, high watermark, log start offset
 
 
 @dataclass(slots=True)
@@ -251,7 +249,7 @@ class Trio:
             case None:
                 stream.next_offset = position.fetch_offset
                 node.serving[follower] = stream
-            case (DivergingEpoch() | OutOfRange() | EarlierProducers() | Purged()) as refusal:
+            case (DivergingEpoch() | OutOfRange() | EarlierState() | Purged()) as refusal:
                 stream.sent.append((position.leader_epoch, refusal))
 
     def send(self, n: int) -> None:
@@ -299,8 +297,8 @@ class Trio:
             case OutOfRange(log_start_offset=start):
                 partition.follower.reset(epoch, start)
                 self.begin(n)
-            case EarlierProducers():
-                partition.follower.on_earlier_producers(epoch, content)
+            case EarlierState():
+                partition.follower.on_earlier_state(epoch, content, 1000)
                 self.begin(n)
             case Purged():  # a leader without its store has taken a corrupt offset for a gap
                 partition.follower.on_purged(epoch, content)

@@ -1,4 +1,4 @@
-"""Sending a partition's log to a follower that is behind, without delaying the new batches on the same stream.
+"""The limits for sending old records to a follower, so that they do not delay the new batches on the same stream.
 
 Change here: throttles, copies over slow links.
 """

@@ -16,36 +16,10 @@ from quorumlog.metadata.configs.broker import broker_value
 from quorumlog.metadata.configs.setting import LONG_MAX, split_list
 from quorumlog.metadata.image import Image
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.replication.stream.token_bucket import TokenBucket
 from quorumlog.wire.ids import NodeId
 
 from ..replicas import Replicas
-
-BURST_S = 0.2  # what was not used is saved for so long
-PORTION_S = 0.05  # wait until the bytes of so many seconds may be sent, to avoid many tiny messages
-CHECK_S = 1.0  # longest wait before a changed setting shows
-
-
-class TokenBucket:
-    """A rate limiter for bytes. A batch is sent whole, so it may leave a debt, which is paid before the next batch."""
-
-    def __init__(self, rate: int, now: float) -> None:
-        self.rate = rate  # bytes a second
-        self._level = 0.0
-        self._filled_at = now
-
-    def room(self, now: float) -> int:
-        """Return the number of bytes that may be sent now; zero or less while there is a debt."""
-        self._level = min(self.rate * BURST_S, self._level + self.rate * (now - self._filled_at))
-        self._filled_at = now
-        return int(self._level)
-
-    def take(self, size: int) -> None:
-        self._level -= size
-
-    def wait_s(self, now: float) -> float:
-        """Return the seconds until the next portion of bytes may be sent, at most CHECK_S."""
-        missing = max(1.0, self.rate * PORTION_S) - self.room(now)
-        return CHECK_S if missing > self.rate * CHECK_S else max(0.0, missing / self.rate)
 
 
 class Throttle:

@@ -104,7 +104,7 @@ class SlowNodes(PartitionListener):
 
         Such a node must show that it is fast again, and partitions that it is still copying prove nothing.
         """
-        return self._cluster.image.is_on_probation(node_id) and self._leader_side.is_current(partition, node_id)
+        return self._cluster.image.is_on_probation(node_id) and self._leader_side.is_caught_up(partition, node_id)
 
     async def _report(self, node_id: NodeId, evidence: Evidence, *, lacks_cpu: bool) -> None:
         was_on_probation = self._cluster.image.is_on_probation(node_id)

@@ -25,10 +25,9 @@ from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.partition import Partition, PartitionSettings
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
-from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.fakes.virtual_time import InlineWorker, run
+from tests.fakes.virtual_time import InlineWorker, LoopClock, run
 from tests.partitions.appending import inspect_and_append
 from tests.sim.peers import SimNetwork
 from tests.support.waiting import async_wait_until
@@ -52,7 +51,7 @@ class Node:
         has_readers: bool = False,
         min_insync: int = 2,
     ) -> None:
-        rng, clock = random.Random(node_id), SimClock()
+        rng, clock = random.Random(node_id), LoopClock()
         self.node_id = node_id
         self.fatal: list[BaseException] = []
         self.tasks = Tasks(self.fatal.append)

@@ -7,9 +7,9 @@ from unittest.mock import patch
 import pytest
 
 from quorumlog.host.ports import WriteBatch
-from quorumlog.node.replication.catching_up.backlog import Backlog
 from quorumlog.partitions.repair.differences import ComparisonRecord
 from quorumlog.partitions.replication.purges import CATCH_UP_MS
+from quorumlog.partitions.replication.stream.backlog import Backlog
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.records.record import Record

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from quorumlog.node.replication.catching_up import backlog
+from quorumlog.node.replication import sender
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.node.replication.stream_harness import FOLLOWER, LEADER, ReplicaStreamHarness, content, image_of, play
 
@@ -60,13 +60,13 @@ def test_the_messages_behind_a_refused_one_leave_no_gap() -> None:
 
     Below the high watermark, such a gap would look like the result of compaction.
     """
-    encode, spoiled = backlog.encode_leader_message, []
+    encode, spoiled = sender.encode_sections, []
 
-    def spoil_the_first_records(message, records):
-        if records and not spoiled:
-            spoiled.append(b"".join(records)[:-1] + b"?")
-            return encode(message, spoiled)
-        return encode(message, records)
+    def spoil_the_first_records(message):
+        if message.records and not spoiled:
+            spoiled.append(b"".join(message.records)[:-1] + b"?")
+            message.records = spoiled
+        return encode(message)
 
     async def script(stage: ReplicaStreamHarness) -> None:
         stage.show(image_of(isr=(LEADER,)), LEADER)
@@ -76,5 +76,5 @@ def test_the_messages_behind_a_refused_one_leave_no_gap() -> None:
         await stage.until(lambda: stage.follower.partition.log_end_offset == end)
         assert spoiled and content(stage.follower.partition) == content(stage.leader.partition)
 
-    with patch.object(backlog, "encode_leader_message", spoil_the_first_records):
+    with patch.object(sender, "encode_sections", spoil_the_first_records):
         play(script, min_insync=1)

@@ -13,14 +13,15 @@ import pytest
 from quorumlog.host.ports import PeerGone, PeerStream
 from quorumlog.metadata.image import Topic
 from quorumlog.metadata.persistent import PersistentMap
-from quorumlog.node.replication import receiver, sender
+from quorumlog.node.replication import sender
 from quorumlog.node.replication.cold_reads import ColdReads
-from quorumlog.node.replication.live import outgoing_rounds
-from quorumlog.node.replication.live.outgoing_rounds import LINGER_BYTES
-from quorumlog.node.replication.messages import SERVICE, decode_leader_message, encode_leader_message
-from quorumlog.node.replication.sender import AWAITED_WATERMARKS_S, QUIET_WATERMARKS_S
+from quorumlog.node.replication.messages import SERVICE, decode_leader_message
+from quorumlog.partitions.replication.stream import follower_stream, outgoing_rounds
+from quorumlog.partitions.replication.stream.leader_stream import AWAITED_WATERMARKS_S, QUIET_WATERMARKS_S
+from quorumlog.partitions.replication.stream.messages import Round
+from quorumlog.partitions.replication.stream.outgoing_rounds import LINGER_BYTES
 from quorumlog.partitions.results import Damage
-from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage, Section
+from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.levels import CONTENT_ALWAYS_COMPARED
 from quorumlog.wire.records.compression import Compression
@@ -101,7 +102,7 @@ async def refused_twice(stage: ReplicaStreamHarness) -> None:
     """Wait until the leader has twice refused the follower's request to truncate its log."""
     follower = stage.follower
     receiver = follower.follower_side._receiver_of[follower.partition]
-    await stage.until(lambda: receiver._refusals.get(follower.partition, 0) >= 2)
+    await stage.until(lambda: receiver._core.followed[follower.partition].failure_count >= 2)
 
 
 def test_a_damaged_replica_is_not_truncated_while_proposed_for_the_isr() -> None:
@@ -162,15 +163,15 @@ def test_small_batches_linger_until_the_follower_acknowledges(is_acknowledged: b
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
         await stream.send([begin()])
-        await stream.receive()  # the watermarks; the follower is now level
+        await stream.receive()  # the watermarks; the follower is now caught up
         stage.append(b"first")
-        first, _ = decode_leader_message(await stream.receive())
+        first = decode_leader_message(await stream.receive())
         for _ in range(5):
             stage.append(b"company")
             await asyncio.sleep(0)
         if is_acknowledged:
-            await stream.send([FollowerMessage(synced_round=first.round).SerializeToString()])
-        together, _ = decode_leader_message(await stream.receive())
+            await stream.send([FollowerMessage(synced_round=first.number).SerializeToString()])
+        together = decode_leader_message(await stream.receive())
         assert sum(together.sizes) >= 5 * sum(first.sizes)
         await stream.close()
 
@@ -225,11 +226,11 @@ def test_the_number_of_a_round_commits_it_unless_the_handle_has_ended(has_ended:
         stage.show(image_of(), LEADER)
         stream = await stage.connect()
         await stream.send([begin()])
-        await stream.receive()  # the watermarks; the follower is now level
+        await stream.receive()  # the watermarks; the follower is now caught up
         end = stage.append(b"one")
-        message, _ = decode_leader_message(await stream.receive())
-        assert (list(message.handles), list(message.sections)) == ([5], [])
-        await stream.send([FollowerMessage(ends=[5] if has_ended else [], synced_round=message.round).SerializeToString()])
+        message = decode_leader_message(await stream.receive())
+        assert list(message.handles) == [5]
+        await stream.send([FollowerMessage(ends=[5] if has_ended else [], synced_round=message.number).SerializeToString()])
         await asyncio.sleep(0.1)
         assert stage.leader.partition.high_watermark == (0 if has_ended else end)
         await stream.close()
@@ -313,8 +314,8 @@ def begin(**how: Any) -> bytes:
 
 def sizes_in(data: bytes) -> list[int]:
     """Return the sizes of the batches of a message's round, and of its sections."""
-    message, _ = decode_leader_message(data)
-    return [*message.sizes, *(section.size for section in message.sections)]
+    message = decode_leader_message(data)
+    return list(message.sizes) if isinstance(message, Round) else [section.size for section in message.entries]
 
 
 def sections_of(data: bytes) -> list[Any]:
@@ -434,23 +435,6 @@ NONSENSE = {
 }
 
 
-def test_each_begin_request_has_a_new_handle() -> None:
-    """A follower uses a new handle each time it begins to follow, so that it can recognize stale messages."""
-
-    async def script(stage: ReplicaStreamHarness) -> None:
-        stage.show(image_of())
-        await stage.until(lambda: bool(stage.follower.follower_side._receivers[LEADER]._partitions))
-        receiver = stage.follower.follower_side._receivers[LEADER]
-        message = FollowerMessage()
-        for _ in range(2):
-            receiver._begin(stage.follower.partition)
-            receiver._add_begins(message)
-        assert len({begin.handle for begin in message.begins}) == 2
-        assert receiver._partitions == {message.begins[1].handle: stage.follower.partition}
-
-    play(script)
-
-
 @pytest.mark.parametrize("nonsense", NONSENSE)
 def test_an_invalid_leader_message_does_not_change_the_follower(nonsense: str) -> None:
     """An invalid message from the leader leaves the follower's log unchanged, and replication resumes afterwards."""
@@ -461,8 +445,7 @@ def test_an_invalid_leader_message_does_not_change_the_follower(nonsense: str) -
         async def serve_invalid_message(stream: PeerStream) -> None:
             asked.append(await stream.receive())
             await stream.send([NONSENSE[nonsense]])
-            refusal = Section(handle=0, leader_epoch=stage.follower.partition.leader_epoch, error_code=6)
-            await stream.send(encode_leader_message(LeaderMessage(sections=[refusal]), []))  # its answer shows that both are read
+            await stream.send([section(error_code=6)])  # its answer shows that both are read
             while True:
                 asked.append(await stream.receive())
 
@@ -538,7 +521,7 @@ def test_many_partitions_begin_in_several_messages() -> None:
             counts.append(len(FollowerMessage.FromString(data).begins))
             on_message(self, data)
 
-        with patch.object(receiver, "BEGINS_MAX", 2), patch.object(sender.ReplicaSender, "_on_message", counted):
+        with patch.object(follower_stream, "BEGINS_MAX", 2), patch.object(sender.ReplicaSender, "_on_message", counted):
             stage.show(replace(image, topics=PersistentMap({"orders": Topic("orders", TOPIC_ID, PersistentMap(states))})))
             await stage.until(lambda: sum(one.status.is_matched for one in stage.follower.replicas.partitions.values()) == 5)
         assert [count for count in counts if count] == [2, 2, 1]

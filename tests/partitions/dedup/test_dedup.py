@@ -14,7 +14,7 @@ from quorumlog.host.ports import WriteBatch
 from quorumlog.partitions.dedup.chunks import CHUNK_IDS_MAX, Chunk
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition, ReplicaRole
-from quorumlog.partitions.results import AppendResult
+from quorumlog.partitions.results import AppendResult, LackedState, StatePart
 from quorumlog.wire.batches import HEADER_SIZE
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.compression import Compression
@@ -410,7 +410,7 @@ def test_the_large_chunk_of_an_older_version_is_divided_and_replaces_an_index_th
 def test_a_follower_gets_earlier_ids_that_are_only_in_the_leaders_index() -> None:
     leader, follower = host_with_room(0).leader(), host_with_room(0).open()
     fill(leader, 0, 100)
-    follower.dedup.adopt(leader.dedup.earlier_ids(0, 90), 1000)
+    follower.dedup.adopt(leader.dedup.earlier_state(LackedState(StatePart.EVENT_IDS, 0), 90), 1000)
     assert remembered(follower) == {identity(b"e%d" % number): number for number in range(90)}
 
 

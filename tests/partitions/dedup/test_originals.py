@@ -9,6 +9,7 @@ from quorumlog.partitions.dedup import dedup, originals
 from quorumlog.partitions.dedup.chunks import CHUNK_IDS_MAX
 from quorumlog.partitions.dedup.event_ids import hashed, scoped
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.results import LackedState, StatePart
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
@@ -102,7 +103,9 @@ def test_the_two_hashes_of_a_record_are_saved_and_sent_together() -> None:
     assert len(remembered(leader)) == 1 + CHUNK_IDS_MAX
     follower = host_with_room(0).open()
     with patch.object(dedup, "SENT_IDS_MAX", 10):
-        while earlier := leader.dedup.earlier_ids(follower.dedup.ids.end_offset, leader.log_end_offset):
+        while earlier := leader.dedup.earlier_state(
+            LackedState(StatePart.EVENT_IDS, follower.dedup.lacked_from()), leader.log_end_offset
+        ):
             follower.dedup.adopt(earlier, 1000)
     assert remembered(follower) == remembered(leader)
 

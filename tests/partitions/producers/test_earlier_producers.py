@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers import states
-from quorumlog.partitions.results import EarlierProducers, OutOfRange
+from quorumlog.partitions.results import EarlierState, OutOfRange, StatePart
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.roles import fetch, followed, leading
 from tests.partitions.stage import Host, repair, send
@@ -42,8 +42,8 @@ def begin(follower: Partition, leader: Partition) -> list[type]:
         assert len(kinds) <= 10, kinds
         if isinstance(answer, OutOfRange):
             follower.follower.reset(1, answer.log_start_offset)
-        elif isinstance(answer, EarlierProducers):
-            follower.follower.on_earlier_producers(1, answer)
+        elif isinstance(answer, EarlierState):
+            follower.follower.on_earlier_state(1, answer, 1000)
     return kinds
 
 
@@ -58,7 +58,7 @@ def assert_recognises_retries(host: Host, partition: Partition) -> None:
 def test_a_new_replica_recognises_retries(log_start: int, power_fails: str, seed: int) -> None:
     leader, host = leader_from(log_start), Host(seed, node_id=2)
     follower = followed(host)
-    assert begin(follower, leader) == [OutOfRange, EarlierProducers]
+    assert begin(follower, leader) == [OutOfRange, EarlierState]
     if power_fails == "before the fetch":
         host.crash(power=True)
         follower = followed(host)
@@ -131,7 +131,7 @@ def test_a_snapshot_is_ignored_if_the_batches_behind_it_are_lost(lost: slice, is
     if is_killed:
         host.crash(power=False)
         follower = followed(host)
-    assert begin(follower, leader) == [EarlierProducers]
+    assert begin(follower, leader) == [EarlierState]
     fetch(follower, leader)
     host.flush(follower)
     host.lead(follower, leader_epoch=2)
@@ -171,7 +171,7 @@ def test_a_late_producer_snapshot_is_ignored() -> None:
     follower = followed(host)
     begin(follower, leader)
     fetch(follower, leader)
-    follower.follower.on_earlier_producers(1, EarlierProducers(leader.log.producers.before(3)[0].encode()))
+    follower.follower.on_earlier_state(1, EarlierState(StatePart.PRODUCERS, leader.log.producers.before(3)[0].encode()), 1000)
     assert_recognises_retries(host, follower)
 
 
@@ -179,9 +179,9 @@ def test_a_malformed_snapshot_is_refused() -> None:
     leader, follower = leader_from(6), followed(Host(node_id=2))
     follower.follower.reset(1, 6)
     with pytest.raises(ClusterError, match="producers from node 1") as refusal:
-        follower.follower.on_earlier_producers(1, EarlierProducers(leader.log.producers.encode() + b"?"))
+        follower.follower.on_earlier_state(1, EarlierState(StatePart.PRODUCERS, leader.log.producers.encode() + b"?"), 1000)
     assert refusal.value.code is ErrorCode.corrupt_message
-    assert follower.follower.position().lacks_producers
+    assert [lacked.part for lacked in follower.follower.position().lacked_state] == [StatePart.PRODUCERS]
 
 
 def crowded_leader(monkeypatch: pytest.MonkeyPatch, *, log_start: int) -> Partition:
@@ -205,11 +205,11 @@ def test_many_producers_are_sent_in_parts(monkeypatch: pytest.MonkeyPatch, log_s
     follower.follower.reset(1, log_start)
     if is_interrupted:
         for _ in range(2):
-            follower.follower.on_earlier_producers(1, leader.leader.on_position(2, follower.follower.position(), 0.0))
+            follower.follower.on_earlier_state(1, leader.leader.on_position(2, follower.follower.position(), 0.0), 1000)
         follower.log.save_adopted()
         host.crash(power=True)
         follower = followed(host)
-    assert begin(follower, leader) == [EarlierProducers] * 5
+    assert begin(follower, leader) == [EarlierState] * 5
     fetch(follower, leader)
     host.flush(follower)
     host.crash(power=True)
@@ -221,7 +221,9 @@ def test_a_follower_of_the_last_release_gets_the_newest_producers_or_none(monkey
     for log_start, expected in ((30, list(range(23, 30))), (3, None)):
         leader, follower = crowded_leader(monkeypatch, log_start=log_start), followed(Host(node_id=2))
         follower.follower.reset(1, log_start)
-        answer = leader.leader.on_position(2, replace(follower.follower.position(), producers_up_to=None), 0.0)
+        position = follower.follower.position()
+        (lacked,) = position.lacked_state
+        answer = leader.leader.on_position(2, replace(position, lacked_state=(replace(lacked, takes_pages=False),)), 0.0)
         if answer is not None:
-            follower.log.producers.restore(answer.snapshot)
+            follower.log.producers.restore(answer.encoded)
         assert (answer and [producer_id for producer_id, _ in follower.known_producers()]) == expected

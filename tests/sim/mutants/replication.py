@@ -3,7 +3,7 @@
 from .mutant import Mutant, edit
 
 CORE = "quorumlog.partitions.replication.replica:ReplicaCore"
-FETCHER = "quorumlog.node.replication.receiver:ReplicaReceiver"
+FOLLOWER_STREAM = "quorumlog.partitions.replication.stream.follower_stream:FollowerStream"
 
 _IS_BEHIND = "if follower.flushed_offset < committed and ("
 
@@ -66,8 +66,8 @@ REPLICATION: tuple[Mutant, ...] = (
                 ("if next(iter(partitions)).settings.fsync:", "if False:"),
             ),
             edit(
-                f"{FETCHER}._add_acknowledgment",
-                ("flushed_offset=partition.replica.flushed_offset", "flushed_offset=partition.log_end_offset"),
+                f"{FOLLOWER_STREAM}._acknowledge",
+                ("partition.flushed_offset,", "partition.log_end_offset,"),
             ),
         ),
         seeds=40,
@@ -208,5 +208,13 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
         ),
         seeds=40,
+    ),
+    Mutant(
+        name="follows-without-the-earlier-producers",
+        breaks="A leader accepts a follower whose log begins after deleted records only when it has their producers.",
+        needs="A deletion during a follower's absence; for clients, its election and a retry.",
+        edits=(edit("quorumlog.partitions.replication.leading:Leader._earlier_state", ("if earlier is not None:", "if False:")),),
+        judge="model",
+        case="deletion",
     ),
 )

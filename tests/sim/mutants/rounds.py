@@ -2,7 +2,7 @@
 
 from .mutant import Mutant, edit
 
-INCOMING = "quorumlog.node.replication.live.incoming_rounds:IncomingRounds"
+INCOMING = "quorumlog.partitions.replication.stream.incoming_rounds:IncomingRounds"
 DERIVED = "quorumlog.partitions.log.derived:Derived"
 
 ROUNDS: tuple[Mutant, ...] = (

@@ -61,7 +61,7 @@ def test_the_pieces_of_a_message_make_that_message(buffers, piece_bytes_max):
     lane, arriving, results = CopyLane(piece_bytes_max=piece_bytes_max), ArrivingPieces(), []
     lane.begin_message(buffers)
     while lane.has_message:
-        assert lane.is_due(0)
+        assert lane.window.room(0)
         results.append(arriving.add(b"".join(lane.next_piece(0))))
         lane.window.on_received(arriving.total_bytes, 0)
     assert results == [None] * (len(results) - 1) + [b"".join(buffers)]

@@ -12,13 +12,13 @@ from quorumlog.metadata.image import Broker, Endpoint, Image, PartitionState, To
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.failure_detector import FailureDetector
-from quorumlog.node.replication.catching_up.throttle import BURST_S, CHECK_S, TokenBucket
 from quorumlog.node.replication.follower_side import FollowerSide
 from quorumlog.node.replication.leader_side import LeaderSide
 from quorumlog.node.replication.messages import SERVICE
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.partition import PartitionSettings
+from quorumlog.partitions.replication.stream.token_bucket import BURST_S, CHECK_S, TokenBucket
 from quorumlog.wire.records.record import Record, build_batch
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore

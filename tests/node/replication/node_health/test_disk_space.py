@@ -155,7 +155,7 @@ def test_a_pause_replaces_a_resume_that_is_not_sent_yet() -> None:
         volume.free = 500 * MIB
         space.check()
         (receiver,) = stage.follower.follower_side._receivers.values()
-        receiver._resume()
+        receiver._core._resume_due(asyncio.get_running_loop().time())
         volume.free = 0
         space.check()
         await asyncio.sleep(0.05)
