@@ -1,7 +1,8 @@
 """A random simulation of three replicas of one partition, with a simple controller and an unreliable network.
 
-Positions and acknowledgments reach a leader in any order, late or never. What a leader sends on one stream arrives in order,
-until the follower begins another stream. Metadata reaches each node late. Every step checks that nothing committed changed.
+The replicas talk through the product's `LeaderStream` and `FollowerStream`, in the product's bytes. The messages of one
+connection arrive in order, late or never, and those of an abandoned connection may arrive after those of the next one. Metadata
+reaches each node late. Every step checks that nothing committed changed.
 """
 
 import random
@@ -13,13 +14,17 @@ from typing import Any
 from quorumlog.host.ports import WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import NO_LEADER, PartitionState
+from quorumlog.node.replication.messages import decode_follower_message, decode_leader_message, encode_follower_message
 from quorumlog.partitions.flushing import Flush, sync_together
 from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole
-from quorumlog.partitions.replication.following import MustSaveRecords
-from quorumlog.partitions.results import DivergingEpoch, EarlierState, FollowerPosition, OutOfRange, Purged
+from quorumlog.partitions.replication.stream.follower_stream import FollowerStream
+from quorumlog.partitions.replication.stream.leader_stream import LeaderStream
+from quorumlog.partitions.replication.stream.progress import Progress, State
+from quorumlog.partitions.results import AppendResult
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.appending import inspect_and_append
+from tests.partitions.replication.stream.bare import BareFollowerNode, BareLeaderNode, take_due
 from tests.partitions.stage import Host, batch_of, joined, state_of, stored
 
 NODES = (1, 2, 3)
@@ -31,19 +36,17 @@ EXPECTED = {
     ErrorCode.offset_out_of_range,
 }
 
-Sent = DivergingEpoch | OutOfRange | EarlierState | tuple[bytes, int, int]  # the last: records, high watermark, log start offset
 
+@dataclass(slots=True, eq=False)
+class Connection:
+    """A connection from a follower to a process of its leader, with the messages that are in flight."""
 
-@dataclass(slots=True)
-class Stream:
-    """A replication stream from a leader to a follower, with the messages that are in flight."""
-
-    number: int
     follower: int
     leader: int
-    epoch: int
-    next_offset: int = 0
-    sent: deque[tuple[int, Sent]] = field(default_factory=deque)
+    stream: LeaderStream | None = None  # the leader's end; None if it is closed
+    to_leader: deque[bytes] = field(default_factory=deque)
+    to_follower: deque[bytes] = field(default_factory=deque)
+    prefetched: list[Progress] = field(default_factory=list)  # their cold reads end with the next sending
 
 
 class Node:
@@ -51,12 +54,56 @@ class Node:
 
     def __init__(self, host: Host) -> None:
         self.host = host
+        self.high_watermark_of: dict[int, int] = {}  # by epoch, as leader
+        self.served: list[Connection] = []  # as leader
+        self.end_process()
+
+    def end_process(self) -> None:
+        for connection in self.served:
+            connection.stream = None
+        self.served = []
         self.partition: Partition | None = None
         self.flush: Flush | None = None
-        self.stream: Stream | None = None  # as follower
-        self.serving: dict[int, Stream] = {}  # as leader, by follower
+        self.stream: FollowerStream | None = None  # as follower
+        self.connection: Connection | None = None  # of that stream
         self.known: PartitionState | None = None
-        self.high_watermark_of: dict[int, int] = {}  # by epoch, as leader
+
+
+class _FollowerNode(BareFollowerNode):
+    def __init__(self, trio: Trio) -> None:
+        self._trio = trio
+
+    def on_unusable(self, partition, error):
+        self._trio.expect(error)
+
+    def on_diverged(self, partition, divergence):
+        assert not divergence.may_be_committed, divergence
+        partition.follower.discard_from(divergence.offset)  # a node would copy the records first
+
+
+class _LeaderNode(BareLeaderNode):
+    def __init__(self, trio: Trio, connection: Connection) -> None:
+        self._trio = trio
+        self._connection = connection
+        self._node = trio.nodes[connection.leader]
+
+    def find(self, key):
+        return self._node.partition
+
+    def has_stream_of(self, partition):
+        streams = (served.stream for served in self._node.served if served.follower == self._connection.follower)
+        return any(partition in stream.progress for stream in streams)
+
+    def prefetch(self, progress, miss):
+        miss.prefetch()
+        progress.prefetched.note(miss)
+        self._connection.prefetched.append(progress)
+
+    def on_refused(self, error):
+        self._trio.expect(error)
+
+    def on_unreadable(self, partition, error):
+        self._trio.expect(error)
 
 
 class Trio:
@@ -74,7 +121,6 @@ class Trio:
         self.nodes = {n: Node(Host(seed * 10 + n, node_id=n, config=config, settings=settings)) for n in NODES}
         self.state = state_of(leader=1, leader_epoch=1, partition_epoch=1, isr=NODES, replicas=NODES)
         self.committed: dict[int, tuple[int, int, bytes]] = {}
-        self.to_leader: list[tuple[Any, ...]] = []
         self.to_controller: list[tuple[int, Partition, int, int, tuple[int, ...]]] = []
         self.counter = 0
         self.deleted = 0  # the highest low watermark that any leader has reported
@@ -113,8 +159,7 @@ class Trio:
             return
         power = self.power and self.rng.random() < 0.6
         node.host.crash(power=power)
-        node.partition, node.flush, node.stream, node.known = None, None, None, None
-        node.serving = {}
+        node.end_process()
         # A dead broker is fenced: it leaves the ISR unless it is the last, and leads nothing until it is back.
         isr = tuple(m for m in self.state.isr if m != n) or self.state.isr
         if self.rng.random() < 0.3:
@@ -147,7 +192,19 @@ class Trio:
             node.known = self.state
             node.partition.apply_state(self.state, self.now)
             if node.partition.take_progress().role_before is not None:
-                node.stream, node.serving = None, {}
+                self.on_new_epoch(node)
+
+    def on_new_epoch(self, node: Node) -> None:
+        """End the partition on its streams. A follower stays on its connection if the leader is the same."""
+        partition = node.partition
+        for served in node.served:
+            if partition in served.stream.progress:
+                served.stream.on_epoch_ended(partition)
+        if node.connection is not None and node.connection.leader == partition.leader_id:
+            node.stream.remove(partition)
+            node.stream.add(partition)
+        else:
+            node.stream = node.connection = None
 
     def propose(self, n: int) -> None:
         partition = self.nodes[n].partition
@@ -177,7 +234,16 @@ class Trio:
         if partition is not None:
             self.counter += 1
             batch = batch_of([b"%d from %d" % (self.counter, n)] * self.rng.randint(1, 3) + [b"x" * self.rng.choice([0, 0, 200])])
-            self.allow(lambda: inspect_and_append(partition, batch, acks=self.rng.choice([1, -1]), now=self.now, wall_ms=1000))
+            self.append(
+                n, lambda: inspect_and_append(partition, batch, acks=self.rng.choice([1, -1]), now=self.now, wall_ms=1000)
+            )
+
+    def append(self, n: int, write: Callable[[], AppendResult | None]) -> None:
+        """Run a write at node `n`, and pass the batch that it has appended to the streams. Expected errors are ignored."""
+        appended = self.allow(write)
+        if appended is not None and appended.size:
+            for served in self.nodes[n].served:
+                served.stream.on_appended([(self.partition_of(n), appended)])
 
     def begin_flush(self, n: int) -> None:
         node = self.nodes[n]
@@ -201,18 +267,11 @@ class Trio:
         self.acknowledge(n)
 
     def acknowledge(self, n: int) -> None:
-        partition, stream = self.nodes[n].partition, self.nodes[n].stream
-        if partition is not None and stream is not None and partition.role is ReplicaRole.FOLLOWER:
-            flushed, start = partition.flushed_offset, partition.log.durable.start_offset
-            self.to_leader.append(("ack", stream.leader, n, partition.leader_epoch, flushed, start))
-
-    def begin(self, n: int) -> None:
-        """Open a new stream from follower `n` to the node that it believes is the leader."""
+        """Tell the stream of follower `n` that its partition is synced, and send what is due."""
         node = self.nodes[n]
-        if node.partition is not None and node.partition.role is ReplicaRole.FOLLOWER:
-            self.counter += 1
-            node.stream = Stream(self.counter, n, node.partition.leader_id, node.partition.leader_epoch)
-            self.to_leader.append(("begin", node.partition.leader_id, n, node.stream, node.partition.follower.position()))
+        if node.stream is not None:
+            node.stream.on_flushed([node.partition])
+            self.report(n)
 
     def delete_records(self, n: int) -> None:
         partition = self.nodes[n].partition
@@ -222,100 +281,86 @@ class Trio:
 
     # --- the network
 
-    def deliver_to_leader(self) -> None:
-        if not self.to_leader:
+    def begin(self, n: int) -> None:
+        """Open a new connection from follower `n` to the node that it believes is the leader, and send its position."""
+        node = self.nodes[n]
+        if node.partition is None or node.partition.role is not ReplicaRole.FOLLOWER:
             return
-        at = self.rng.randrange(min(4, len(self.to_leader)))
-        message = self.to_leader[at]
-        chance = self.rng.random()
-        if chance > 0.05 or message[0] == "begin":  # else it comes twice
-            del self.to_leader[at]
-        if chance > 0.95:
-            return  # lost
-        partition = self.nodes[message[1]].partition
-        if partition is None:
-            return
-        match message:
-            case ("ack", _, follower, epoch, flushed, start):
-                partition.leader.on_acknowledged(follower, epoch, flushed, self.now)
-                partition.replica.on_log_start(follower, epoch, start)
-            case ("begin", leader, follower, stream, position):
-                self.allow(lambda: self.on_begin(leader, follower, stream, position))
+        if node.stream is None:
+            node.stream = FollowerStream(_FollowerNode(self), ping_s=1.0)
+            node.stream.add(node.partition)
+        node.connection = connection = Connection(n, node.partition.leader_id)
+        if self.nodes[connection.leader].partition is not None:
+            message_bytes = self.rng.choice([1, 200, 2000])
+            connection.stream = LeaderStream(n, _LeaderNode(self, connection), message_bytes=message_bytes, has_readers=False)
+            self.nodes[connection.leader].served.append(connection)
+        node.stream.on_connected()
+        self.report(n)
 
-    def on_begin(self, leader: int, follower: int, stream: Stream, position: FollowerPosition) -> None:
-        node = self.nodes[leader]
-        assert node.partition is not None
-        match node.partition.leader.on_position(follower, position, self.now):
-            case None:
-                stream.next_offset = position.fetch_offset
-                node.serving[follower] = stream
-            case (DivergingEpoch() | OutOfRange() | EarlierState() | Purged()) as refusal:
-                stream.sent.append((position.leader_epoch, refusal))
+    def report(self, n: int) -> None:
+        """Send the message that is due at follower `n`."""
+        node = self.nodes[n]
+        if node.stream is not None and (message := node.stream.on_alarm(self.now)) is not None:
+            node.connection.to_leader.append(encode_follower_message(message))
+
+    def deliver_to_leader(self) -> None:
+        """Deliver the next message of a randomly chosen connection to its leader, or the end of an abandoned connection."""
+        if not (waiting := self.waiting_connections()):
+            return
+        connection = self.rng.choice(waiting)
+        if connection.to_leader and self.rng.random() > 0.03:
+            connection.stream.on_message(decode_follower_message(connection.to_leader.popleft()), self.now)
+            return
+        self.nodes[connection.leader].served.remove(connection)
+        connection.stream.on_disconnected()
+        connection.stream = None
+
+    def waiting_connections(self) -> list[Connection]:
+        served = (connection for node in self.nodes.values() for connection in node.served)
+        return [
+            connection
+            for connection in served
+            if connection.to_leader or self.nodes[connection.follower].connection is not connection
+        ]
 
     def send(self, n: int) -> None:
-        """Send the next records from leader `n` on a randomly chosen stream."""
-        node = self.nodes[n]
-        if node.partition is None or not node.serving:
-            return
-        stream = node.serving[self.rng.choice(sorted(node.serving))]
-        partition = node.partition
-        try:
-            result = partition.reader.read(stream.next_offset, max_bytes=self.rng.choice([1, 200, 2000]), up_to_end=True)
-        except ClusterError as error:
-            assert error.code in self.EXPECTED, error
-            if error.code is ErrorCode.offset_out_of_range:
-                stream.sent.append((partition.leader_epoch, OutOfRange(partition.log_start_offset)))
-            del node.serving[stream.follower]
-            return
-        stream.next_offset = result.next_offset
-        stream.sent.append(
-            (partition.leader_epoch, (joined(result.buffers), partition.high_watermark, partition.log_start_offset))
-        )
+        """Send what is due at leader `n` on a randomly chosen connection."""
+        if self.nodes[n].served:
+            self.send_on(self.rng.choice(self.nodes[n].served))
+
+    def send_on(self, connection: Connection) -> None:
+        while connection.prefetched:
+            progress = connection.prefetched.pop()
+            if progress.state is State.READING:
+                connection.stream.on_prefetched(progress)
+        connection.stream.on_watermarks([self.partition_of(connection.leader)], self.now)
+        connection.to_follower += take_due(connection.stream, self.now)
 
     def receive(self, n: int) -> None:
+        """Deliver the next message of its leader to follower `n`, and send what is due there."""
         node = self.nodes[n]
-        if node.partition is None or node.stream is None or not node.stream.sent:
-            return
-        if self.rng.random() < 0.03:
-            node.stream = None  # the connection broke
-            node.partition.status.on_leader_lost()
-            return
-        epoch, content = node.stream.sent.popleft()
-        self.allow(lambda: self.on_sent(n, epoch, content))
+        if node.connection is not None and node.connection.to_follower:
+            if self.rng.random() < 0.03:  # the connection broke
+                node.stream.on_disconnected()
+                node.stream = node.connection = None
+                return
+            inspection = node.stream.on_message(decode_leader_message(node.connection.to_follower.popleft()), self.now, 1000)
+            while inspection is not None:
+                inspection = node.stream.on_inspected(inspection(), self.now, 1000)
+            if not node.partition.flushes.is_due:
+                self.acknowledge(n)
+        self.report(n)
 
-    def on_sent(self, n: int, epoch: int, content: Sent) -> None:
-        partition = self.nodes[n].partition
-        assert partition is not None
-        match content:
-            case DivergingEpoch():
-                try:
-                    partition.follower.on_diverging(epoch, content)
-                except MustSaveRecords as tail:  # a node would copy them first
-                    assert not tail.may_be_committed, tail
-                    partition.follower.discard_from(tail.offset)
-                self.begin(n)
-            case OutOfRange(log_start_offset=start):
-                partition.follower.reset(epoch, start)
-                self.begin(n)
-            case EarlierState():
-                partition.follower.on_earlier_state(epoch, content, 1000)
-                self.begin(n)
-            case Purged():  # a leader without its store has taken a corrupt offset for a gap
-                partition.follower.on_purged(epoch, content)
-                self.begin(n)
-            case (data, high_watermark, log_start_offset):
-                partition.follower.apply(
-                    epoch, data, high_watermark=high_watermark, log_start_offset=log_start_offset, wall_ms=1000
-                )
-                if not partition.flushes.is_due:
-                    self.acknowledge(n)
-
-    def allow(self, action: Callable[[], object]) -> None:
+    def allow[T](self, action: Callable[[], T]) -> T | None:
         """Run the action, and ignore the expected errors, such as those that stale metadata causes."""
         try:
-            action()
+            return action()
         except ClusterError as error:
-            assert error.code in self.EXPECTED, error
+            self.expect(error)
+            return None
+
+    def expect(self, error: ClusterError) -> None:
+        assert error.code in self.EXPECTED, error
 
     # --- what must hold
 
@@ -384,14 +429,16 @@ class Trio:
             self.now += 1.0
             for n in NODES:
                 self.learn(n)
-                if self.nodes[n].stream is None or not self.is_served(n):
+                connection = self.nodes[n].connection
+                if connection is None or connection.stream is None:
                     self.begin(n)
-            while self.to_leader:
+            while self.waiting_connections():
                 self.deliver_to_leader()
             for n in NODES:
-                for _ in range(3):
-                    self.send(n)
-                while (stream := self.nodes[n].stream) is not None and stream.sent:
+                for served in self.nodes[n].served:
+                    for _ in range(3):
+                        self.send_on(served)
+                while (connection := self.nodes[n].connection) is not None and connection.to_follower:
                     self.receive(n)
                 self.begin_flush(n)
                 self.end_flush(n)
@@ -403,10 +450,6 @@ class Trio:
             if self.has_converged():
                 return
         raise AssertionError(f"not whole again: {self.state} {[self.partition_of(n).follower.position() for n in NODES]}")
-
-    def is_served(self, n: int) -> bool:
-        stream = self.nodes[n].stream
-        return stream is not None and self.nodes[stream.leader].serving.get(n) is stream
 
     def has_converged(self) -> bool:
         partitions = [self.partition_of(n) for n in NODES]

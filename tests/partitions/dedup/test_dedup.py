@@ -546,12 +546,13 @@ class DedupTrio(Trio):
         if self.rng.random() < 0.5:
             producer = {"producer_id": 100 + self.counter, "producer_epoch": 0, "base_sequence": 0}
 
-        def send() -> None:
+        def send() -> AppendResult:
             appended = inspect_and_append(partition, events(ids, **producer), acks=-1, now=self.now, wall_ms=1000)
             if len(ids) == 1:
                 self.pending.append((partition, partition.leader_epoch, ids[0], appended))
+            return appended
 
-        self.allow(send)
+        self.append(n, send)
 
     def check_node(self, n: int, node: Node) -> None:
         super().check_node(n, node)

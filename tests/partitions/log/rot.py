@@ -5,6 +5,7 @@ from the ISR if another replica is complete. The replica then truncates at the d
 """
 
 from collections.abc import Iterable
+from functools import partial
 
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.partitions.partition import Partition, ReplicaRole
@@ -30,7 +31,7 @@ def damage_of(partition: Partition) -> Damage | None:
 class RottingTrio(Trio):
     """Three replicas of a fully committed log whose files a test corrupts; `batches` holds the correct content."""
 
-    EXPECTED = Trio.EXPECTED | {ErrorCode.kafka_storage_error}
+    EXPECTED = Trio.EXPECTED | {ErrorCode.kafka_storage_error, ErrorCode.ineligible_replica}
 
     def __init__(self, seed: int = 1) -> None:
         super().__init__(seed, power=False)
@@ -50,13 +51,14 @@ class RottingTrio(Trio):
             producer = {"producer_id": 5, "base_sequence": sequence} if number % 2 else {}
             sequence += len(values) if number % 2 else 0
             batch = batch_of(values, timestamp=1000 + 10 * number, **producer)
-            inspect_and_append(partition, batch, acks=1, now=self.now, wall_ms=1000)
+            self.append(self.state.leader, partial(inspect_and_append, partition, batch, acks=1, now=self.now, wall_ms=1000))
             if number % 5 == 4:
                 self.heal()
         self.heal()
         leader = self.nodes[self.state.leader].partition
         assert leader is not None
         self.batches = stored(leader)
+        assert len(self.batches) == 24
 
     # --- what rots, and when
 
@@ -78,8 +80,7 @@ class RottingTrio(Trio):
         if is_clean:
             node.partition.close()
         node.host.crash(power=False)
-        node.partition = node.flush = node.stream = node.known = None
-        node.serving = {}
+        node.end_process()
         self.exclude(n)
 
     def lose_store(self, n: int) -> None:

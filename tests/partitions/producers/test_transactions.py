@@ -436,14 +436,15 @@ class TransactingTrio(Trio):
             self.counter += 1
             batch = transactional([b"%d from %d" % (self.counter, n)], producer_id=producer_id, sequence=-1)
             guard = partition.appender.begin_verification(producer_id, 0)
-            self.allow(
+            self.append(
+                n,
                 lambda: inspect_and_append(
                     partition, batch, acks=-1, now=self.now, wall_ms=1000, guard=guard, by_coordinator=True
-                )
+                ),
             )
         else:
             commit = self.rng.random() < 0.5
-            self.allow(lambda: end(partition, producer_id=producer_id, commit=commit))
+            self.append(n, lambda: end(partition, producer_id=producer_id, commit=commit))
 
     def check_node(self, n: int, node: Node) -> None:
         super().check_node(n, node)
