@@ -4,7 +4,7 @@
 """Appends record batches, each in two steps: inspect, then append. `shared/produce_answer.py` waits and builds the response.
 
     handle_produce -> Appends.append_round -> Writes.inspect_if_small -> Writes.append     for each batch
-                                           -> Effects.perform_round                        once
+                                           -> Effects.perform_appends                      once
                    -> PendingProduceResponse.respond                                       once
 
 The appends happen before the handler returns, so batches are appended in the order of their arrival. There are two exceptions:

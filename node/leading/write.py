@@ -3,7 +3,7 @@
     inspect_if_small   validate the batch -> WriteStep.examine
     inspect            validate it in a thread -> WriteStep.examine_slowly -> WriteStep.prepare
     append             reserve disk space -> WriteStep.admit -> Appender.append -> metrics
-    begin_round        a `with` block of appends, at whose end Effects.perform_round runs once
+    begin_round        a `with` block of appends, at whose end Effects.perform_appends runs once
     write              a round with one `append`
     write_decided      reserve disk space -> the caller's `Append` -> Effects.perform
 
