@@ -59,7 +59,7 @@ class History(NamedTuple):
         if chosen.method not in _DISK_FAULTS:
             if not before.ids <= after.ids:
                 for record in (before.ids - after.ids) & _ids(self.needed_by(after)):
-                    _check_removal(self, record, node, processes)
+                    _check_removal(self, record, node, after.leader if after.is_up else before.leader, processes)
             return history
         removed = before.ids - after.ids
         return history._replace(
@@ -78,10 +78,10 @@ class History(NamedTuple):
         return sum((record, node) in self.lost for node in NODES) >= 2
 
 
-def _check_removal(history: History, record: RecordId, node: NodeId, processes: Sequence[Snapshot]) -> None:
+def _check_removal(history: History, record: RecordId, node: NodeId, leader: NodeId, processes: Sequence[Snapshot]) -> None:
     """Raise Violation unless a node's leader has the committed record that it has removed, or it was saved and reported."""
     facts = processes[node].facts
-    if facts.leader in NODES and record in processes[facts.leader].facts.ids:
+    if leader in NODES and record in processes[leader].facts.ids:
         return
     if record not in facts.saved:
         raise Violation("last-copy-stays", f"node {node} has destroyed the committed {_named(record)}, which its leader lacks")
