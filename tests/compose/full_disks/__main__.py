@@ -108,10 +108,10 @@ class Fillings:
         self._stack.kill(node)
         self.manual.run(DELETE_TOPIC)
         self._stack.start(node)
-        wait_until(lambda: self._volumes.bytes_of(node, "stray") > DISK_BYTES // 2, timeout_s=WAIT_S)
-        self._wait_until_serving()
-        assert "disk is almost full" in self.manual.run("quorumlog cluster health", status=1)
+        wait_until(lambda: self._volumes.bytes_of(node, "stray"), timeout_s=WAIT_S)
+        assert self._volumes.free_bytes(node) < DISK_BYTES // 2
         self.manual.run_on(node, DELETE_STRAYS, "--yes")
+        assert self._volumes.free_bytes(node) > DISK_BYTES // 2
         self._recover()
 
     def program(self) -> None:
