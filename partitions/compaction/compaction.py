@@ -21,6 +21,7 @@ from ..results import ReplicaRole
 from ..settings import PartitionSettings
 from ..status import ReplicaStatus
 from .job import CleanedGroup, CleanedLog, CleaningJob, DirtyStats, ProducerEnd, SourceSegment, measure_dirty
+from .swapping import swap_in_cleaned
 
 REQUESTED = 3.0  # the urgency of an operator's request: higher than that of any dirty ratio
 # On a disk that refuses records, a log is compacted as soon as this much of it is dirty, its active segment included.
@@ -190,7 +191,7 @@ class ReplicaCompaction:
             return None
         if not cleaned.is_changed:
             return partial(log.disk.delete, f"{log.directory}/{cleaned_name(cleaned.base_offset)}")
-        return log.swap_in(old, cleaned).finish
+        return swap_in_cleaned(log, old, cleaned).finish
 
     def is_overtaken(self, cleaning: RunningPass) -> bool:
         """Return whether a truncation or retention has removed records of a pass since it began."""

@@ -13,7 +13,6 @@ The segment files and the node's RocksDB store can fail separately, so changes h
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import takewhile
 
 from quorumlog.host.ports import Buffer, DiskFile, StorageError, WriteBatch
@@ -22,7 +21,6 @@ from quorumlog.wire.batches import CONTROL, LENGTH_OVERHEAD, NO_TIMESTAMP, Batch
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..budgets import StorageBudgets
-from ..compaction.job import CleanedGroup
 from ..dedup.event_ids import Pair
 from ..dedup.fetched import FetchedIds
 from ..journal.journal import Journal, UnflushedTail
@@ -35,15 +33,14 @@ from ..keys import (
     put_compaction,
     put_log_start,
     put_segment,
-    put_swap,
     put_truncation,
     put_uncompared_epoch,
 )
 from ..pausable import Pausable, run_to_end
 from ..producers.states import ProducerStates
-from ..repair.patching import PatchedSegment
-from ..results import Batches, CacheMiss, CorruptRange, Damage, DivergingEpoch
+from ..results import Batches, CacheMiss, Damage, DivergingEpoch
 from ..settings import PartitionSettings
+from .compacted import after_truncation, with_assumed_purges
 from .derived import Derived
 from .directory import Location
 from .durability import Durability
@@ -55,7 +52,7 @@ from .recovery import RecoveredLog, RecoveryReport, empty_log_state, recover
 from .residence import PrefetchedRanges
 from .rolling import roll_after_ms, segment_bytes_max
 from .scan import DamagedBatch, LocatedBatch, read_from, walk
-from .segment import RELATIVE_OFFSET_MAX, Segment, cleaned_name
+from .segment import RELATIVE_OFFSET_MAX, Segment
 from .swap import PendingSwap
 from .truncation import SegmentEnd, end_before
 from .unsaved import PendingSyncs
@@ -103,7 +100,10 @@ def opening_log(
     if recovered.must_reset:
         log.reset(log.start_offset, clears_torn_tail=False)
     if log.compaction.purged_to == UNKNOWN_PURGES and recovered.damage is None:
-        log.assume_purges(recovered.report.high_watermark)
+        batch = WriteBatch()
+        high_watermark = recovered.report.high_watermark
+        log.set_compaction(with_assumed_purges(log.compaction, config, high_watermark, end_offset=log.end_offset), batch)
+        log.store.write(batch)
     return log, recovered.report, recovered.damage
 
 
@@ -434,7 +434,7 @@ class Log:
         self.durable.on_names_changed()
         return len(obsolete)
 
-    # --- compacting
+    # --- gaps and purges, which compaction leaves
 
     @property
     def has_gaps(self) -> bool:
@@ -464,55 +464,46 @@ class Log:
         if not self.allows_gaps(end_offset):
             self.save_compaction(self.compaction.with_gaps_to(end_offset))
 
-    def assume_purges(self, high_watermark: Offset) -> None:
-        """Set a `purged_to` that is unknown, after an upgrade or the loss of the store, to the highest value that it can have.
+    # --- replacing segments
 
-        Only committed records are purged. A higher value would empty followers that are complete, but lack this log's tail.
-        The gaps, whose end is unknown too, are taken to reach the end of the log.
-        """
-        committed_end = max(high_watermark, self.compaction.cleaned_to) or self.end_offset  # a new store knows neither
-        batch = WriteBatch()
-        purged_to = min(committed_end, self._possibly_purged_to())
-        self.set_compaction(replace(self.compaction, purged_to=purged_to, gaps_to=self.end_offset), batch)
-        self.store.write(batch)
-
-    def swap_in(self, old: Sequence[Segment], cleaned: CleanedGroup) -> PendingSwap:
-        """Replace the `old` segments with a compacted one.
-
-        Readers see it at once. The caller must call `finish` on the result, which renames and deletes the files, and blocks.
-        """
+    def prepare_replacement(self, old: Sequence[Segment]) -> None:
+        """Make sure that neither an earlier swap nor a replay of the journal touches the files of these segments. Blocks."""
         self.finish_pending_swap()
-        if self.journal.has_writes_to(self.directory, [replaced.path for replaced in old]):
+        if self.journal.has_writes_to(self.directory, [segment.path for segment in old]):
             self._files.before_rewrite(self.active)
+
+    def replace_segments(
+        self,
+        old: Sequence[Segment],
+        new: Segment,
+        index_blocks: Sequence[tuple[int, bytes]],
+        batch: WriteBatch,
+        *,
+        has_purged: bool = False,
+    ) -> list[DiskFile]:
+        """Put a compacted or repaired segment in the place of consecutive rolled ones, after `prepare_replacement`.
+
+        Readers see it at once. Its size and index are written to the store together with `batch`, but not synced. `has_purged`
+        means that it lacks tombstones or markers of the old ones. Return their open files, which the caller closes.
+        """
+        assert old[-1] is not self.active, new.path
         first_index = self.segments.index(old[0])
-        segment = self.location.segment(cleaned.base_offset, created_ms=cleaned.created_ms, has_gaps=True)
-        segment.next_offset = cleaned.next_offset
-        segment.size = cleaned.size
-        segment.max_timestamp = cleaned.max_timestamp
-        segment.written_ms = old[-1].written_ms
-        segment.path = f"{self.directory}/{cleaned_name(cleaned.base_offset)}"
-        segment.is_pinned = True
-        assert segment.file.size() == cleaned.size, f"{segment.path} has {segment.file.size()} bytes, expected {cleaned.size}"
         old_files = [file for file in map(self._files.take, old) if file is not None]
-        batch = WriteBatch()
-        put_swap(batch, self.keys, cleaned.base_offset, cleaned.next_offset)
-        batch.delete_range(self.keys.segment(cleaned.base_offset), self.keys.segment(cleaned.next_offset))
-        put_segment(batch, self.keys, cleaned.base_offset, segment.record())
-        self.index.replace(cleaned.base_offset, cleaned.next_offset, cleaned.index_blocks, batch)
-        self.derived.history.on_merged([merged.base_offset for merged in old[1:]], batch)
-        for marker_offset in cleaned.markers_gone:  # a consumer would wait forever for a removed abort marker
-            batch.delete(self.keys.aborted(marker_offset))
-        purged_to = max(self.compaction.purged_to, cleaned.purged_to)
-        self.set_compaction(replace(self.compaction.with_gaps_to(cleaned.next_offset), purged_to=purged_to), batch)
-        self.purge_count += cleaned.purged_to > 0
+        put_segment(batch, self.keys, new.base_offset, new.record())
+        self.index.replace(new.base_offset, new.next_offset, index_blocks, batch)
         self.store.write(batch)
-        self._set_segments([*self.segments[:first_index], segment, *self.segments[first_index + len(old) :]])
+        self._set_segments([*self.segments[:first_index], new, *self.segments[first_index + len(old) :]])
         self.swaps += 1
-        self._swap = PendingSwap(self.disk, self.store, self.keys, self.directory, segment, old_files)
-        return self._swap
+        self.purge_count += has_purged
+        return old_files
+
+    def defer_swap(self, swap: PendingSwap) -> None:
+        """Remember the file work that `replace_segments` has left, so that it is finished before the files change again."""
+        assert self._swap is None, self.directory
+        self._swap = swap
 
     def finish_pending_swap(self) -> None:
-        """Finish renaming and deleting the files after the last `swap_in` of a compacted segment, if that is pending. Blocks.
+        """Finish renaming and deleting the files of the last `defer_swap`, if that is pending. Blocks.
 
         Call this when a compaction has ended, and before files are truncated or deleted.
         """
@@ -521,11 +512,7 @@ class Log:
             self._swap.segment.close()  # readers open it again, by its name
             self._swap = None
 
-    # --- repairing
-
-    def mark_corrupt(self, segment: Segment, ranges: Sequence[CorruptRange]) -> None:
-        """Record the corrupt ranges of a segment, so that the batches behind them can be read."""
-        segment.corrupt_ranges = tuple(ranges)
+    # --- files that somebody has removed
 
     def take_written_segments(self) -> list[Segment]:
         """Return the segments that have been the active one since the last call."""
@@ -541,33 +528,6 @@ class Log:
         self.location.restore_file(segment)
         self._files.retire(segment)
         segment.open()
-        self.swaps += 1
-
-    def swap_in_patched(self, old: Segment, patched: PatchedSegment) -> None:
-        """Durably replace a rolled and synced segment with its repaired copy. Blocks.
-
-        The derived data stays valid, because it was made from the batches while they were intact.
-        """
-        assert old is not self.active and old.next_offset <= self.durable.end_offset, (old.path, self.durable.end_offset)
-        self.finish_pending_swap()
-        if self.journal.has_writes_to(self.directory, [old.path]):
-            self._files.before_rewrite(self.active)
-        if patched.has_gaps:
-            self.allow_gaps(old.next_offset)
-        self.location.replace_file(old.base_offset, old.next_offset, patched.path, created_ms=old.created_ms)
-        self._files.drop(old)
-        segment = self.location.segment(old.base_offset, created_ms=old.created_ms, has_gaps=self.has_gaps)
-        segment.next_offset = old.next_offset
-        segment.size = patched.size
-        segment.max_timestamp = old.max_timestamp if patched.corrupt_ranges else patched.max_timestamp
-        segment.written_ms = old.written_ms
-        segment.corrupt_ranges = patched.corrupt_ranges
-        batch = WriteBatch()
-        put_segment(batch, self.keys, segment.base_offset, segment.record())
-        self.index.replace(segment.base_offset, segment.next_offset, patched.index_blocks, batch)
-        self.store.write(batch)
-        self.store.sync()
-        self._set_segments([segment if kept is old else kept for kept in self.segments])
         self.swaps += 1
 
     # --- making durable
@@ -774,18 +734,11 @@ class Log:
             batch.delete(self.keys.torn_tail())
         is_flushing = self.durable.flushing_to is not None
         self.truncations = put_truncation(batch, self.store, self.keys, offset, flush_is_running=is_flushing)
-        compaction = self.compaction
-        if compaction.cleaned_to > offset or not 0 <= compaction.purged_to <= offset:
-            purged_to = min(offset, self._possibly_purged_to())
-            cleaned_to = min(compaction.cleaned_to, offset)
-            self.set_compaction(replace(compaction, cleaned_to=cleaned_to, purged_to=purged_to, copy_of=None), batch)
+        compaction = after_truncation(self.compaction, self.config, offset, end_offset=self.end_offset)
+        if compaction is not None:
+            self.set_compaction(compaction, batch)
         self.derived.forget_from(DiscardPoint(offset, offset, offset), self.segment_at(offset).base_offset, batch)
         return batch
-
-    def _possibly_purged_to(self) -> Offset:
-        if self.compaction.purged_to != UNKNOWN_PURGES:
-            return self.compaction.purged_to
-        return self.end_offset if self.has_gaps or self.config.is_compacted else 0
 
     def _restore_producers(self) -> None:
         """Restore the producers from the newest snapshot and the batches after it."""

@@ -1,14 +1,16 @@
-"""Writes a copy of a segment in which other bytes stand for its corrupt ranges. The segment itself is only read."""
+"""Writes a copy of a segment in which other bytes stand for its corrupt ranges, and puts that copy into the log."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 
-from quorumlog.host.ports import Buffer
+from quorumlog.host.ports import Buffer, WriteBatch
 from quorumlog.wire.batches import NO_TIMESTAMP
 
 from ..log.index import IndexEntry, encode_blocks
+from ..log.log import Log
 from ..log.scan import CHUNK_BYTES
+from ..log.segment import Segment
 from ..log.survey import Finding, StoredSegment
 from ..results import CorruptRange
 
@@ -86,3 +88,24 @@ class PatchedSummary:
     def result(self) -> PatchedSegment:
         blocks = tuple(encode_blocks(self._copy.base_offset, self._entries))
         return PatchedSegment(self._copy.path, self._copy.size, self._max_timestamp, self._has_gaps, blocks, tuple(self._ranges))
+
+
+def swap_in_patched(log: Log, old: Segment, patched: PatchedSegment) -> None:
+    """Durably replace a rolled and synced segment with its repaired copy. Blocks.
+
+    The derived data stays valid, because it was made from the batches while they were intact.
+    """
+    assert old is not log.active and old.next_offset <= log.durable.end_offset, (old.path, log.durable.end_offset)
+    log.prepare_replacement([old])
+    if patched.has_gaps:
+        log.allow_gaps(old.next_offset)
+    log.location.replace_file(old.base_offset, old.next_offset, patched.path, created_ms=old.created_ms)
+    segment = log.location.segment(old.base_offset, created_ms=old.created_ms, has_gaps=log.has_gaps)
+    segment.next_offset = old.next_offset
+    segment.size = patched.size
+    segment.max_timestamp = old.max_timestamp if patched.corrupt_ranges else patched.max_timestamp
+    segment.written_ms = old.written_ms
+    segment.corrupt_ranges = patched.corrupt_ranges
+    for file in log.replace_segments([old], segment, patched.index_blocks, WriteBatch()):
+        file.close()
+    log.store.sync()

@@ -15,7 +15,7 @@ from ..partition import Partition
 from ..results import CorruptRange
 from .lost_markers import LostMarker, LostMarkers, Outcomes
 from .patches import Copy, missing_offsets, patch_giving_up, patch_of_copies
-from .patching import PATCHED_PATH, PatchedSegment, PatchedSummary, Patches, patched_copy, write_patched
+from .patching import PATCHED_PATH, PatchedSegment, PatchedSummary, Patches, patched_copy, swap_in_patched, write_patched
 from .ports import RepairNode, Source, Sources
 from .stamp import Outdated
 from .stored import OFFSET_MAX, stored_segment_at
@@ -170,7 +170,7 @@ class SegmentPatcher:
             if log.is_cut_short:
                 log.location.replace_file(source.base_offset, OFFSET_MAX, patched.path, created_ms=log.active.created_ms)
             else:
-                log.swap_in_patched(log.segment_at(source.base_offset), patched)
+                swap_in_patched(log, log.segment_at(source.base_offset), patched)
         except NotPatched, Outdated:
             log.disk.delete(PATCHED_PATH)
             raise

@@ -72,7 +72,7 @@ class RepairSteps:
         segment = log.segment_at(base_offset)
         for corrupt in set(surveyed.ranges) - set(segment.corrupt_ranges):
             logger.error("%s is damaged at offset %d: %s", partition.tp, corrupt.start_offset, failed_read.reason)
-        log.mark_corrupt(segment, surveyed.ranges)
+        segment.corrupt_ranges = tuple(surveyed.ranges)  # so that the batches behind them can be read
         self._node.wake_readers(partition)
         if surveyed.ranges:
             return None

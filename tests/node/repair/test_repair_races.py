@@ -55,7 +55,7 @@ class Follower:
         """Corrupt a batch and mark its range, without starting a repair. Return the survey of its segment."""
         corrupt_batch_at(self.machine, offset)
         surveyed = await self.survey(offset)
-        self.log.mark_corrupt(self.log.segment_at(offset), surveyed.ranges)
+        self.log.segment_at(offset).corrupt_ranges = tuple(surveyed.ranges)
         return surveyed
 
 

@@ -89,7 +89,7 @@ async def test_a_new_replica_passes_on_what_its_source_has_purged(cluster):
     moves = [{"name": "t", "partitions": [{"partition_index": 0, "replicas": [4, 2, 3]}]}]
     await cluster[1].ask(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, {"topics": moves, "timeout_ms": 1_000})
     await asyncio.sleep(3)
-    with patch("quorumlog.partitions.log.log.Log.assume_purges", side_effect=AssertionError("they are stored")):
+    with patch("quorumlog.partitions.log.log.with_assumed_purges", side_effect=AssertionError("they are stored")):
         await cluster[4].stop()
         await rejoin(cluster, 4)
     await cluster[2].stop()

@@ -6,6 +6,7 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog
+from quorumlog.partitions.compaction.swapping import swap_in_cleaned
 from quorumlog.partitions.compaction.transactions import CleanedTransactions
 from quorumlog.partitions.log.log import Log
 from quorumlog.partitions.log.segment import Segment
@@ -63,12 +64,11 @@ class Transactions:
 
         def swap_in(log: Log, old: Sequence[Segment], cleaned: CleanedGroup) -> PendingSwap:
             gone.extend(cleaned.markers_gone)
-            return original(log, old, cleaned)
+            return swap_in_cleaned(log, old, cleaned)
 
-        original = Log.swap_in
         with (
             patch.object(AbortedIndex, "between", lambda _self, _start, _end: iter(self.aborted)),
-            patch.object(Log, "swap_in", swap_in),
+            patch("quorumlog.partitions.compaction.compaction.swap_in_cleaned", swap_in),
         ):
             done = compact(self.partition, self.host, wall_ms=wall_ms, free_bytes=free_bytes)
         assert done is not None
