@@ -12,6 +12,7 @@ from uuid import UUID
 
 from msgspec.structs import replace
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.errors import NOT_REPEATED
 from quorumlog.wire.ids import NodeId
@@ -70,7 +71,6 @@ from .requests import (
 )
 from .search import Search
 from .sessions import Sessions
-from .steps import finish
 from .sweep import Sweep
 
 __all__ = ["Controller", "ControllerConfig", "ControllerResult"]
@@ -359,7 +359,7 @@ class Controller:
             case ReportLoads():
                 return self._balancer.report(draft, request)
             case DescribeBalance():
-                return finish(self.describe_balance())
+                return run_to_end(self.describe_balance())
             case CreateAcls():
                 return acls.create_acls(draft, request)
             case DeleteAcls():

@@ -9,6 +9,7 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import Any
 
+from quorumlog.host.pausable import Pausable, run_to_end
 from quorumlog.proto import metadata_pb2
 from quorumlog.wire.identity import FORMATTED, UPGRADED
 from quorumlog.wire.ids import Term
@@ -41,7 +42,6 @@ from .records import (
 )
 from .replay import replay_all
 from .snapshot_parts import split_snapshot
-from .steps import Steps, finish
 
 NOBODY = -1
 RECORDS_AT_ONCE_MAX = 1_000  # of a snapshot that is being loaded
@@ -92,9 +92,9 @@ class MetadataMachine:
 
     def restore(self, index: int, data: bytes) -> None:
         """Replace the image with a snapshot of the state after entry `index`. Raises CorruptRecord."""
-        finish(self.restore_in_steps(index, data))
+        run_to_end(self.restore_in_steps(index, data))
 
-    def restore_in_steps(self, index: int, data: bytes, records_at_once_max: int = RECORDS_AT_ONCE_MAX) -> Steps[None]:
+    def restore_in_steps(self, index: int, data: bytes, records_at_once_max: int = RECORDS_AT_ONCE_MAX) -> Pausable[None]:
         """Do what `restore` does, with pauses. The image changes only in the last step, and nothing may be applied meanwhile."""
         image = yield from _loading(data, self._supported, records_at_once_max)
         if image.cluster_id != self.image.cluster_id:
@@ -145,10 +145,10 @@ def _piece(**fields: Any) -> bytes:
 
 def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
     """Parse a snapshot into an image. Raises CorruptRecord or UnsupportedLevel."""
-    return finish(_loading(data, supported, RECORDS_AT_ONCE_MAX))
+    return run_to_end(_loading(data, supported, RECORDS_AT_ONCE_MAX))
 
 
-def _loading(data: bytes, supported: Levels, records_at_once_max: int) -> Steps[Image]:
+def _loading(data: bytes, supported: Levels, records_at_once_max: int) -> Pausable[Image]:
     """Parse and replay a snapshot in parts. Even on a thread, one call of Protobuf for all of it would stop the event loop."""
     try:
         own_fields, parts = yield from split_snapshot(data, records_at_once_max)

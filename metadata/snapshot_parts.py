@@ -5,9 +5,8 @@ A Protobuf message is a series of fields, and any run of whole fields is again a
     field:  key (varint: number << 3 | wire type) | a varint, 8 bytes, length (varint) and that many bytes, or 4 bytes
 """
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.proto import metadata_pb2
-
-from .steps import Steps
 
 VARINT, FIXED_64, WITH_LENGTH, FIXED_32 = 0, 1, 2, 5
 RECORD_KEY = metadata_pb2.Snapshot.RECORDS_FIELD_NUMBER << 3 | WITH_LENGTH
@@ -15,7 +14,7 @@ VARINT_BYTES_MAX = 10
 PARTS_PER_STEP = 10  # to find a record takes a tenth of the time to replay it
 
 
-def split_snapshot(data: bytes, records_per_part: int) -> Steps[tuple[bytes, list[slice]]]:
+def split_snapshot(data: bytes, records_per_part: int) -> Pausable[tuple[bytes, list[slice]]]:
     """Return the fields that are not records as one message, and the ranges of `data` that have the records.
 
     Raises ValueError if the data is no series of fields.

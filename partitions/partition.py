@@ -26,6 +26,7 @@ from collections.abc import Container, Sequence
 from typing import Any
 from uuid import UUID
 
+from quorumlog.host.pausable import Pausable, run_to_end
 from quorumlog.host.ports import Disk, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import PartitionState, RemoteLog, Truncation
@@ -43,7 +44,6 @@ from .log.log import Log, opening_log
 from .log.recovery import RecoveryReport
 from .log.retention import NOTHING_EXPIRED_MS, is_expired, retained_from
 from .log.unsaved import PendingSyncs
-from .pausable import Pausable, run_to_end
 from .producers.states import ProducerState
 from .reading import PartitionReader
 from .remote.retention import is_locally_expired, local_start

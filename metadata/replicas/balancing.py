@@ -15,6 +15,8 @@ from enum import Enum, auto
 from functools import partial
 from itertools import chain
 
+from quorumlog.host.pausable import Pausable
+
 from ..configs.balance import DATA_ENABLE, RUN, BalanceConfig, balance_config, progress_records
 from ..configs.maintenance import decommissioned_nodes, drained_nodes
 from ..draft import ControllerConfig, Draft
@@ -22,7 +24,6 @@ from ..elections import change_between
 from ..image import Image, PartitionState
 from ..records import PartitionChange, Record
 from ..requests import Done
-from ..steps import Steps
 from .balance import TRAFFIC, Planner, obstacle_in
 from .loads import Loads
 from .reassignment import cancel, move
@@ -35,7 +36,7 @@ SHOWN_MAX = 1_000  # moves in one description
 PLAN_AGE_MAX_S = 60.0  # then the loads are read again
 EFFORT_PER_PAUSE = 50_000  # a search that has found nothing with this effort doubles the pause before the next one
 
-Description = Steps[DescribeBalanceReply]
+Description = Pausable[DescribeBalanceReply]
 
 
 class Progress(Enum):

@@ -42,10 +42,10 @@ from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Term
 
+from ..slices import SlicedWork
 from .answers import CommittedReply
 from .cluster_view import ClusterView
 from .quorum_events import COMMAND_BYTES_MAX
-from .shared_work import SharedWork
 
 logger = logging.getLogger(__name__)
 
@@ -93,7 +93,7 @@ class ActiveController:
         self._sweep_proposal: asyncio.Future[int] | None = None  # the proposal of the newest part of a large failover
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = NEVER  # when it is due
-        self._description: SharedWork[DescribeBalanceReply] | None = None  # the newest one of the balance
+        self._description: SlicedWork[DescribeBalanceReply] | None = None  # the newest one of the balance
         self._next_handover_at = -NEVER
 
     @property
@@ -144,7 +144,7 @@ class ActiveController:
             await self._description.result()
         controller = self._require_controller()
         if self._description is None or self._description.is_done:
-            self._description = SharedWork(controller.describe_balance())
+            self._description = SlicedWork(controller.describe_balance())
         reply = await self._description.result()
         if self._controller is not controller:  # its speculative image may never be committed
             raise ClusterError(ErrorCode.not_controller, "the controller changed while it planned")

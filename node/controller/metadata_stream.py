@@ -15,21 +15,21 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from itertools import islice
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import PeerGone, Peers, PeerStream
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import RECORDS_AT_ONCE_MAX, MetadataMachine, pieces_of
 from quorumlog.metadata.records import Record
-from quorumlog.metadata.steps import Steps
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.ids import NodeId
 
 from ..peers.last_release import OLD_METADATA_STREAM, old_metadata_update
 from ..peers.parsing import parsed
 from ..retry import retry_while_peer_gone
+from ..slices import SlicedWork
 from ..tasks import Tasks, cancel_and_wait, wait_at_most
 from .cluster_view import ClusterView
-from .shared_work import SharedWork
 from .voter_addresses import VoterAddresses, addresses_message, read_addresses, voter_after
 
 logger = logging.getLogger(__name__)
@@ -59,7 +59,7 @@ class _Change:
         return pb.MetadataUpdate(index=self.index, records=encode_records(self.records, time_ms=self.time_ms)).SerializeToString()
 
 
-class _Snapshot(SharedWork[bytes]):
+class _Snapshot(SlicedWork[bytes]):
     """The message with the snapshot of one image. It is serialized when the first observer needs it."""
 
     def __init__(self, image: Image, records_at_once_max: int) -> None:
@@ -67,7 +67,7 @@ class _Snapshot(SharedWork[bytes]):
         self.index = image.index
 
 
-def _serializing(image: Image, records_at_once_max: int) -> Steps[bytes]:
+def _serializing(image: Image, records_at_once_max: int) -> Pausable[bytes]:
     pieces = pieces_of(image)
     parts = [b"".join(islice(pieces, records_at_once_max))]
     for first in pieces:
@@ -267,7 +267,7 @@ class MetadataObserver:
         own_index = self._machine.image.index
         match update.WhichOneof("content"):
             case "snapshot" if update.index > own_index:
-                await SharedWork(self._machine.restore_in_steps(update.index, update.snapshot, self._part_size)).result()
+                await SlicedWork(self._machine.restore_in_steps(update.index, update.snapshot, self._part_size)).result()
             case "snapshot" if update.index < own_index:  # a voter that is behind must not set this node back
                 raise PeerGone(f"the voter is at {update.index}, behind our {own_index}")
             case "records" if update.index > own_index:

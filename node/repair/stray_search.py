@@ -12,8 +12,8 @@ from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
 from quorumlog.wire.ids import TopicIdPartition
 
-from ..chunks import InParts
 from ..replication.replicas import Replicas
+from ..slices import InParts
 from .strays import Strays
 
 

@@ -5,12 +5,12 @@ from collections.abc import Callable
 from functools import partial
 from itertools import islice
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import KVStore, Worker
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.pausable import Pausable
 
+from ..slices import SlicedWork, SliceLimit
 from ..tasks import Tasks
-from .slices import Slices
 
 PARTITIONS_AT_ONCE_MAX = 200  # that share a sync of the store
 
@@ -23,11 +23,11 @@ class Deletions:
     """
 
     def __init__(
-        self, store: KVStore, worker: Worker, slices: Slices, tasks: Tasks, *, on_deleted: Callable[[Partition], None]
+        self, store: KVStore, worker: Worker, slice_limit: SliceLimit, tasks: Tasks, *, on_deleted: Callable[[Partition], None]
     ) -> None:
         self._store = store
         self._worker = worker
-        self._slices = slices
+        self._slice_limit = slice_limit
         self._tasks = tasks
         self._on_deleted = on_deleted
         self._waiting: dict[Partition, None] = {}
@@ -75,5 +75,6 @@ class Deletions:
             yield from deletion
 
     async def _run_in_thread(self, work: Pausable[None]) -> None:
-        while not await self._worker.run(partial(self._slices.run_one, work)):
+        sliced = SlicedWork(work, self._slice_limit)
+        while not await self._worker.run(sliced.run_slice):
             pass

@@ -11,16 +11,15 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
+from quorumlog.host.pausable import Pausable, run_to_end
 from quorumlog.host.ports import KVStore, Worker, WriteBatch
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.keys import Keys, put_blank
-from quorumlog.partitions.pausable import Pausable, run_to_end
 from quorumlog.wire.ids import TopicIdPartition
 
-from ..chunks import PAUSE_S
+from ..slices import PAUSE_S, SlicedWork, SliceLimit
 from ..summaries import LogSummary
 from ..tasks import Tasks, cancel_and_wait
-from .slices import Slices
 
 logger = logging.getLogger(__name__)
 
@@ -44,7 +43,7 @@ class Openings:
         self,
         store: KVStore,
         worker: Worker,
-        slices: Slices,
+        slice_limit: SliceLimit,
         tasks: Tasks,
         *,
         open_some: Callable[[Group], Pausable[None]],
@@ -54,12 +53,12 @@ class Openings:
         self._at_once_max = at_once_max
         self._store = store
         self._worker = worker
-        self._slices = slices
+        self._slice_limit = slice_limit
         self._tasks = tasks
         self._open_some = open_some
         self._on_all_open = on_all_open
         self.waiting: dict[TopicIdPartition, bool] = {}  # True if it is known to be blank
-        self._begun: deque[tuple[Group, Pausable[None]]] = deque()  # with the rest of their work
+        self._begun: deque[tuple[Group, SlicedWork[None]]] = deque()  # with the rest of their work
         self._summary = LogSummary(logger)  # of those that had to wait
         self._task: asyncio.Task[None] | None = None
         self._is_store_synced = True
@@ -83,8 +82,8 @@ class Openings:
         keys = [key for key in keys if not self._has_begun(key)]
         if len(keys) <= self._at_once_max:
             group = Group({key: self.waiting.pop(key, key in created) for key in keys}, summary)
-            work = self._open_some(group)
-            if self._slices.run_one(work):
+            work = SlicedWork(self._open_some(group), self._slice_limit)
+            if work.run_slice():
                 return
             group.summary = self._summary
             self._begun.append((group, work))
@@ -116,9 +115,9 @@ class Openings:
             if not self._begun:
                 keys = list(islice(self.waiting, self._at_once_max))
                 group = Group({key: self.waiting.pop(key) for key in keys}, self._summary)
-                self._begun.append((group, self._open_some(group)))
+                self._begun.append((group, SlicedWork(self._open_some(group), self._slice_limit)))
             _, work = self._begun[0]
-            await self._slices.run(work)
+            await work.result()
             self._begun.popleft()
             await sleep(PAUSE_S)
         self._summary.log(cause)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
 from uuid import UUID
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import Clock, Disk, KVStore, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
@@ -26,12 +27,11 @@ from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, delete_directory
 from quorumlog.partitions.log.unsaved import PendingSyncs
 from quorumlog.partitions.partition import Partition, PartitionSettings, begin_deletion
-from quorumlog.partitions.pausable import Pausable
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition, TopicPartition
 
-from ..chunks import PAUSE_S, InParts
 from ..clocks.agreed_clock import AgreedClock
+from ..slices import PAUSE_S, InParts, SliceLimit
 from ..summaries import CHANGES, LogSummary, cause_of
 from ..tasks import Tasks, cancel_and_wait
 from .cold_reads import ColdReads
@@ -41,7 +41,6 @@ from .handovers import Handovers
 from .leader_changes import LeaderChanges
 from .log_comparisons import LogComparisons
 from .openings import Group, Openings
-from .slices import Slices
 
 logger = logging.getLogger(__name__)
 
@@ -96,12 +95,14 @@ class Replicas:
         self.log_comparisons = LogComparisons(self.effects, self.handovers, clock, tasks, is_live=self._is_live)
         self.leader_changes = LeaderChanges(clock, tasks, reconcile=self._reconcile_postponed)
         self.effects.subscribe(self.leader_changes)
-        self.slices = Slices(clock.now, STEPS_FOR_A_PARTITION * settings.handled_at_once_max)
-        self._deletions = Deletions(store, store_worker or flush_worker, self.slices, tasks, on_deleted=self._on_segments_deleted)
+        self.slice_limit = SliceLimit(clock.now, STEPS_FOR_A_PARTITION * settings.handled_at_once_max)
+        self._deletions = Deletions(
+            store, store_worker or flush_worker, self.slice_limit, tasks, on_deleted=self._on_segments_deleted
+        )
         self._openings = Openings(
             store,
             flush_worker,
-            self.slices,
+            self.slice_limit,
             tasks,
             open_some=self._open_some,
             on_all_open=self.effects.settings_changed,  # their settings may request a check or a compaction

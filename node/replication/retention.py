@@ -2,12 +2,13 @@
 
 from typing import NamedTuple
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms, retention_obstacle
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.pausable import Pausable
 
+from ..slices import SlicedWork
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
 
@@ -45,7 +46,7 @@ class Retention:
             await sleep(interval_s)
             self._obstacles = {partition: kept for partition, kept in self._obstacles.items() if not partition.status.is_retired}
             async for part in self._schedule.in_parts():
-                await self._replicas.slices.run(self._apply_singly(part))
+                await SlicedWork(self._apply_singly(part), self._replicas.slice_limit).result()
 
     def apply_now(self) -> None:
         self._apply(self._schedule.due())

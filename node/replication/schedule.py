@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from quorumlog.host.ports import NEVER, Clock
 from quorumlog.partitions.partition import Partition
 
-from ..chunks import InParts
+from ..slices import InParts
 from .effects import AppendedBatches, PartitionListener
 from .replicas import Replicas
 

@@ -17,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.internal_topics import is_internal
@@ -30,7 +31,6 @@ from ..budgets import MemoryShare
 from ..keys import Keys, delete_kind
 from ..log.directory import Location
 from ..log.part import DiscardPoint, DropPoint, StoredBatch
-from ..pausable import Pausable
 from ..results import EarlierState, LackedState, StatePart
 from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
 from .content import hash_content, hash_key_and_value

@@ -9,6 +9,7 @@ Small ordinary batches are applied later, many at once. The parts that they chan
 
 from collections.abc import Sequence
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import CONTROL, BatchHeader
@@ -18,7 +19,6 @@ from ..budgets import StorageBudgets
 from ..dedup.dedup import Dedup, forget_saved, reconfigure_dedup
 from ..delays.index import EntryIndex
 from ..keys import delete_kind
-from ..pausable import Pausable
 from ..producers.aborted import AbortedIndex
 from ..producers.earlier import EarlierProducers
 from ..producers.history import ProducerHistory

@@ -3,6 +3,7 @@
 from contextlib import closing
 from uuid import UUID
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import Disk, KVStore, StorageError, WriteBatch
 from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset, TopicPartition
@@ -10,7 +11,6 @@ from quorumlog.wire.values import Value
 
 from ..budgets import FileShare
 from ..keys import Keys, SegmentRecord, put_segment
-from ..pausable import Pausable
 from .segment import Segment, base_offset_of, file_name
 
 LOGS_DIRECTORY = "logs"

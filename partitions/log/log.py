@@ -15,6 +15,7 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
+from quorumlog.host.pausable import Pausable, run_to_end
 from quorumlog.host.ports import Buffer, DiskFile, StorageError, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import CONTROL, LENGTH_OVERHEAD, NO_TIMESTAMP, BatchHeader
@@ -36,7 +37,6 @@ from ..keys import (
     put_truncation,
     put_uncompared_epoch,
 )
-from ..pausable import Pausable, run_to_end
 from ..producers.states import ProducerStates
 from ..results import Batches, CacheMiss, Damage, DivergingEpoch
 from ..settings import PartitionSettings

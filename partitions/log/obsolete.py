@@ -3,7 +3,8 @@
 from collections.abc import Callable, Sequence
 from threading import Lock
 
-from ..pausable import Pausable, run_to_end
+from quorumlog.host.pausable import Pausable, run_to_end
+
 from .directory import Location
 from .segment import Segment
 

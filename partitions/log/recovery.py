@@ -10,7 +10,7 @@ valid batches end before the files do, there are three cases:
   last checkpoint and damaged since. The log is left unchanged, and the controller decides (`metadata/torn_tails.py`).
   A valid end is in doubt, too, if the journal was damaged. All bytes that may have depended on it are then checked (`holes.py`).
 
-Recovery can be paused after each segment, and after a few batches or event ids (`pausable.py`).
+Recovery can be paused after each segment, and after a few batches or event ids (`host/pausable.py`).
 
 If the store has no checkpoint, because it was lost, the whole log is read. An invalid batch before valid ones is then damage.
 
@@ -32,6 +32,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.wire.batches import NO_TIMESTAMP, BatchError, read_header
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -58,7 +59,6 @@ from ..keys import (
     read_uncompared_epoch,
     scan_segments,
 )
-from ..pausable import Pausable
 from ..results import CommittedRecord, Damage
 from .derived import Derived
 from .directory import Location

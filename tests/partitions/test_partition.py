@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from kafka.record.memory_records import MemoryRecords
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import WriteBatch
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.partitions.flushing import sync_together
@@ -16,7 +17,6 @@ from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole, begin_deletion
-from quorumlog.partitions.pausable import run_to_end
 from quorumlog.partitions.replication.following import MustSaveRecords
 from quorumlog.partitions.results import AppendResult, CommittedRecord, DivergingEpoch, FollowerPosition, OutOfRange
 from quorumlog.wire.batches import HEADER_SIZE

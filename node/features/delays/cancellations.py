@@ -25,9 +25,9 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.records.delay_entries import CancellationTarget, decode_targets, encode_targets
 
-from ...chunks import InParts
 from ...leading.partition_tasks import PartitionTasks
 from ...peers.parsing import parsed
+from ...slices import InParts
 from ..feature import NodeParts
 from .runner import Runner
 

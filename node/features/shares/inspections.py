@@ -16,9 +16,9 @@ from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import NodeId, TopicIdPartition, TopicPartition
 from quorumlog.wire.values import Value
 
-from ...chunks import InParts
 from ...coordination.replies import read_only_operation
 from ...peers.parsing import parsed
+from ...slices import InParts
 from ..feature import NodeParts
 from .sessions import ShareSessions
 from .share_partition import SharePartition

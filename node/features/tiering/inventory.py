@@ -15,7 +15,7 @@ from quorumlog.partitions.remote.manifest import NO_STAMP, Manifest
 from quorumlog.partitions.remote.orphans import unlisted
 from quorumlog.wire.ids import Offset
 
-from ...chunks import PAUSE_S, InParts
+from ...slices import PAUSE_S, InParts
 from .context import TieringContext
 from .maintenance import MaintenanceJob
 from .manifest_store import ManifestChanged, ManifestStore

@@ -19,7 +19,7 @@ from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.partitions.remote.segment_object import PackedSegment, entry_only, extended
 from quorumlog.wire.ids import Offset
 
-from ...chunks import InParts
+from ...slices import InParts
 from .context import TieringContext
 from .maintenance import MaintenanceJob
 from .manifest_store import ManifestChanged, ManifestStore, ManifestUnreadable

@@ -13,7 +13,7 @@ from quorumlog.partitions.remote.layout import TOPICS, partition_directory, topi
 from quorumlog.partitions.remote.orphans import abandoned, has_manifest
 from quorumlog.wire.errors import ClusterError
 
-from ...chunks import InParts
+from ...slices import InParts
 from ..feature import NodeParts
 from .bucket import ClaimedBucket
 from .health import TieringHealth

@@ -8,8 +8,8 @@ from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.partitions.partition import Partition
 
-from ...chunks import InParts
 from ...loop_budget import TURN_S
+from ...slices import InParts
 from ...tasks import Tasks, cancel_and_wait
 
 EARLY_SHARE = 0.4  # of the delay: a partition is visited so much earlier, if the task is awake anyway

@@ -15,7 +15,7 @@ from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.repair.stored import file_size
 
-from ...chunks import PAUSE_S
+from ...slices import PAUSE_S
 
 logger = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.partitions.journal.file import NotCreated, create_journal, remove_journal
 from quorumlog.partitions.journal.journal import RING_SIZE_MIN, Journal
 
-from ...chunks import InParts
+from ...slices import InParts
 from ...tasks import Tasks
 from ..node_health.disk_space import DiskSpace
 from ..wakeup import Wakeup

@@ -8,6 +8,7 @@ from typing import Any
 from unittest.mock import Mock
 from uuid import UUID
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.node.clocks.agreed_clock import AgreedClock
@@ -18,7 +19,6 @@ from quorumlog.node.replication.schedule import ChangedPartitions
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
 from quorumlog.partitions.partition import Partition, begin_deletion
-from quorumlog.partitions.pausable import run_to_end
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.compaction.stage import COMPACT, put, records

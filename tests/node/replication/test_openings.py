@@ -8,20 +8,19 @@ from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import PartitionRecord, RemoveTopic
-from quorumlog.node.chunks import PAUSE_S
 from quorumlog.node.loop_budget import TURN_S
 from quorumlog.node.repair.scrubber import Scrubber
 from quorumlog.node.replication.follower_side import FollowerSide
 from quorumlog.node.replication.replicas import STEPS_FOR_A_PARTITION, Replicas
-from quorumlog.node.replication.slices import Slices
+from quorumlog.node.slices import PAUSE_S, SlicedWork, SliceLimit
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.keys import stored_partitions
 from quorumlog.partitions.partition import PartitionSettings, ReplicaRole
-from quorumlog.partitions.pausable import run_to_end
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.clock import SimClock
@@ -266,7 +265,7 @@ def segment_count(machine: Machine) -> int:
 def test_a_slice_ends_when_its_time_is_spent() -> None:
     done = []
     work = (done.append(step) for step in range(100))
-    assert not Slices(lambda: len(done) * TURN_S / 4, steps_max=1000).run_one(work)
+    assert not SlicedWork(work, SliceLimit(lambda: len(done) * TURN_S / 4, steps_max=1000)).run_slice()
     assert len(done) == 4
 
 

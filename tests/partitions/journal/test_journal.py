@@ -4,12 +4,12 @@ import itertools
 
 import pytest
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.flushing import TAILS_BYTES_MAX
 from quorumlog.partitions.journal.file import create_journal
 from quorumlog.partitions.journal.journal import RING_SIZE_MIN
 from quorumlog.partitions.partition import begin_deletion
-from quorumlog.partitions.pausable import run_to_end
 from tests.partitions.compaction.stage import close_segment, compact
 
 from .stage import LARGE, Storage

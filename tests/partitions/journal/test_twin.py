@@ -9,9 +9,9 @@ from contextlib import suppress
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
+from quorumlog.host.pausable import run_to_end
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.partition import begin_deletion
-from quorumlog.partitions.pausable import run_to_end
 from tests.partitions.compaction.stage import compact, put, records
 from tests.sorting import examples
 

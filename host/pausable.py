@@ -1,4 +1,4 @@
-"""Long work as a generator, which yields wherever its caller may pause it. `node/replication/slices.py` does that by time."""
+"""Long work as a generator, which yields wherever its caller may pause it. `node/slices.py` runs it with pauses."""
 
 from collections.abc import Generator
 from typing import cast
