@@ -1,57 +1,49 @@
 """All partitions on this node. They are opened, deleted and given their roles according to the cluster image."""
 
-import asyncio
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import islice
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from uuid import UUID
 
 from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import Clock, Disk, KVStore, Worker
-from quorumlog.host.sleep import sleep
-from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
-from quorumlog.metadata.fences import Fences
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.records import (
     ConfigRecord,
-    MirroredRecord,
-    PartitionChange,
     PartitionRecord,
     Record,
-    RemoteRecord,
-    RemoveTopic,
 )
 from quorumlog.partitions.budgets import StorageBudgets
 from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, delete_directory
 from quorumlog.partitions.log.unsaved import PendingSyncs
-from quorumlog.partitions.partition import Partition, PartitionSettings, begin_deletion
+from quorumlog.partitions.partition import Partition, PartitionSettings
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicIdPartition, TopicPartition
 
 from ..clocks.agreed_clock import AgreedClock
-from ..slices import PAUSE_S, InParts, SliceLimit
+from ..slices import InParts, SliceLimit
 from ..summaries import CHANGES, LogSummary, cause_of
-from ..tasks import Tasks, cancel_and_wait
+from ..tasks import Tasks
 from .cold_reads import ColdReads
 from .deletions import Deletions
 from .effects import Effects
 from .handovers import Handovers
+from .image_changes import affected_keys, all_keys, state_in
 from .leader_changes import LeaderChanges
 from .log_comparisons import LogComparisons
 from .openings import Group, Openings
+from .removals import Removals
+from .replica_settings import ReplicaSettings
 
 logger = logging.getLogger(__name__)
 
-DELETED_AT_ONCE_MAX = 50
-CONFIGURED_AT_ONCE_MAX = 200
 STEPS_FOR_A_PARTITION = 10  # converts `handled_at_once_max` into the steps of a slice
 
 
 class Replicas:
-    """The set of partition replicas on this node, which it opens, updates and deletes to match the cluster image.
+    """The set of partition replicas on this node, which it keeps equal to what the cluster image assigns.
 
+    It decides which partitions exist, and their roles. `Openings`, `Removals` and `ReplicaSettings` do the slow parts of that.
     The node owns it.
     """
 
@@ -78,7 +70,7 @@ class Replicas:
         self._disk = disk
         self._store = store
         self._clock = clock
-        self._agreed_clock = agreed_clock or AgreedClock(clock)
+        self.agreed_clock = agreed_clock or AgreedClock(clock)
         self._settings = settings
         self.broker_defaults = broker_defaults
         self.partitions: dict[TopicPartition, Partition] = {}
@@ -108,19 +100,11 @@ class Replicas:
             on_all_open=self.effects.settings_changed,  # their settings may request a check or a compaction
             at_once_max=settings.opened_at_once_max,
         )
-        self._tasks = tasks
         self.image: Image | None = None
-        self._fences: Fences | None = None
-        self._configs: dict[str, TopicConfig] = {}  # by the present image: the partitions of a topic share one
-        # So do topics with equal settings, unless only one of them is internal.
-        self._configs_by_overrides: dict[tuple[bool, frozenset[tuple[str, str]]], TopicConfig] = {}
-        self._announcement: asyncio.Task[None] | None = None
-        self._unannounced: dict[Partition, None] = {}  # partitions whose listeners have yet to learn of new settings
-        self._deleting: set[TopicIdPartition] = set()  # their files are deleted before they may be opened again
-        self._reopening: set[Partition] = set()  # repaired, and not closed yet
-        self._idle: list[Partition] = []  # those of `_deleting` whose files are no longer in use
-        self._deletion: asyncio.Task[None] | None = None
-        self._is_closing = False
+        self._topic_settings = ReplicaSettings(node_id, broker_defaults, self.effects, tasks)
+        self._removals = Removals(
+            self.effects, self._deletions, tasks, existing_topics=self._existing_topics, on_removed=self._on_removed
+        )
 
     # --- finding
 
@@ -162,12 +146,12 @@ class Replicas:
 
     def is_in_use(self, key: TopicIdPartition) -> bool:
         """Return whether the partition is open, waits to be opened, or is being deleted (a flush may still use its files)."""
-        return key in self.by_id or key in self._deleting or key in self._openings
+        return key in self.by_id or key in self._removals or key in self._openings
 
     @property
     def is_opening(self) -> bool:
         """Whether partitions wait to be opened. Nothing is known yet of their damage."""
-        return bool(self._openings or self._reopening)
+        return bool(self._openings or self._removals.reopening)
 
     # --- the cluster image
 
@@ -176,8 +160,7 @@ class Replicas:
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """Open, delete and reconfigure the local partitions according to a new image. `records` is None after a snapshot."""
-        self._configs.clear()
-        self._configs_by_overrides.clear()
+        self._topic_settings.on_image()
         if not self.is_registered:
             # Until the image has this process's registration, it describes the previous process. To continue as leader in
             # its epoch, without its unsynced records, would put different records at offsets that followers have.
@@ -186,12 +169,12 @@ class Replicas:
                 return
             self.is_registered = True
             records = None
-        self._apply_fences(image)
+        self._topic_settings.apply_fences(image, self.by_id.values())
         if records is None:
-            self._reconcile(image, self._all_keys(image) | self.by_id.keys(), cause_of(None))
-            self._apply_configs(image, self.by_id.values())
+            self._reconcile(image, all_keys(image) | self.by_id.keys(), cause_of(None))
+            self._topic_settings.apply_configs(image, self.by_id.values())
             return
-        if touched := self._affected_keys(records):
+        if touched := affected_keys(records, self.by_id):
             created = {
                 (record.state.topic_id, record.state.partition) for record in records if isinstance(record, PartitionRecord)
             }
@@ -199,47 +182,11 @@ class Replicas:
         self.image = image
         topics = {record.name for record in records if isinstance(record, ConfigRecord) and record.kind == "topic"}
         if image.level != old.level or any(isinstance(record, ConfigRecord) and record.kind == "broker" for record in records):
-            self._apply_configs(image, self.by_id.values())
+            self._topic_settings.apply_configs(image, self.by_id.values())
         elif topics:
-            self._apply_configs(image, [partition for partition in self.by_id.values() if partition.tp.topic in topics])
-
-    def _apply_fences(self, image: Image) -> None:
-        """Fence the partitions that the image fences, and lift the fences of the others."""
-        old = self._fences
-        if old is not None and old.holds_for(image):
-            return
-        self._fences = fences = Fences(image)
-        changed = [
-            partition
-            for partition in (self.by_id.values() if old or fences else ())
-            if partition.fence != fences.reason(partition.tp.topic)
-        ]
-        for partition in changed:
-            partition.apply_fence(fences.reason(partition.tp.topic))
-        if changed:
-            self._announce_soon(changed)
-
-    def _affected_keys(self, records: tuple[Record, ...]) -> set[TopicIdPartition]:
-        """Return the keys of the partitions that these metadata records affect."""
-        keys: set[TopicIdPartition] = set()
-        whole_topic_ids: set[UUID] = set()
-        for record in records:
-            match record:
-                case PartitionRecord(state=state):
-                    keys.add((state.topic_id, state.partition))
-                case (
-                    PartitionChange(topic_id=topic_id, partition=partition) | RemoteRecord(topic_id=topic_id, partition=partition)
-                ):
-                    keys.add((topic_id, partition))
-                case RemoveTopic(topic_id=topic_id) | MirroredRecord(topic_id=topic_id):
-                    whole_topic_ids.add(topic_id)
-                case _:
-                    pass
-        return keys | {key for key in self.by_id if key[0] in whole_topic_ids} if whole_topic_ids else keys
-
-    @staticmethod
-    def _all_keys(image: Image) -> set[TopicIdPartition]:
-        return {(topic.topic_id, index) for topic in image.topics.values() for index in topic.partitions}
+            self._topic_settings.apply_configs(
+                image, [partition for partition in self.by_id.values() if partition.tp.topic in topics]
+            )
 
     def _reconcile(
         self, image: Image, keys: Iterable[TopicIdPartition], cause: str = "", created: Collection[TopicIdPartition] = ()
@@ -249,7 +196,7 @@ class Replicas:
         summary = LogSummary(logger)
         to_open = []
         for key in sorted(keys, key=lambda key: (key[0].int, key[1])):
-            state = _state_in(image, key)
+            state = state_in(image, key)
             partition = self.by_id.get(key)
             if state is not None and partition is not None and self.leader_changes.postpones(partition, state, image):
                 continue
@@ -258,7 +205,7 @@ class Replicas:
                     self._remove(partition, summary, is_elsewhere=state is not None)
             elif partition is not None:
                 self._apply_state(partition, state, summary)
-            elif key not in self._deleting:
+            elif key not in self._removals:
                 to_open.append(key)
         self._openings.open(to_open, created, summary, cause)
         summary.log(cause)
@@ -301,7 +248,7 @@ class Replicas:
         try:
             for key, is_blank in list(group.is_blank.items()):
                 assert self.image is not None
-                state = _state_in(self.image, key)
+                state = state_in(self.image, key)
                 if state is None or self.node_id not in state.replicas:
                     del group.is_blank[key]  # it was deleted or moved while it waited; `StraySearch` finds what is left
                     continue
@@ -321,15 +268,11 @@ class Replicas:
         """Give a recovered partition its present settings and role, or delete it if it has left this node meanwhile."""
         assert self.image is not None
         key = (partition.topic_id, partition.tp.partition)
-        state = _state_in(self.image, key)
+        state = state_in(self.image, key)
         if state is None or self.node_id not in state.replicas:
-            self._deleting.add(key)
-            self._delete_soon(partition)
+            self._removals.delete_unused(partition)
             return
-        if (config := self._config_of(self.image, partition.tp.topic)) is not partition.config:
-            partition.apply_config(config)
-        if self._fences:
-            partition.apply_fence(self._fences.reason(partition.tp.topic))
+        self._topic_settings.apply_to_opened(self.image, partition)
         self._deletions.watch(partition)
         self.partitions[partition.tp] = self.by_id[key] = partition
         self._apply_state(partition, state, summary)
@@ -343,9 +286,9 @@ class Replicas:
             node_id=self.node_id,
             disk=self._disk,
             store=self._store,
-            config=self._config_of(image, name),
+            config=self._topic_settings.config_of(image, name),
             settings=self._settings,
-            wall_ms=self._agreed_clock.wall_ms(),
+            wall_ms=self.agreed_clock.wall_ms(),
             is_blank=is_blank,
             unsaved=unsaved,
             journal=self.journal,
@@ -359,60 +302,28 @@ class Replicas:
         deleted_error = ClusterError(ErrorCode.unknown_topic_or_partition, f"{partition.tp} was deleted")
         moved_error = ClusterError(ErrorCode.not_leader_or_follower, f"{partition.tp} was moved away from node {self.node_id}")
         self._detach(partition, moved_error if is_elsewhere else deleted_error)
-        self._tasks.spawn(self._delete_when_idle(partition), f"delete {partition.tp}")
+        self._removals.delete(partition)
 
     def open_again(self, partition: Partition) -> None:
         """Close a partition whose files or keys have been corrected, and recover it anew."""
         self._detach(partition, ClusterError(ErrorCode.not_leader_or_follower, f"{partition.tp} is opened again"))
-        self._reopening.add(partition)
-        self._tasks.spawn(self._open_when_idle(partition), f"open {partition.tp} again")
+        self._removals.close_to_reopen(partition)
 
     def _detach(self, partition: Partition, error: ClusterError) -> None:
-        """Take a partition out of use. It is not opened again while its key is in `_deleting`."""
+        """Take a partition out of use. The caller hands it to `Removals`."""
         self.effects.detach(partition, error)
         if self.partitions.get(partition.tp) is partition:
             del self.partitions[partition.tp]
-        key = (partition.topic_id, partition.tp.partition)
-        del self.by_id[key]
-        self._deleting.add(key)
+        del self.by_id[partition.topic_id, partition.tp.partition]
 
-    async def _open_when_idle(self, partition: Partition) -> None:
-        await self.effects.before_deletion(partition)
-        partition.close()
-        self._deletions.forget(partition)
-        key = (partition.topic_id, partition.tp.partition)
-        self._deleting.discard(key)
-        self._reopening.discard(partition)
+    def _existing_topics(self) -> Container[UUID]:
         assert self.image is not None
-        self._reconcile(self.image, [key], "it was repaired")
+        return self.image.topic_names
 
-    async def _delete_when_idle(self, partition: Partition) -> None:
-        await self.effects.before_deletion(partition)
-        self._delete_soon(partition)
-
-    def _delete_soon(self, partition: Partition) -> None:
-        self._idle.append(partition)
-        if self._deletion is None and not self._is_closing:
-            self._deletion = self._tasks.spawn(self._delete_idle(), "delete partitions")
-
-    async def _delete_idle(self) -> None:
-        """Delete the files of removed partitions in chunks, because thousands of them take seconds."""
-        while self._idle:
-            part = self._idle[:DELETED_AT_ONCE_MAX]
-            self._idle = self._idle[DELETED_AT_ONCE_MAX:]
-            await self._deletions.delete_directories(self._begin_deletion(part))
-            for partition in part:
-                self._deletions.forget(partition)
-            keys = [(partition.topic_id, partition.tp.partition) for partition in part]
-            self._deleting.difference_update(keys)
-            if self.image is not None and not self._is_closing:
-                self._reconcile(self.image, keys)  # they may have been moved back here
-            await sleep(0)
-        self._deletion = None
-
-    def _begin_deletion(self, partitions: list[Partition]) -> Pausable[None]:
+    def _on_removed(self, keys: list[TopicIdPartition], cause: str) -> None:
+        """Open those of the closed or deleted partitions that the image assigns to this node."""
         assert self.image is not None
-        return begin_deletion(partitions, self.image.topic_names)
+        self._reconcile(self.image, keys, cause)
 
     def _on_segments_deleted(self, partition: Partition) -> None:
         """Let the next flush sync the directory, so that a power failure does not bring the files back."""
@@ -420,90 +331,24 @@ class Replicas:
             partition.log.durable.on_names_changed()
             self.effects.perform(partition)
 
-    def _apply_configs(self, image: Image, partitions: Iterable[Partition]) -> None:
-        """Give partitions their settings, and notify the listeners in parts.
-
-        The settings and write steps cannot wait: the controller already counts by the new min.insync.replicas, and the next batch
-        must pass the new checks.
-        """
-        for count, partition in enumerate(partitions):
-            if partition.tp.topic not in image.topics:
-                continue
-            partition.apply_config(self._config_of(image, partition.tp.topic))
-            if count < CONFIGURED_AT_ONCE_MAX:
-                self._announce_config(partition)
-            else:
-                self.effects.configured_early(partition)
-                self._unannounced[partition] = None
-        self.effects.settings_changed()
-        self._announce_soon(())
-
-    def _announce_soon(self, partitions: Iterable[Partition]) -> None:
-        """Have the listeners notified of new settings in the background, for these partitions and those that wait for it."""
-        self._unannounced |= dict.fromkeys(partitions)
-        if self._unannounced and self._announcement is None:
-            self._announcement = self._tasks.spawn(self._announce_remaining(), "announce new settings")
-
-    async def _announce_remaining(self) -> None:
-        while self._unannounced:
-            await sleep(PAUSE_S)
-            for partition in list(islice(self._unannounced, CONFIGURED_AT_ONCE_MAX)):
-                self._announce_config(partition)
-        self._announcement = None
-        self.effects.settings_changed()
-
-    def _announce_config(self, partition: Partition) -> None:
-        self._unannounced.pop(partition, None)
-        if not partition.status.is_retired:
-            self.effects.perform(partition)
-            self.effects.configured(partition)
-
-    def _config_of(self, image: Image, topic: str) -> TopicConfig:
-        if topic not in self._configs:
-            overrides = is_internal(topic), frozenset(image.topic_configs.get(topic, {}).items())
-            if overrides not in self._configs_by_overrides:
-                self._configs_by_overrides[overrides] = effective_topic_config(image, topic, self.broker_defaults, self.node_id)
-            self._configs[topic] = self._configs_by_overrides[overrides]
-        return self._configs[topic]
-
-    # --- maintenance
+    # --- the node's start and stop
 
     async def finish_interrupted_deletion(self) -> None:
         """Delete the files that a crash has left of a log that was being deleted."""
         if self._disk.exists(DELETING_DIRECTORY):
             await self._deletions.delete_directories(delete_directory(self._disk, DELETING_DIRECTORY))
 
-    def apply_retention(self, partitions: Iterable[Partition]) -> None:
-        wall_ms, may_expire = self._agreed_clock.read()
-        for partition in partitions:
-            if partition.status.is_retired:
-                continue
-            partition.roll_if_old(wall_ms)
-            removed_count = partition.apply_retention(wall_ms, may_expire=may_expire)
-            self.effects.perform(partition)
-            if removed_count:
-                log_name = "local log" if partition.config.remote_storage_enable else "log"
-                logger.info(
-                    "%s: %d segments passed retention, %s starts at %d",
-                    partition.tp,
-                    removed_count,
-                    log_name,
-                    partition.log.start_offset,
-                )
-
     async def close(self) -> None:
         """Sync and checkpoint all partitions, so that the next start scans nothing."""
-        self._is_closing = True
-        await cancel_and_wait(self._announcement)
+        self._removals.stop()
+        await self._topic_settings.close()
         await self._openings.close()
         await self.log_comparisons.close()
         await self.leader_changes.close()
-        if self._deletion is not None:
-            await asyncio.wait({self._deletion})
+        await self._removals.wait_for_deletion()
         await self._deletions.close()
         await self.effects.close()
-        if self._idle:
-            await self._deletions.delete_directories(self._begin_deletion(self._idle))
+        await self._removals.delete_remaining()
         for partition in self.by_id.values():
             partition.close()
 
@@ -514,8 +359,3 @@ def _log_recovery(partition: Partition, summary: LogSummary) -> None:
         logger.warning("%s: recovered after a crash: %s", partition.tp, report)
     elif not report.clean:
         summary.add([("recovered", "after a crash")], "%s: recovered after a crash: %s", partition.tp, report)
-
-
-def _state_in(image: Image, key: TopicIdPartition) -> PartitionState | None:
-    name = image.topic_names.get(key[0])
-    return image.partition(name, key[1]) if name is not None else None

@@ -1,5 +1,7 @@
 """Applies retention at intervals, to the partitions that have changed or have something that expires."""
 
+import logging
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from quorumlog.host.pausable import Pausable
@@ -11,6 +13,8 @@ from quorumlog.partitions.partition import Partition
 from ..slices import SlicedWork
 from .replicas import Replicas
 from .schedule import ChangedPartitions, PartitionSchedule
+
+logger = logging.getLogger(__name__)
 
 STALLED_AFTER_S = 600.0
 
@@ -58,7 +62,7 @@ class Retention:
 
     def _apply(self, partitions: list[Partition]) -> None:
         ends_before = {partition: _end_segments(partition) for partition in partitions if not partition.status.is_retired}
-        self._replicas.apply_retention(ends_before)
+        apply_retention(self._replicas, ends_before)
         for partition, ends in ends_before.items():
             self._schedule.postpone(partition, next_expiry_ms(partition))
             self._note_obstacle(partition)
@@ -73,6 +77,21 @@ class Retention:
             first = partition.log.segments[0]
             since = earlier.since if earlier is not None and earlier.first_segment is first else clock.now()
             self._obstacles[partition] = _Obstacle(first, since, reason)
+
+
+def apply_retention(replicas: Replicas, partitions: Iterable[Partition]) -> None:
+    """Roll the old segments of these partitions, and delete the expired ones."""
+    wall_ms, may_expire = replicas.agreed_clock.read()
+    for partition in partitions:
+        if partition.status.is_retired:
+            continue
+        partition.roll_if_old(wall_ms)
+        removed_count = partition.apply_retention(wall_ms, may_expire=may_expire)
+        replicas.effects.perform(partition)
+        if removed_count:
+            log_name = "local log" if partition.config.remote_storage_enable else "log"
+            start_offset = partition.log.start_offset
+            logger.info("%s: %d segments passed retention, %s starts at %d", partition.tp, removed_count, log_name, start_offset)
 
 
 def _end_segments(partition: Partition) -> tuple[Segment, Segment]:

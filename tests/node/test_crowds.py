@@ -13,7 +13,7 @@ from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.metadata.records import ConfigRecord
 from quorumlog.node.handlers import metadata
 from quorumlog.node.kafka.large_requests import PART_ITEMS
-from quorumlog.node.replication import replicas
+from quorumlog.node.replication import replica_settings
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.delays import DELIVER_AFTER
 from quorumlog.wire.records.record import Record, build_batch
@@ -96,7 +96,7 @@ def test_a_new_default_applies_at_once_and_is_announced_in_parts():
         partitions = list(scene.node.replicas.by_id.values())
         seen = []
         with (
-            patch.object(replicas, "CONFIGURED_AT_ONCE_MAX", 2),
+            patch.object(replica_settings, "CONFIGURED_AT_ONCE_MAX", 2),
             patch.object(scene.node.replicas.effects, "configured") as notify,
         ):
             scene.node.cluster.subscribe(
@@ -122,7 +122,7 @@ def test_write_steps_apply_before_a_large_topic_is_announced(is_snapshot):
         chosen = []
         scene.node.leading.writes.add_step(lambda partition: chosen.append(partition.config.quorumlog_delay_enable))
         tasks_of = scene.node.leading.partition_tasks.of
-        with patch.object(replicas, "CONFIGURED_AT_ONCE_MAX", 2):
+        with patch.object(replica_settings, "CONFIGURED_AT_ONCE_MAX", 2):
             local.on_image(old, new, None if is_snapshot else (record,))
             assert chosen == [True] * 5
             assert [len(tasks_of(partition)) for partition in partitions] == [1, 1, 0, 0, 0]
@@ -179,7 +179,7 @@ def test_groups_and_transactions_work_with_a_setting_at_its_limit(name, value):
 def test_a_record_is_delayed_before_its_partition_is_announced():
     async def script(scene):
         await scene.create("jobs", 2)
-        with patch.object(replicas, "CONFIGURED_AT_ONCE_MAX", 1), patch.object(replicas, "PAUSE_S", 60):
+        with patch.object(replica_settings, "CONFIGURED_AT_ONCE_MAX", 1), patch.object(replica_settings, "PAUSE_S", 60):
             assert await scene.configure({"quorumlog.delay.enable": "true"}, TOPIC, "jobs") is None
             batch = build_batch([Record(value=b"value", headers=((DELIVER_AFTER, b"60000"),))])
             data = [{"name": "jobs", "partition_data": [{"index": 1, "records": batch}]}]

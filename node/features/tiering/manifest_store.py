@@ -30,6 +30,7 @@ from quorumlog.partitions.remote.segment_object import PackedSegment
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
+from ...replication.retention import apply_retention
 from .bucket import REQUESTS_AT_ONCE, map_concurrently
 from .context import TieringContext
 
@@ -279,4 +280,4 @@ class ManifestStore:
         )
         self._adopt(new)
         await self._shared.bucket.yield_to_loop()
-        self._shared.leading.replicas.apply_retention([partition])
+        apply_retention(self._shared.leading.replicas, [partition])

@@ -12,7 +12,6 @@ from urllib.request import Request, urlopen
 import pytest
 
 from quorumlog.local.probe import NodeProbe, NotYet
-from quorumlog.node.replication.replicas import Replicas
 from quorumlog.testing import Cluster, LocalClusterError
 from quorumlog.testing.sharing import borrowed
 from tests.local.memory.client import API_VERSIONS, Client, produced, values
@@ -192,7 +191,7 @@ def test_lines_of_nodes_go_to_the_exception_and_not_to_the_log_of_the_test(caplo
 
 
 def test_a_bug_of_a_node_is_not_taken_for_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Replicas, "apply_retention", lambda _self, _partitions: 1 / 0)
+    monkeypatch.setattr("quorumlog.node.replication.retention.apply_retention", lambda _replicas, _partitions: 1 / 0)
     with pytest.raises(LocalClusterError, match="bug in quorumlog: ZeroDivisionError"), Cluster(nodes=1) as cluster:
         cluster.advance(60)
 

@@ -60,5 +60,5 @@ def make_replicas(flush_worker: Worker | None = None, fatal: list[BaseException]
 
 async def set_strays_aside(replicas):
     """Search the disk and the store of these replicas for stray logs, as their node would."""
-    strays = Strays(replicas._disk, replicas._clock, AgreedClock(replicas._clock), replicas._tasks)
+    strays = Strays(replicas._disk, replicas._clock, AgreedClock(replicas._clock), replicas._openings._tasks)
     await StraySearch(replicas, strays, replicas._disk, replicas._store, part_size=replicas._settings.handled_at_once_max).run()

@@ -166,7 +166,7 @@ def test_a_check_that_was_requested_before_the_start_begins_when_the_logs_are_op
         await machine.fill()
         machine.crash(power=False)
         replicas = machine.start(Image("c"))
-        scrubber = Scrubber(replicas, LoopClock(), InlineWorker(), replicas._tasks, interval_s=0, bytes_per_s=1e9)
+        scrubber = Scrubber(replicas, LoopClock(), InlineWorker(), replicas._openings._tasks, interval_s=0, bytes_per_s=1e9)
         requested = replace(WITH_TOPIC, topic_configs=PersistentMap({"orders": PersistentMap({"quorumlog.scrub.request": "5"})}))
         replicas.on_image(Image("c"), requested, None)
         await asyncio.sleep(1)
@@ -184,7 +184,7 @@ def test_a_node_that_stops_does_not_follow_the_partitions_that_are_still_opened(
 
     async def main() -> None:
         replicas, peers = Machine().start(Image("c")), Mock(connect=AsyncMock(side_effect=PeerGone))
-        side = FollowerSide(replicas, peers, Mock(), LoopClock(), replicas._tasks, ping_s=0.5)
+        side = FollowerSide(replicas, peers, Mock(), LoopClock(), replicas._openings._tasks, ping_s=0.5)
         followed = {number: replace(state, replicas=(1, 2), isr=(2,), leader=2) for number, state in STATES.items()}
         replicas.on_image(
             Image("c"), replace(ONE, topics=PersistentMap({"orders": Topic("orders", TOPIC_ID, PersistentMap(followed))})), None

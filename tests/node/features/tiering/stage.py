@@ -18,6 +18,7 @@ from quorumlog.node.features.tiering.tiering import Tiering
 from quorumlog.node.leading.leading import Leading
 from quorumlog.node.replication.node_health.disk_space import DiskSpace
 from quorumlog.node.replication.replicas import Replicas
+from quorumlog.node.replication.retention import apply_retention
 from quorumlog.node.replication.schedule import ChangedPartitions
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.residence import PrefetchedRanges
@@ -144,7 +145,7 @@ class TieringHarness:
     async def settle(self, seconds: int = 8) -> None:
         for _ in range(seconds):
             await asyncio.sleep(1.0)
-            self.replicas.apply_retention(list(self.replicas.by_id.values()))
+            apply_retention(self.replicas, list(self.replicas.by_id.values()))
 
     async def read(self, partition, offset: int, max_bytes: int = 700, **how):
         prefetched = PrefetchedRanges()
