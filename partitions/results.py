@@ -12,9 +12,9 @@ from quorumlog.wire.batches import BatchHeader
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.values import Value
 
-from .health import TORN_KINDS, DamageKind
 from .keys import CopySource
 from .producers.aborted import AbortedTransaction
+from .repair.health import TORN_KINDS, DamageKind
 
 
 class ReplicaRole(Enum):

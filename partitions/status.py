@@ -2,7 +2,7 @@
 
     OFFLINE <-> LEADER <-> FOLLOWER      begin_epoch
     any role -> OFFLINE for good         retire, then close
-    the states of `health.py`            note_corruption, note_damage, take_damage, on_event, and new metadata
+    the states of `repair/health.py`     note_corruption, note_damage, take_damage, on_event, and new metadata
     a follower: unmatched <-> matched    on_matched, on_leader_lost
 
 Only these transitions change the fields.
@@ -12,8 +12,8 @@ from quorumlog.metadata.image import NO_LEADER, PartitionState, TornTail
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition
 
-from .health import DamageKind, Event, Health, Step, after, initial_health, next_step
 from .log.scan import DamagedBatch
+from .repair.health import DamageKind, Event, Health, Step, after, initial_health, next_step
 from .replication.replica import ReplicaCore
 from .results import FOLLOWER, LEADER, Damage, ReplicaRole
 
@@ -87,7 +87,7 @@ class ReplicaStatus:
     # --- transitions
 
     def on_event(self, event: Event) -> None:
-        """Change the replica's health as the table of `health.py` says."""
+        """Change the replica's health as the table of `repair/health.py` says."""
         self.health = after(self.health, event)
 
     def continue_epoch(self, state: PartitionState, now: float) -> None:

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from quorumlog.partitions.health import TRANSITIONS, Health
+from quorumlog.partitions.repair.health import TRANSITIONS, Health
 
 PAGE = Path(__file__).resolve().parent.parent / "docs/architecture/log.md"
 _DIAGRAM = re.compile(r"(?<=```mermaid\n)stateDiagram-v2\n.*?(?=```)", re.DOTALL)

@@ -1,4 +1,4 @@
-"""Reports damaged replicas to the controller, and runs the timers of their health (`partitions/health.py`)."""
+"""Reports damaged replicas to the controller, and runs the timers of their health (`partitions/repair/health.py`)."""
 
 import asyncio
 import logging
@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.requests import ReportDamage, ReportDamageReply
-from quorumlog.partitions.health import WAITS_S, DamageKind, Event, Health
 from quorumlog.partitions.partition import Partition, ReplicaRole
+from quorumlog.partitions.repair.health import WAITS_S, DamageKind, Event, Health
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError
 

@@ -20,7 +20,7 @@ from quorumlog.partitions.repair.differences import ABANDONED_MS, NOT_OPEN, Boun
 from quorumlog.partitions.repair.digesting import NotComparable, digest_part
 from quorumlog.partitions.repair.digests import Part, TooManyKeys
 from quorumlog.partitions.repair.scrubbing import ScrubbedAmount
-from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Change, Outdated, ReplicaStamp
 from quorumlog.proto import digests_pb2 as pb
 from quorumlog.proto.digests_pb2 import DigestRequest, DigestResponse
 from quorumlog.wire.ids import NodeId
@@ -53,7 +53,7 @@ class _Job:
 
     partition: Partition
     request: DigestRequest
-    stamp: Stamp  # of the replica when the digest was requested
+    stamp: ReplicaStamp  # of the replica when the digest was requested
     response: DigestResponse | None = None
     done: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -168,7 +168,7 @@ class DigestServer:
     async def _digest(self, partition: Partition, request: DigestRequest) -> DigestResponse:
         job = self._jobs.get(partition)
         if job is None or job.request != request:
-            stamp = Stamp.of(partition).ignoring(Change.LEADER | Change.DAMAGE)
+            stamp = ReplicaStamp.of(partition).ignoring(Change.LEADER | Change.DAMAGE)
             job = self._jobs[partition] = _Job(partition, request, stamp)
             if request.is_requested not in self._lanes:
                 self._lanes[request.is_requested] = self._tasks.spawn(self._run(request.is_requested), "digests")

@@ -13,11 +13,11 @@ import logging
 from collections.abc import Callable
 
 from quorumlog.host.ports import Clock, Worker
-from quorumlog.partitions.health import DamageKind
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.repair.diverged_copy import CannotCopy, DivergedCopy, Divergence
+from quorumlog.partitions.repair.health import DamageKind
 from quorumlog.partitions.repair.saving import save_behind_torn_tail
-from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Change, Outdated, ReplicaStamp
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..replication.effects import Effects, PartitionListener
@@ -56,7 +56,7 @@ class DivergedLogs(PartitionListener):
         self._effects = effects
         self._tasks = tasks
         self._has_room = has_room
-        self._waiting: dict[Partition, tuple[Divergence, Stamp]] = {}  # the first one is being copied
+        self._waiting: dict[Partition, tuple[Divergence, ReplicaStamp]] = {}  # the first one is being copied
         self._task: asyncio.Task[None] | None = None
         self._retry_at: dict[Partition, float] = {}  # of those that could not be copied
         self._failures: dict[Partition, int] = {}  # the copies that have failed in the present leader epoch
@@ -75,7 +75,7 @@ class DivergedLogs(PartitionListener):
             return
         skips_unreadable = not may_be_committed or self._failures.get(partition, 0) >= ATTEMPTS_MAX
         divergence = Divergence(partition, offset, may_be_committed, skips_unreadable)
-        self._waiting.setdefault(partition, (divergence, Stamp.of(partition).ignoring(Change.SWAP)))
+        self._waiting.setdefault(partition, (divergence, ReplicaStamp.of(partition).ignoring(Change.SWAP)))
         if self._task is None and not self._is_closing:
             self._task = self._tasks.spawn(self._run(), "set diverged logs aside")
 

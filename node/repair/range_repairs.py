@@ -12,7 +12,7 @@ Sometimes no copy can be used: the batch was not replicated yet, the replicas ar
 replica is then truncated and fetches everything again, but only after a complete replica has read all of that and found it valid.
 Otherwise the repair is *stalled*: it is reported and tried again, until a copy appears or an operator gives the range up.
 
-`partitions/health.py` decides which step is next, and `partitions/repair/steps.py` has the steps. This file schedules them.
+`partitions/repair/health.py` decides which step is next, and `steps.py` beside it has the steps. This file schedules them.
 """
 
 import asyncio
@@ -23,13 +23,13 @@ from typing import assert_never
 
 from quorumlog.host.ports import Clock, Disk, Peers
 from quorumlog.host.waiting import pause_after
-from quorumlog.partitions.health import Event, Step
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.repair.comparison_records import differs_from_leader
+from quorumlog.partitions.repair.health import Event, Step
 from quorumlog.partitions.repair.hidden_batches import HiddenBatches
 from quorumlog.partitions.repair.patching import PATCHED_PATH
 from quorumlog.partitions.repair.segment_patcher import SegmentPatcher
-from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Change, Outdated, ReplicaStamp
 from quorumlog.partitions.repair.steps import Faults, RepairSteps, Securing
 from quorumlog.partitions.repair.surveying import NotPatched
 from quorumlog.partitions.results import CorruptRange, Damage
@@ -236,7 +236,7 @@ class RangeRepairs(PartitionListener):
             case Step.PATCH_RANGES:
                 return await self._repair_ranges(repair)
             case Step.PATCH_DAMAGE:
-                await run_work(self._steps.patch_damage(repair), Stamp.of(repair.partition).ignoring(Change.LEADER))
+                await run_work(self._steps.patch_damage(repair), ReplicaStamp.of(repair.partition).ignoring(Change.LEADER))
             case Step.SECURE_TORN_TAIL:
                 await self._prepare_truncation(repair, self._hidden_batches.secure_torn_tail, tries_patch=False)
             case Step.PATCH_OR_SECURE_HIDDEN_BATCHES:
@@ -280,12 +280,12 @@ class RangeRepairs(PartitionListener):
         first_corrupt = next((segment for segment in log.segments if segment.corrupt_ranges), None)
         if first_corrupt is None or partition.damage is not None:
             return partition.damage is None
-        await run_work(self._steps.patch_ranges(repair), Stamp.of(partition, first_corrupt).ignoring(Change.LEADER))
+        await run_work(self._steps.patch_ranges(repair), ReplicaStamp.of(partition, first_corrupt).ignoring(Change.LEADER))
         return False
 
     async def _examine(self, partition: Partition, base_offset: Offset, failed_read: Damage) -> None:
         """Survey the segment in which a read has failed, and write it anew if its reads keep failing although it is valid."""
-        stamp = Stamp.of(partition, partition.log.segment_at(base_offset)).ignoring(Change.LEADER)
+        stamp = ReplicaStamp.of(partition, partition.log.segment_at(base_offset)).ignoring(Change.LEADER)
         to_rewrite = await run_work(self._steps.examine(partition, base_offset, failed_read), stamp.ignoring(Change.DAMAGE))
         if to_rewrite is not None:
             await run_work(self._patcher.rewrite(to_rewrite), stamp)
@@ -295,7 +295,7 @@ class RangeRepairs(PartitionListener):
 
         An election does not interrupt the patch, but all that follows it. Raises NotPatched or Outdated.
         """
-        stamp = Stamp.of(repair.partition)
+        stamp = ReplicaStamp.of(repair.partition)
         truncation = await run_work(self._steps.plan_truncation(repair, tries_patch=tries_patch), stamp.ignoring(Change.LEADER))
         if truncation is not None:
             await run_work(self._steps.request_truncation(truncation, secure), stamp)

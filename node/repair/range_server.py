@@ -10,7 +10,7 @@ from quorumlog.partitions.log.survey import StoredSegment
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.remote.reading import read_remote
 from quorumlog.partitions.repair.serving import RESPONSE_BYTES, read_range
-from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Change, Outdated, ReplicaStamp
 from quorumlog.partitions.results import CorruptRange
 from quorumlog.proto.replication_pb2 import OffsetRange, RangeRequest, RangeResponse
 from quorumlog.wire.errors import ClusterError
@@ -64,7 +64,7 @@ class RangeServer:
         work = read_range(
             self._replicas.cold_reads.run, partition, start_offset, request.end_offset, only_checks=request.only_checks
         )
-        stamp = Stamp.of(partition).ignoring(Change.LEADER | Change.DAMAGE)
+        stamp = ReplicaStamp.of(partition).ignoring(Change.LEADER | Change.DAMAGE)
         part = await run_work(work, stamp, is_wanted=lambda: not self.is_closed)
         self._note(partition, part.segment, part.corrupt_ranges)
         given_up = [

@@ -10,12 +10,12 @@ from typing import assert_never, cast
 
 from quorumlog.host.ports import StorageError
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.repair.stamp import Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Outdated, ReplicaStamp
 from quorumlog.partitions.repair.work import Acquire, Call, Work
 from quorumlog.wire.ids import Offset
 
 
-async def run_work[T](work: Work[T], stamp: Stamp, *, is_wanted: Callable[[], bool] = lambda: True) -> T:
+async def run_work[T](work: Work[T], stamp: ReplicaStamp, *, is_wanted: Callable[[], bool] = lambda: True) -> T:
     """Run the work to its end, and return its result. Raises Outdated if the stamp no longer holds, or `is_wanted` is false.
 
     Both are checked before the work begins, and before and after each wait. No other task runs between the last check and the

@@ -16,7 +16,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.repair.scrubbing import ScrubbedAmount, SegmentCheck
-from quorumlog.partitions.repair.stamp import Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Change, Outdated, ReplicaStamp
 
 from ..replication.effects import PartitionListener
 from ..replication.replicas import Replicas
@@ -146,7 +146,7 @@ class Scrubber(PartitionListener):
 
     async def _read(self, partition: Partition, check: SegmentCheck) -> None:
         """Check one segment, and record the result. Raises Outdated."""
-        stamp = Stamp.of(partition, check.checked).ignoring(Change.LEADER | Change.DAMAGE | Change.SWAP)
+        stamp = ReplicaStamp.of(partition, check.checked).ignoring(Change.LEADER | Change.DAMAGE | Change.SWAP)
         work = check.read_all(self._worker.run, self._count_and_rest)
         try:
             await run_work(work, stamp, is_wanted=lambda: not self._closing.is_set())

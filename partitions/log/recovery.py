@@ -38,7 +38,6 @@ from quorumlog.wire.batches import NO_TIMESTAMP, BatchError, read_header
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.values import Value
 
-from ..health import DamageKind
 from ..keys import (
     UNKNOWN_PURGES,
     Checkpoint,
@@ -59,6 +58,7 @@ from ..keys import (
     read_uncompared_epoch,
     scan_segments,
 )
+from ..repair.health import DamageKind
 from ..results import CommittedRecord, Damage
 from .derived import Derived
 from .directory import Location

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from quorumlog.host.ports import StorageError
 from quorumlog.wire.ids import Offset
 
-from ..health import DamageKind
 from ..log.segment import Segment, file_name
 from ..log.truncation import end_before
 from ..partition import Partition, ReplicaRole
 from .comparison_records import differs_from_leader
+from .health import DamageKind
 from .patches import STILL_MISSING
 from .ports import StrayDirectory
 from .saved_records import SavedRecords, content_hash

@@ -49,7 +49,7 @@ class Outdated(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Stamp:
+class ReplicaStamp:
     """The state of a replica at one time, and which later changes do not matter."""
 
     partition: Partition
@@ -62,12 +62,12 @@ class Stamp:
     ignored: Change = Change.NONE
 
     @classmethod
-    def of(cls, partition: Partition, segment: Segment | None = None) -> Stamp:
+    def of(cls, partition: Partition, segment: Segment | None = None) -> ReplicaStamp:
         """Return the present state of the replica, for work that ignores no change."""
         log = partition.log
         return cls(partition, log.truncations, log.swaps, partition.damage, partition.role, partition.leader_epoch, segment)
 
-    def ignoring(self, changes: Change) -> Stamp:
+    def ignoring(self, changes: Change) -> ReplicaStamp:
         """Return the same state, for work that may continue after these changes."""
         assert changes in IGNORABLE, changes
         return replace(self, ignored=self.ignored | changes)

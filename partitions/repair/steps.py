@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 from quorumlog.wire.ids import Offset
 
-from ..health import Event, Step
 from ..partition import Partition
 from ..results import CorruptRange, Damage
+from .health import Event, Step
 from .hidden_batches import Truncation, last_possibly_committed
 from .ports import RepairNode, Sources
 from .segment_patcher import FETCHED_BYTES_MAX, SegmentPatcher

@@ -14,10 +14,10 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..checks.admission import Overlap, validate_fetched_batches
 from ..dedup.fetched import FetchedIds, fetched_ids, fetched_ids_if_small
-from ..health import DamageKind, Event, Health
 from ..keys import is_inferred_start, put_log_start
 from ..log.log import SMALL_BYTES_MAX, Log
 from ..log.scan import DamagedBatch
+from ..repair.health import DamageKind, Event, Health
 from ..results import (
     FOLLOWER,
     CommittedRecord,

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from quorumlog.host.ports import NEVER
 from quorumlog.node.replication.messages import decode_leader_message, encode_follower_message
-from quorumlog.partitions.health import Event, Step
+from quorumlog.partitions.repair.health import Event, Step
 from quorumlog.partitions.replication.stream.alarm import AT_ONCE
 from quorumlog.partitions.replication.stream.follower_stream import Followed, FollowerStream
 from quorumlog.partitions.replication.stream.messages import Refused, Sections

@@ -18,7 +18,7 @@ from quorumlog.metadata.requests import (
     Request,
 )
 from quorumlog.node.replication.isr_updates import FINAL_REFUSALS
-from quorumlog.partitions.health import Event, Health
+from quorumlog.partitions.repair.health import Event, Health
 from quorumlog.partitions.results import FOLLOWER, LEADER
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import NamedTuple
 
-from quorumlog.partitions.health import Health
+from quorumlog.partitions.repair.health import Health
 from quorumlog.wire.ids import NodeId, Offset
 
 from . import leading

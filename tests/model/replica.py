@@ -3,9 +3,9 @@
 from types import SimpleNamespace
 
 from quorumlog.partitions.appending import Appender
-from quorumlog.partitions.health import DamageKind
 from quorumlog.partitions.partition import Partition, PartitionSettings
 from quorumlog.partitions.reading import PartitionReader
+from quorumlog.partitions.repair.health import DamageKind
 from quorumlog.partitions.replication.following import Follower
 from quorumlog.partitions.replication.leading import Leader
 from quorumlog.partitions.replication.log_comparison import LogComparison

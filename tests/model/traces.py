@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from quorumlog.metadata.image import NO_LEADER, PartitionState
-from quorumlog.partitions.health import Health
+from quorumlog.partitions.repair.health import Health
 
 from .memory_log import Record
 from .messages import CONTROLLER, NODES

@@ -7,8 +7,8 @@ from quorumlog.host.ports import Buffer, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import PartitionState
 from quorumlog.partitions.flushing import sync_together
-from quorumlog.partitions.health import Event
 from quorumlog.partitions.partition import Partition, PartitionSettings
+from quorumlog.partitions.repair.health import Event
 from quorumlog.wire.batches import HEADER, BatchHeader, iterate_headers
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch, with_crc

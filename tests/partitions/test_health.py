@@ -4,7 +4,17 @@ from itertools import product
 
 import pytest
 
-from quorumlog.partitions.health import TRANSITIONS, WAITS_S, DamageKind, Event, Health, Step, after, initial_health, next_step
+from quorumlog.partitions.repair.health import (
+    TRANSITIONS,
+    WAITS_S,
+    DamageKind,
+    Event,
+    Health,
+    Step,
+    after,
+    initial_health,
+    next_step,
+)
 from tools import health_diagram
 
 # A second statement of the table, by event. A dot means that the state stays.

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from quorumlog.metadata.image import Image, TornTail
 from quorumlog.metadata.requests import ReportDamage, ReportDamageReply
 from quorumlog.node.repair.damage_reports import DamageReports
-from quorumlog.partitions.health import WAITS_S, DamageKind, Health
+from quorumlog.partitions.repair.health import WAITS_S, DamageKind, Health
 from quorumlog.partitions.results import CommittedRecord, Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import run

@@ -13,11 +13,11 @@ import pytest
 from quorumlog.host.ports import PeerGone
 from quorumlog.node.repair import range_repairs, range_server
 from quorumlog.node.repair.runner import run_work
-from quorumlog.partitions.health import Health
 from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.partitions.repair import diverged_copy, steps
+from quorumlog.partitions.repair.health import Health
 from quorumlog.partitions.repair.hidden_batches import Truncation
-from quorumlog.partitions.repair.stamp import Outdated, Stamp
+from quorumlog.partitions.repair.stamp import Outdated, ReplicaStamp
 from quorumlog.partitions.repair.surveying import survey_segment
 from quorumlog.partitions.repair.work import call
 from quorumlog.partitions.results import Damage
@@ -46,7 +46,7 @@ class Follower:
         self.diverged_logs = self.machine.node.diverged_logs
 
     async def survey(self, offset):
-        return await run_work(survey_segment(self.cold_reads.run, self.partition, offset), Stamp.of(self.partition))
+        return await run_work(survey_segment(self.cold_reads.run, self.partition, offset), ReplicaStamp.of(self.partition))
 
     async def repair_ranges(self):
         return await self.repairs._repair_ranges(range_repairs._Repair(self.partition))
@@ -131,7 +131,7 @@ def test_no_segment_is_replaced_after_a_change_during_any_read_or_write():
             surveyed = await follower.survey(0)
             with change_during(follower.cold_reads, "run", partial(replace_a_segment, follower), call=number) as calls:
                 try:
-                    await run_work(follower.patcher.rewrite(surveyed), Stamp.of(follower.partition))
+                    await run_work(follower.patcher.rewrite(surveyed), ReplicaStamp.of(follower.partition))
                 except Outdated:
                     assert number > 0
             return len(calls)
@@ -184,7 +184,7 @@ def test_no_segment_of_a_damaged_replica_is_written_anew():
         surveyed = await follower.survey(0)
         find_damage(follower)
         with pytest.raises(Outdated):
-            await run_work(follower.patcher.rewrite(surveyed), Stamp.of(follower.partition))
+            await run_work(follower.patcher.rewrite(surveyed), ReplicaStamp.of(follower.partition))
 
     on_follower(script)
 

@@ -9,7 +9,7 @@ import pytest
 
 from quorumlog.host.ports import StorageError
 from quorumlog.node.repair.runner import run_work
-from quorumlog.partitions.repair.stamp import IGNORABLE, Change, Outdated, Stamp
+from quorumlog.partitions.repair.stamp import IGNORABLE, Change, Outdated, ReplicaStamp
 from quorumlog.partitions.repair.work import acquire, call, call_in_thread
 from quorumlog.partitions.results import Damage, ReplicaRole
 from tests.fakes.virtual_time import run
@@ -37,7 +37,7 @@ class Scene:
         for number in range(60):
             send(self.partition, [b"value %d" % number])
         host.flush(self.partition)
-        self.stamp = Stamp.of(self.partition, self.partition.log.segments[0])
+        self.stamp = ReplicaStamp.of(self.partition, self.partition.log.segments[0])
         self.change = change
         self.at = at
         self.passed = []  # the waits after which the work has continued

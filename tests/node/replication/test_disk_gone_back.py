@@ -12,7 +12,7 @@ from quorumlog.node.repair.damage_reports import DamageReports
 from quorumlog.node.repair.diverged_logs import DivergedLogs
 from quorumlog.node.repair.stray_names import is_diverged
 from quorumlog.partitions.repair.diverged_copy import DivergedCopy
-from quorumlog.partitions.repair.stamp import Stamp
+from quorumlog.partitions.repair.stamp import ReplicaStamp
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.fakes.virtual_time import run
@@ -149,7 +149,7 @@ def test_a_power_cut_at_any_step_leaves_the_records_in_the_log_or_under_stray(tm
 
             with (
                 after_a_copy_of_the_disk(DivergedCopy, "_copy"),
-                after_a_copy_of_the_disk(Stamp, "changes"),
+                after_a_copy_of_the_disk(ReplicaStamp, "changes"),
                 after_a_copy_of_the_disk(DivergedLogs, "_on_saved"),
             ):
                 await start_and_catch_up(cluster, 3)

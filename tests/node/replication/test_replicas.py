@@ -10,9 +10,9 @@ from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.persistent import PersistentMap
 from quorumlog.node.repair.stray_names import parse_reasons
 from quorumlog.node.replication.replicas import Replicas
-from quorumlog.partitions.health import Event, Health, Step
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.partition import ReplicaRole
+from quorumlog.partitions.repair.health import Event, Health, Step
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.node.replication.single_node import BEFORE, NOW, TOPIC_ID, TP, image_of, make_replicas, set_strays_aside

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from quorumlog.metadata.image import NO_LEADER
-from quorumlog.partitions.health import DamageKind
 from quorumlog.partitions.partition import PartitionSettings
+from quorumlog.partitions.repair.health import DamageKind
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.records.rewriting import filler

@@ -1,7 +1,6 @@
 """The health of one replica as a state machine: all its transitions, and the step of repair that each state calls for. No I/O.
 
-`ReplicaStatus` owns the state. The shells in `node/repair/` perform the steps, and report what has happened as events. The table
-keeps two rules:
+`ReplicaStatus` owns the state. The steps (`steps.py`) report what has happened as events. The table keeps two rules:
 
   1. A replica that counts as complete is never truncated at its damage, except at a torn tail when the controller elects it.
   2. Any other replica is truncated only after it has made sure, under the present leader, that this destroys no last copy.
