@@ -17,7 +17,7 @@ from quorumlog.wire.reports import ChangedLogLevel, LogLevelsReport
 logger = logging.getLogger(__name__)
 
 TOP = "quorumlog"
-PACKAGES = tuple(f"{TOP}.{name}" for name in ("coordinators", "host", "node", "raft"))
+PACKAGES = tuple(f"{TOP}.{name}" for name in ("coordinators", "host", "node", "partitions", "raft"))
 REQUESTS = "quorumlog.node.kafka.request_log"
 # These report the changes of levels and the failures of the audit log, so no client may silence them.
 FIXED = (__name__, "quorumlog.node.features.audit")

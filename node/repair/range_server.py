@@ -23,7 +23,7 @@ from .runner import run_work
 METHOD = "ReadRange"
 UUID_BYTES = 16
 DOWNLOADS_MAX = 6  # for one read: the manifest, a page of it, the object. One that is damaged never arrives
-READS_MAX = 3  # of one part of a log that is being compacted
+READS_MAX = 50  # of one part of a log that is being compacted; each swap of a segment ends one early
 
 
 class RangeServer:

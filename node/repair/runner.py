@@ -42,8 +42,10 @@ async def run_work[T](work: Work[T], stamp: ReplicaStamp, *, is_wanted: Callable
             stop_if_outdated(needed_from)  # the work may have changed the replica itself
             try:
                 resume = partial(work.send, await _perform(request, locks))
-            except (StorageError, DamagedBatch) as error:  # a change may be their cause, and they then mean nothing
-                resume = partial(work.throw, error)
+            except (StorageError, DamagedBatch) as error:
+                if isinstance(request, Call) and request.is_sync:
+                    raise
+                resume = partial(work.throw, error)  # unless a change has caused it
             stop_if_outdated(needed_from)
 
 

@@ -17,7 +17,7 @@ from .patches import STILL_MISSING
 from .ports import StrayDirectory
 from .saved_records import SavedRecords, content_hash
 from .stamp import Outdated
-from .work import InThread, Work, call_in_thread
+from .work import InThread, Work, sync_in_thread
 
 logger = logging.getLogger(__name__)
 
@@ -114,7 +114,7 @@ class DivergedCopy:
                     chunk = _read_chunk(source, chunk_position, skips_unreadable=self._divergence.skips_unreadable)
                 self._copied.update(chunk)
                 target.append([chunk])
-                yield from call_in_thread(self._in_thread, target.sync)
+                yield from sync_in_thread(self._in_thread, target)
 
     def _mark_lost_end(self, last_path: str) -> None:
         """End the copy with an invalid batch, as the log ended before its repair, so that a salvage names the loss."""

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, cast
 
+from quorumlog.host.ports import DiskFile
 from quorumlog.wire.ids import Offset
 
 
@@ -35,6 +36,7 @@ class Call:
 
     start: Callable[[], Awaitable[Any]]
     needed_from: Offset | None = None  # the result counts only if the log still has the records from this offset on
+    is_sync: bool = False  # its error leaves the runner, even if the work is outdated, because a failed sync stops the node
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,11 @@ def call[**P, T](operation: Callable[P, Awaitable[T]], *arguments: P.args, **opt
 def call_in_thread[T](in_thread: InThread, blocking: Callable[[], T], *, needed_from: Offset | None = None) -> Work[T]:
     """Have the runner wait for a blocking function, and return its result. Raises its StorageError or DamagedBatch."""
     return cast(T, (yield Call(partial(in_thread, blocking), needed_from)))
+
+
+def sync_in_thread(in_thread: InThread, file: DiskFile) -> Work[None]:
+    """Have the runner wait for the sync of a file. If that fails, the work ends, and the runner raises the StorageError."""
+    yield Call(partial(in_thread, file.sync), is_sync=True)
 
 
 def acquire(lock: Lock) -> Work[AbstractContextManager[object]]:

@@ -3,11 +3,12 @@
 import asyncio
 import json
 import logging
+from pathlib import Path
 
 import pytest
 
 from quorumlog.node.kafka.request_log import LINES_PER_S_MAX
-from quorumlog.node.log_levels import FIXED, KAFKA_NAMES, REQUESTS, threshold_of
+from quorumlog.node.log_levels import FIXED, KAFKA_NAMES, PACKAGES, REQUESTS, threshold_of
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -97,3 +98,10 @@ def test_requests_are_logged_without_their_contents_and_at_a_limited_rate(caplog
     assert sum(line.startswith("produce") for line in lines) == produce_lines
     assert "UNKNOWN_TOPIC_OR_PARTITION in 'missing'" in caplog.text and "1 ConfigRecord" in caplog.text
     assert "secret" not in caplog.text
+
+
+def test_each_package_of_a_node_that_logs_has_levels():
+    root = Path(__file__).resolve().parents[2]
+    of_node = ("coordinators", "host", "metadata", "node", "partitions", "raft", "registry", "security", "wire")
+    logging_ones = [name for name in of_node if any(b"getLogger" in path.read_bytes() for path in (root / name).rglob("*.py"))]
+    assert tuple(f"quorumlog.{name}" for name in logging_ones) == PACKAGES

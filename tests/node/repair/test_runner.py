@@ -4,13 +4,14 @@ import ast
 import asyncio
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from quorumlog.host.ports import StorageError
 from quorumlog.node.repair.runner import run_work
 from quorumlog.partitions.repair.stamp import IGNORABLE, Change, Outdated, ReplicaStamp
-from quorumlog.partitions.repair.work import acquire, call, call_in_thread
+from quorumlog.partitions.repair.work import acquire, call, call_in_thread, sync_in_thread
 from quorumlog.partitions.results import Damage, ReplicaRole
 from tests.fakes.virtual_time import run
 from tests.partitions.stage import Host, send
@@ -194,3 +195,10 @@ def test_no_step_awaits_or_is_called_without_yield_from():
     other_calls = [node for node in nodes if isinstance(node, ast.Call) and node not in run_calls]
     assert {ast.unparse(node.func).rpartition(".")[2] for node in other_calls} & names == set()
     assert not any(isinstance(node, ast.Await) for node in nodes)
+
+
+def test_a_failed_sync_is_raised_although_the_work_is_outdated():
+    scene = Scene(CHANGES["epoch"][1], at="failed read")
+    file = SimpleNamespace(sync=lambda: "failed read")
+    with pytest.raises(StorageError):
+        run(run_work(sync_in_thread(scene.in_thread, file), scene.stamp))
