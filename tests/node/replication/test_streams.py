@@ -1,6 +1,7 @@
 """Tests of replication between two nodes over an in-memory stream, including invalid messages from either node."""
 
 import asyncio
+import logging
 import random
 import struct
 from dataclasses import replace
@@ -13,6 +14,7 @@ import pytest
 from quorumlog.host.ports import PeerGone, PeerStream
 from quorumlog.metadata.image import Topic
 from quorumlog.metadata.persistent import PersistentMap
+from quorumlog.node.log_levels import KAFKA_NAMES
 from quorumlog.node.replication import sender
 from quorumlog.node.replication.cold_reads import ColdReads
 from quorumlog.node.replication.messages import SERVICE, decode_leader_message
@@ -353,6 +355,22 @@ def test_an_invalid_begin_request_is_refused(how: dict[str, Any], code: ErrorCod
         await stream.close()
 
     play(script)
+
+
+def test_a_refusal_is_logged_under_the_name_that_kafka_has_for_replicas(caplog: pytest.LogCaptureFixture) -> None:
+    logger_name = KAFKA_NAMES["kafka.cluster.Replica"]
+    caplog.set_level(logging.DEBUG, logger_name)
+
+    async def script(stage: ReplicaStreamHarness) -> None:
+        stage.show(image_of(), LEADER)
+        stream = await stage.connect()
+        await stream.send([begin(leader_epoch=7)])
+        await stream.receive()
+        await stream.close()
+
+    play(script)
+    lines = [(name, level) for name, level, text in caplog.record_tuples if text.startswith("node 2 cannot follow: ")]
+    assert lines == [(logger_name, logging.DEBUG)]
 
 
 def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
