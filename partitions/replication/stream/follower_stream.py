@@ -11,8 +11,12 @@ Each partition is in exactly one state. Only `_enter` changes it, and only along
     FOLLOWING, PAUSED     a refusal that it can act on, as by a truncation        BEGINNING      _begin
     FOLLOWING, PAUSED     any other refusal; records that it cannot take or sync  BACKING_OFF    _back_off
     BACKING_OFF           the backoff is over                                     BEGINNING      _begin
-    any                   a new connection                                        BEGINNING      _begin
-    any                   a new leader epoch, a repair, or a deletion             REMOVED        remove
+    any but REMOVED       a new connection                                        BEGINNING      _begin
+    any but REMOVED       a new leader epoch, a repair, or a deletion             REMOVED        remove
+
+A disconnection changes no state; only the next connection does. A refusal that requires records to be saved before a truncation
+leads to BACKING_OFF, and the node saves them meanwhile. After a repair, or if the log must be opened again, the core does not
+remove the partition itself: it calls the node's listener `on_repaired` or `open_again`, which calls `remove`.
 
 A partition has a handle while it is FOLLOWING or PAUSED. It then appends what the leader sends for that handle, and acknowledges
 what the node has synced. When it leaves these two states, the handle ends, and whatever the leader has already sent for it is
@@ -167,6 +171,7 @@ class FollowerStream:
             return self._continue(None)
         parts: Parts = {}
         postponed: _Postponed = {}
+        appended_bytes = 0
         for handle, records in zip(message.handles, message.records, strict=True):
             followed = self._by_handle.get(handle)
             if followed is None:
@@ -179,13 +184,16 @@ class FollowerStream:
             except SlowInspection:
                 postponed[handle] = [records]
                 continue
-            self._append_live(followed, records, inspected, parts, now, wall_ms)
+            if self._append_live(followed, records, inspected, parts, now, wall_ms):
+                appended_bytes += records.nbytes
         if postponed:
+            if parts:  # their sync need not wait for the inspection
+                self._end_appends(parts, appended_bytes, now)
             self._steps = self._finish_slow_round(message, postponed, parts, now, wall_ms)
             return self._continue(None)
         self._end_round(message, parts)
         if parts:
-            self._end_appends(parts, sum(message.sizes), now)
+            self._end_appends(parts, appended_bytes, now)
         elif message.number:  # no sync follows
             self.alarm.ring()
         return None
@@ -218,9 +226,7 @@ class FollowerStream:
     def _finish_slow_round(
         self, message: Round[memoryview], postponed: _Postponed, parts: Parts, now: float, wall_ms: int
     ) -> _Steps:
-        """Have the appended batches of a round synced, append the postponed ones, and then end the round."""
-        if parts:
-            self._end_appends(parts, sum(message.sizes), now)
+        """Append the postponed batches of a round, and then end the round."""
         for handle, batches in postponed.items():
             for records in batches:
                 try:
@@ -229,7 +235,7 @@ class FollowerStream:
                     inspected, now, wall_ms = yield slow.inspection
                 followed = self._by_handle.get(handle)
                 if followed is not None and self._append_live(followed, records, inspected, parts, now, wall_ms):
-                    self._end_appends([followed.partition], 0, now)
+                    self._end_appends([followed.partition], records.nbytes, now)
         self._end_round(message, parts)
         self.alarm.ring()
 
