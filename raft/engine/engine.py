@@ -251,8 +251,8 @@ class Engine:
         """
         core = self.core
         last = self._journal.last
-        is_level = envelope.term == core.term and envelope.last_index == last.index == core.applied_index
-        if not is_level or not self._journal.is_durable or not self.idle_timeout_s():
+        is_caught_up = envelope.term == core.term and envelope.last_index == last.index == core.applied_index
+        if not is_caught_up or not self._journal.is_durable or not self.idle_timeout_s():
             return False
         if core.is_leader:
             is_routine = envelope.message == AppendReply(last.index + 1, AppendOutcome.MATCHES)

@@ -89,7 +89,7 @@ def assign_uniform(candidates: Sequence[AssignorMember], counts: Counts) -> dict
         return {}
     draft = _Draft(ordered, counts)
     if all(candidate.topics == ordered[0].topics for candidate in ordered):
-        draft.level_equals()
+        draft.balance_equals()
     else:
         draft.hand_out()
         if not draft.level():
@@ -152,7 +152,7 @@ class _Draft:
 
     # --- all subscriptions are equal
 
-    def level_equals(self) -> None:
+    def balance_equals(self) -> None:
         """Balance members that all have the same subscription, so that their loads differ by at most one.
 
         If the division has a remainder, members that already exceed the quota are the first to keep one more partition.

@@ -10,17 +10,17 @@ class TokenBucket:
 
     def __init__(self, rate: int, now: float) -> None:
         self.rate = rate  # bytes a second
-        self._level = 0.0
+        self._tokens = 0.0
         self._filled_at = now
 
     def room(self, now: float) -> int:
         """Return the number of bytes that may be sent now; zero or less while there is a debt."""
-        self._level = min(self.rate * BURST_S, self._level + self.rate * (now - self._filled_at))
+        self._tokens = min(self.rate * BURST_S, self._tokens + self.rate * (now - self._filled_at))
         self._filled_at = now
-        return int(self._level)
+        return int(self._tokens)
 
     def take(self, size: int) -> None:
-        self._level -= size
+        self._tokens -= size
 
     def wait_s(self, now: float) -> float:
         """Return the seconds until the next portion of bytes may be sent, at most CHECK_S."""
