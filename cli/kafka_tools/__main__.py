@@ -1,4 +1,4 @@
-"""Runs the front that the first argument names."""
+"""Runs the wrapper that the first argument names."""
 
 from quorumlog.cli.kafka_tools.main import main
 

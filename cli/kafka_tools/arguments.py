@@ -16,7 +16,10 @@ class UsageError(Exception):
 
 
 class Option(NamedTuple):
-    """An option of a front. `value` names its value in the help: empty for a flag, and in brackets if it is optional."""
+    """A command-line option of a wrapper.
+
+    `value` names its value in the help: empty for a flag, and in brackets if it is optional.
+    """
 
     name: str
     value: str
@@ -30,9 +33,9 @@ VERSION = Option("version", "", "Print the version of Kafka's tools that this on
 
 
 class Syntax(NamedTuple):
-    """The command line of a front.
+    """The options and arguments that a wrapper accepts.
 
-    `refused` has the remedy for some options of Kafka's tool that the front lacks, and `remedy` is for all others. `words`
+    `refused` has the remedy for some options of Kafka's tool that the wrapper lacks, and `remedy` is for all others. `words`
     describes the arguments that are not options, if it has any.
     """
 
@@ -48,7 +51,7 @@ class Syntax(NamedTuple):
         for option in (*self.options, HELP, VERSION):
             spellings = ", ".join(map(_dashed, (option.name, *option.aliases)))
             lines += [f"  {spellings} {option.value}".rstrip(), f"      {option.help}{' Repeatable.' * option.is_repeatable}"]
-        return "\n".join([*lines, "", f"This is a front of quorumlog, and has only these options; {self.remedy}."])
+        return "\n".join([*lines, "", f"This is quorumlog's wrapper, and has only these options; {self.remedy}."])
 
 
 class Arguments:
@@ -108,7 +111,7 @@ class Arguments:
 
 
 def parse(syntax: Syntax, words: Sequence[str]) -> Arguments:
-    """Parse the words after the name of a front. Raises UsageError."""
+    """Parse the words after the name of a wrapper. Raises UsageError."""
     options = {name: option for option in (*syntax.options, HELP, VERSION) for name in (option.name, *option.aliases)}
     given: list[tuple[str, str]] = []
     others: list[str] = []

@@ -1,4 +1,4 @@
-"""Connects a front to the cluster that its command line names, and waits for a broker that is still starting.
+"""Connects a wrapper to the cluster that its command line names, and waits for a broker that is still starting.
 
 Only the options count: no profile, no variable of the environment, and no development cluster.
 """
@@ -27,7 +27,7 @@ COMMAND_CONFIG = Option("command-config", "FILE", "A file of client properties, 
 
 
 class Target(NamedTuple):
-    """The cluster of a front, the name of its client, and how long it waits for the cluster."""
+    """The cluster of a wrapper, the name of its client, and how long it waits for the cluster."""
 
     servers: Servers
     client_id: str

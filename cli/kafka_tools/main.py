@@ -1,4 +1,4 @@
-"""Chooses a front by its name, runs it, and turns its errors into a message and an exit status."""
+"""Chooses a wrapper by its name, runs it, and turns its errors into a message and an exit status."""
 
 import atexit
 import gc
@@ -22,13 +22,13 @@ MODULES = {  # each has a `SYNTAX`, and a function `run` that returns the exit s
     "kafka-consumer-groups": "groups",
     "kafka-topics": "topics",
 }
-KAFKA_VERSION = "4.4.0"  # of the tools whose output the fronts follow
+KAFKA_VERSION = "4.4.0"  # of the tools whose output the wrappers follow
 NEW_OBJECTS_MAX = 100_000  # between two searches for cycles
 SIGNAL_STATUS = 128  # plus the number of the signal, as a shell reports it
 
 
 def main() -> None:
-    """Run the front that the command line names, and exit with its status."""
+    """Run the wrapper that the command line names, and exit with its status."""
     # Imports make many objects and no garbage. By default they are searched for cycles again and again, also at the exit.
     gc.set_threshold(NEW_OBJECTS_MAX)
     atexit.register(gc.freeze)
@@ -40,7 +40,7 @@ def main() -> None:
 
 
 def run(words: Sequence[str]) -> int:
-    """Run the front that the first word names, and return its exit status. The name may be a path, and may end in `.sh`."""
+    """Run the wrapper that the first word names, and return its exit status. The name may be a path, and may end in `.sh`."""
     if list(words) == ["--names"]:
         say(*MODULES)
         return 0
@@ -52,18 +52,18 @@ def run(words: Sequence[str]) -> int:
     from quorumlog.admin import AdminError
     from quorumlog.cli.kafka_tools.arguments import UsageError, parse
 
-    front = importlib.import_module(f"{__package__}.{MODULES[name]}")
+    wrapper = importlib.import_module(f"{__package__}.{MODULES[name]}")
     try:
-        arguments = parse(front.SYNTAX, words[1:])
+        arguments = parse(wrapper.SYNTAX, words[1:])
         if "help" in arguments:
-            say(front.SYNTAX.help_text(name))
+            say(wrapper.SYNTAX.help_text(name))
             return 0
         if "version" in arguments:
             from quorumlog import __version__
 
             say(f"{KAFKA_VERSION} (quorumlog {__version__})")
             return 0
-        return int(front.run(arguments))
+        return int(wrapper.run(arguments))
     except UsageError as error:
         warn(f"{name}: {error}", f"`{name} --help` lists the options.")
     except AdminError as error:

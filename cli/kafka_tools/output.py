@@ -1,4 +1,4 @@
-"""Writes the lines of the fronts to the standard output and the standard error."""
+"""Writes the lines of the wrappers to the standard output and the standard error."""
 
 import os
 import sys

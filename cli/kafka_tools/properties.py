@@ -1,4 +1,4 @@
-"""The properties of Kafka's Java clients that the fronts accept, and their translation to those of librdkafka."""
+"""The properties of Kafka's Java clients that the wrappers accept, and their translation to those of librdkafka."""
 
 from collections.abc import Mapping
 
@@ -28,7 +28,7 @@ OF_CONSUMER = {
     )
 }
 SERIALIZATION = "org.apache.kafka.common.serialization."
-ALWAYS_SO = {  # accepted with these values, which describe what the fronts do
+ALWAYS_SO = {  # accepted with these values, which describe what the wrappers do
     "client.dns.lookup": ("use_all_dns_ips",),
     **{
         f"{field}.{role}": (f"{SERIALIZATION}String{role.title()}", f"{SERIALIZATION}ByteArray{role.title()}")

@@ -219,7 +219,7 @@ class OffsetIndex:
             start = self._stored_count = block_end
         self.has_full_block = self.pending_count >= BLOCK_ENTRIES
         if self._stored_count > TAIL_ENTRIES_MAX:
-            self._delete_front(self._stored_count - TAIL_ENTRIES_MAX // 2)
+            self._delete_first(self._stored_count - TAIL_ENTRIES_MAX // 2)
 
     def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
         """Remove the entries at or above `cut.offset`, from memory and through `batch` from the store.
@@ -249,7 +249,7 @@ class OffsetIndex:
         return block.segment_base + block.deltas[-1] >= offset
 
     def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
-        self._delete_front(bisect_left(self._bases, point.first_base))
+        self._delete_first(bisect_left(self._bases, point.first_base))
         self._cached = None
         batch.delete_range(self._keys.index(point.dropped_to), self._keys.index(point.first_base))
 
@@ -259,7 +259,7 @@ class OffsetIndex:
         The batches before that range must be durable. Their entries are written to the store and dropped from memory.
         """
         self.drain(batch, below=base_offset, all_entries=True)
-        self._delete_front(bisect_left(self._offsets, end_offset))
+        self._delete_first(bisect_left(self._offsets, end_offset))
         self._cached = None
         self._last = _NO_BATCH
         batch.delete_range(self._keys.index(base_offset), self._keys.index(end_offset))
@@ -272,7 +272,7 @@ class OffsetIndex:
         block = _Block(base, deltas, tuple(self._positions[start:end]), tuple(self._timestamps[start:end]))
         batch.put(self._keys.index(self._offsets[start]), block.encode())
 
-    def _delete_front(self, count: int) -> None:
+    def _delete_first(self, count: int) -> None:
         for column in (self._bases, self._offsets, self._positions, self._timestamps):
             del column[:count]
         self._stored_count = max(0, self._stored_count - count)

@@ -17,7 +17,7 @@ from quorumlog.admin.rewinds import ONCE_NOTE, PROJECTION_NOTE, UselessReset
 from quorumlog.clients import jobs, once, retries
 from quorumlog.clients.projections import Projection
 from quorumlog.testing import Cluster
-from tests.cli.kafka_tools.fronts import run_front, words_of
+from tests.cli.kafka_tools.wrappers import run_wrapper, words_of
 from tests.support.losing import send
 from tests.support.waiting import wait_until
 
@@ -113,7 +113,7 @@ def test_kafkas_command_refuses_too_and_resets_the_other_groups(cluster, admin):
     admin.groups.commit("in-database", {ORDERS: Commit(2, ONCE_NOTE)})
     admin.groups.commit("ordinary", {ORDERS: 2})
     line = "kafka-consumer-groups @ --reset-offsets --group in-database --group ordinary --all-topics --to-earliest --execute"
-    result = run_front(words_of(line, cluster.bootstrap_servers))
+    result = run_wrapper(words_of(line, cluster.bootstrap_servers))
     assert (result.status, "once.move_to" in result.out) == (1, True)
     assert [admin.groups.offsets(group)[ORDERS] for group in ("in-database", "ordinary")] == [2, 0]
 

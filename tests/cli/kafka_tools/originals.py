@@ -6,7 +6,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.cli.kafka_tools.fronts import Result
+from tests.cli.kafka_tools.wrappers import Result
 from tests.clients import cache
 from tests.clients.catalogue import JVM
 

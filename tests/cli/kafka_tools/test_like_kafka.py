@@ -1,4 +1,4 @@
-"""Runs the same command lines through Kafka's own tools and through the fronts, and compares the output and the status.
+"""Runs the same command lines through Kafka's own tools and through the wrappers, and compares the output and the status.
 
 A script runs on two equal clusters, one for each side, so that later lines also compare the effects of earlier ones. In a script,
 `<<<` precedes the standard input. A line that begins with `!` must fail on both sides, and only the beginning of its standard
@@ -14,8 +14,8 @@ from confluent_kafka import Consumer
 
 from quorumlog.admin import Admin
 from quorumlog.testing import Cluster
-from tests.cli.kafka_tools.fronts import Result, run_front, words_of
 from tests.cli.kafka_tools.originals import Originals
+from tests.cli.kafka_tools.wrappers import Result, run_wrapper, words_of
 from tests.clients.cache import LackingError, kafka_version
 from tests.support.machine import skip_or_fail
 from tests.support.waiting import wait_until
@@ -215,21 +215,21 @@ def comparable(result: Result, mark: str = "") -> tuple[int, list[str], list[str
     "script", [TOPICS, RECORDS, GROUPS, CONFIGS, ACLS], ids=["topics", "records", "groups", "configs", "acls"]
 )
 def test_a_script_has_the_same_output_and_effects(originals: Originals, script: str) -> None:
-    with Cluster(1) as for_kafka, Cluster(1) as for_fronts:
+    with Cluster(1) as for_kafka, Cluster(1) as for_wrappers:
         for line in script.replace("\\\n", "").strip().splitlines():
             mark = line[0] if line[0] in "!=" else ""
             command, _, escaped = line.removeprefix(mark).partition(" <<< ")
             stdin = escaped.encode().decode("unicode_escape")
             expected = originals.run(words_of(command, for_kafka.bootstrap_servers), stdin)
-            actual = run_front(words_of(command, for_fronts.bootstrap_servers), stdin)
+            actual = run_wrapper(words_of(command, for_wrappers.bootstrap_servers), stdin)
             assert expected.status == (mark == "!"), (line, expected)
             assert comparable(actual, mark) == comparable(expected, mark), (line, actual.err)
 
 
 def assert_same(originals: Originals, cluster: Cluster, line: str) -> str:
-    """Run a command that changes nothing through both sides, compare the results, and return the front's output."""
+    """Run a command that changes nothing through both sides, compare the results, and return the wrapper's output."""
     words = words_of(line, cluster.bootstrap_servers)
-    actual = run_front(words)
+    actual = run_wrapper(words)
     assert comparable(actual) == comparable(originals.run(words)), line
     return actual.out
 
@@ -242,13 +242,13 @@ def test_the_health_checks_describe_a_cluster_that_loses_a_node(originals: Origi
         assert assert_same(originals, cluster, "kafka-cluster cluster-id @").startswith("Cluster ID: ")
         assert assert_same(originals, cluster, "kafka-topics @ --describe --under-replicated-partitions") == ""
         assert "broker 3" in assert_same(originals, cluster, "kafka-configs @ --describe --entity-type brokers")
-        assert run_front(["kafka-topics", "--version"]).out.split()[0] == kafka_version()
+        assert run_wrapper(["kafka-topics", "--version"]).out.split()[0] == kafka_version()
 
         # Kafka's tool also lists the APIs that a broker lacks, and its client knows other versions.
         words = words_of("kafka-broker-api-versions @", cluster.bootstrap_servers)
         expected, actual = (
             sorted(re.sub(r",\n\t.*UNSUPPORTED|usable: \d+", "", result.out).splitlines())
-            for result in (originals.run(words), run_front(words))
+            for result in (originals.run(words), run_wrapper(words))
         )
         assert actual == expected and sum("(id: " in line for line in actual) == 3
 
@@ -278,6 +278,6 @@ def test_a_group_with_a_member_is_described_but_not_changed(originals: Originals
             # Kafka's tool exits with 0 after these failures.
             for options in ("--reset-offsets --group g --topic t --to-latest --execute", "--delete --group g"):
                 words = words_of(f"kafka-consumer-groups @ {options}", cluster.bootstrap_servers)
-                expected, actual = originals.run(words), run_front(words)
+                expected, actual = originals.run(words), run_wrapper(words)
                 assert (expected.status, actual.status) == (0, 1)
                 assert actual.out.partition("due to")[0] == expected.out.partition("due to")[0]

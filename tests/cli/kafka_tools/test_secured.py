@@ -1,4 +1,4 @@
-"""Tests the fronts of Kafka's tools against a node with TLS and SASL, with the files that Java's clients use."""
+"""Tests the wrappers of Kafka's tools against a node with TLS and SASL, with the files that Java's clients use."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, load_pem_private_key, pkcs12
 
 from quorumlog.local.certificates import make_certificates, node_pair
-from tests.cli.kafka_tools.fronts import Result, run_front, words_of
+from tests.cli.kafka_tools.wrappers import Result, run_wrapper, words_of
 from tests.cluster.listeners import ListenersCluster, cluster_with
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -46,7 +46,7 @@ def cluster(stores: Path) -> Iterator[ListenersCluster]:
 
 def with_properties(line: str, address: str, file: Path, *properties: str, stdin: str = "") -> Result:
     file.write_text("\n".join(properties))
-    return run_front([*words_of(line, address), "--command-config", str(file)], stdin)
+    return run_wrapper([*words_of(line, address), "--command-config", str(file)], stdin)
 
 
 def test_both_kinds_of_clients_use_the_stores_of_java(cluster: ListenersCluster, stores: Path, tmp_path: Path) -> None:
@@ -76,7 +76,7 @@ def test_a_user_of_an_init_script_logs_in_and_has_its_acls(cluster: ListenersClu
         "kafka-configs @ --alter --user ann --add-config 'SCRAM-SHA-256=[iterations=8192,password=a=b,c]'",
         "kafka-acls @ --add --allow-principal User:ann --producer --consumer --topic hers --group '*'",
     ):
-        assert run_front(words_of(line, cluster.bootstrap_servers)).status == 0
+        assert run_wrapper(words_of(line, cluster.bootstrap_servers)).status == 0
     where = (f"SASL_SSL://{cluster.bootstrap('LOGIN')}", tmp_path / "client.properties")
     common = ("security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-256", f"ssl.truststore.location={stores / 'ca.pem'}")
     ann = (*common, LOGIN.format("a=b,c"))

@@ -1,4 +1,4 @@
-"""Runs the fronts of Kafka's tools in the test's process."""
+"""Runs the wrappers of Kafka's tools in the test's process."""
 
 import io
 import shlex
@@ -19,8 +19,8 @@ class Result(NamedTuple):
     err: str
 
 
-def run_front(words: Sequence[str], stdin: str = "") -> Result:
-    """Run the front that the first word names."""
+def run_wrapper(words: Sequence[str], stdin: str = "") -> Result:
+    """Run the wrapper that the first word names."""
     out, err, given = (io.TextIOWrapper(io.BytesIO(data), "utf-8", newline="") for data in (b"", b"", stdin.encode()))
     with redirect_stdout(out), redirect_stderr(err), mock.patch.object(sys, "stdin", given):
         status = run(words)

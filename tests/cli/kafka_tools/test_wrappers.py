@@ -1,4 +1,4 @@
-"""Tests the fronts of Kafka's tools without Java: what scripts parse, what is refused, and where they differ from Kafka's."""
+"""Tests the wrappers of Kafka's tools without Java: what scripts parse, what is refused, and where they differ from Kafka's."""
 
 import signal
 import subprocess
@@ -14,7 +14,7 @@ from quorumlog.cli.kafka_tools.java_numbers import double_text
 from quorumlog.cli.kafka_tools.main import MODULES
 from quorumlog.local.layout import HOST, ReservedPorts
 from quorumlog.testing import Cluster
-from tests.cli.kafka_tools.fronts import COMMAND, Result, run_front, words_of
+from tests.cli.kafka_tools.wrappers import COMMAND, Result, run_wrapper, words_of
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +33,7 @@ def tool(cluster: Cluster) -> Tool:
     """A function that runs a command line against the cluster, and checks its status."""
 
     def run(line: str, stdin: str = "", status: int = 0) -> Result:
-        result = run_front(words_of(line, cluster.bootstrap_servers), stdin)
+        result = run_wrapper(words_of(line, cluster.bootstrap_servers), stdin)
         assert result.status == status, result
         return result
 
@@ -49,14 +49,14 @@ def closed_address() -> Iterator[str]:
 
 
 def test_each_name_has_help_and_is_on_the_page() -> None:
-    names = run_front(["--names"]).out.splitlines()
+    names = run_wrapper(["--names"]).out.splitlines()
     assert names == list(MODULES) and len(names) == 9
     for name in names:
-        text = run_front([f"/opt/kafka/bin/{name}.sh", "--help"]).out
+        text = run_wrapper([f"/opt/kafka/bin/{name}.sh", "--help"]).out
         assert text.startswith(f"Usage: {name} ")
         options = {line.split()[0].rstrip(",") for line in text.splitlines() if line.startswith("  --")}
         assert [option for option in sorted(options) if f"`{option}`" not in PAGE.read_text()] == []
-    assert run_front(["kafka-dump-log"]).status == run_front([]).status == 1
+    assert run_wrapper(["kafka-dump-log"]).status == run_wrapper([]).status == 1
 
 
 def test_an_init_script_can_be_repeated(tool: Tool) -> None:
@@ -187,7 +187,7 @@ def test_the_environment_names_no_cluster_and_no_user(tool: Tool, cluster: Clust
 )
 def test_a_tool_fails_without_a_broker(line: str, closed_address: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "WAIT_S", 0)
-    result = run_front(words_of(line, closed_address))
+    result = run_wrapper(words_of(line, closed_address))
     assert result.status == 1
     assert f"the cluster is not ready after 0 s: no node answers at {closed_address}" in result.err
 
