@@ -24,7 +24,8 @@ DELIVERY_INTERVAL_S = measured.DELIVERY_INTERVAL_S  # between two batches of a p
 NODE_MIB = measured.NODE_MIB  # peak memory of a node that receives records. throughput: 1 KiB, four producers
 REPLICA_KIB = measured.REPLICA_KIB  # memory of a replica. start: 1,000 partitions, after a restart
 REPLICAS_MAX = 5_000  # of a node. Chosen: a failover takes longer with more, as the workload `partitions` shows
-BUSY_SHARE = 0.5  # of a core that a node may use: the rest is for failures, returning nodes and compaction. Chosen, not measured
+# Of a core that a node may use: the rest is for failures, returning nodes and compaction. It is chosen, not measured.
+BUSY_FRACTION = 0.5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,7 +57,7 @@ def processor_ms(load: Workload) -> float:
 
 def node_count(load: Workload, cores: float) -> int:
     """Return the number of nodes for a load that keeps `cores` busy. It is a multiple of the number of hosts."""
-    least = max(cores / BUSY_SHARE, load.partitions * load.replicas / REPLICAS_MAX, load.hosts)
+    least = max(cores / BUSY_FRACTION, load.partitions * load.replicas / REPLICAS_MAX, load.hosts)
     return math.ceil(least / load.hosts) * load.hosts
 
 

@@ -30,7 +30,7 @@ from .settings.servers import OAUTHBEARER, Security, token_source
 ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 256 << 20
-SESSION_SHARE = 0.8  # of a SASL session, after which the connection is not used again, unless its login is renewed
+SESSION_FRACTION = 0.8  # of a SASL session, after which the connection is not used again, unless its login is renewed
 IDLE_MAX_S = 60.0  # an older idle connection is not used again; servers and firewalls close idle connections
 TOKEN_RETRY_S = 5.0
 
@@ -192,7 +192,7 @@ class Connection:
         with finishing_before_exit() if self._security.uses_sasl else contextlib.nullcontext(), suppress(StopIteration):
             while True:
                 response = self._exchange(steps.send(response), timeout_s, OPENING_BYTES_MAX)
-        self._ends_at = time.monotonic() + (SESSION_SHARE * self.conversation.session_lifetime_ms / 1000 or math.inf)
+        self._ends_at = time.monotonic() + (SESSION_FRACTION * self.conversation.session_lifetime_ms / 1000 or math.inf)
 
     def _exchange(self, request: OutgoingRequest, timeout_s: float, bytes_max: int) -> Struct:
         assert self._socket is not None, "the connection is closed"

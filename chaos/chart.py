@@ -136,9 +136,9 @@ class Chart:
     def _panel(self, title: str, values: Sequence[float], bottom: int) -> Iterator[str]:
         highest = _round_up(max(values) or 1)
         yield _text(LEFT, bottom - PANEL - 8, title)
-        for share in (0, 0.5, 1):
-            yield _rule(bottom - PANEL * share)
-            yield _text(LEFT - 8, bottom - PANEL * share + 4, f"{highest * share:,g}", anchor="end")
+        for fraction in (0, 0.5, 1):
+            yield _rule(bottom - PANEL * fraction)
+            yield _text(LEFT - 8, bottom - PANEL * fraction + 4, f"{highest * fraction:,g}", anchor="end")
         series = zip(self._run.windows.begins, values, strict=True)
         points = " ".join(f"{self._x(time)},{bottom - PANEL * value / highest:.1f}" for time, value in series)
         yield f'<polyline points="{points}" fill="none" stroke="{INK}" stroke-width="1.2"/>'

@@ -209,6 +209,6 @@ def _rates(records: Sequence[int], seconds: Sequence[float]) -> list[float]:
     return [count / length for count, length in zip(records, seconds, strict=True)]
 
 
-def _percentile(ascending: Sequence[float], share: float) -> float:
-    """Return a percentile of sorted values by the nearest-rank method, or NaN if there are none. `share` is from 0 to 1."""
-    return ascending[max(0, math.ceil(share * len(ascending)) - 1)] if ascending else math.nan
+def _percentile(ascending: Sequence[float], fraction: float) -> float:
+    """Return a percentile of sorted values by the nearest-rank method, or NaN if there are none. `fraction` is from 0 to 1."""
+    return ascending[max(0, math.ceil(fraction * len(ascending)) - 1)] if ascending else math.nan

@@ -13,10 +13,10 @@ from quorumlog.host.sleep import sleep
 CHECK_S = 1.0
 # Sizes are in blocks of Python's allocator, of about 100 bytes, and without the objects that were frozen at the start.
 GROWTH_MIN_BLOCKS = 20_000
-GROWTH_MIN_SHARE = 0.25  # of the heap, so that the work of all collections is proportional to that of the allocations
+GROWTH_MIN_FRACTION = 0.25  # of the heap, so that the work of all collections is proportional to that of the allocations
 SHORT_PAUSE_BLOCKS_MAX = 1_000_000  # a collection then takes about 0.1 s
-LARGE_GROWTH_SHARE = 1.0  # a larger heap waits until it has doubled, and no longer, because garbage lengthens the pause
-SCARCE_SHARE = 0.6  # of the memory; from there on, a long pause is better than the end of the process
+LARGE_GROWTH_FRACTION = 1.0  # a larger heap waits until it has doubled, and no longer, because garbage lengthens the pause
+SCARCE_FRACTION = 0.6  # of the memory; from there on, a long pause is better than the end of the process
 
 
 async def collect_old_garbage(memory_bytes: int, read_used_bytes: Callable[[], int]) -> None:
@@ -26,14 +26,14 @@ async def collect_old_garbage(memory_bytes: int, read_used_bytes: Callable[[], i
     while True:
         await sleep(CHECK_S)
         heap = sys.getallocatedblocks() - frozen
-        if is_due(heap=heap, least=least, used_share=read_used_bytes() / memory_bytes):
+        if is_due(heap=heap, least=least, used_fraction=read_used_bytes() / memory_bytes):
             gc.collect()
             least = sys.getallocatedblocks() - frozen
         else:
             least = min(least, heap)
 
 
-def is_due(*, heap: int, least: int, used_share: float) -> bool:
+def is_due(*, heap: int, least: int, used_fraction: float) -> bool:
     """Return whether the heap has grown by enough from its `least` size. A long pause that can wait needs more growth."""
-    can_wait = heap > SHORT_PAUSE_BLOCKS_MAX and used_share < SCARCE_SHARE
-    return heap - least >= max(GROWTH_MIN_BLOCKS, (LARGE_GROWTH_SHARE if can_wait else GROWTH_MIN_SHARE) * least)
+    can_wait = heap > SHORT_PAUSE_BLOCKS_MAX and used_fraction < SCARCE_FRACTION
+    return heap - least >= max(GROWTH_MIN_BLOCKS, (LARGE_GROWTH_FRACTION if can_wait else GROWTH_MIN_FRACTION) * least)

@@ -1,6 +1,6 @@
-"""The shares of a node's memory and files as operators see them: one table for the metrics and for `cluster health`.
+"""Reports the use of each limit on a node's memory and files, in one table for the metrics and for `cluster health`.
 
-`config/budgets.py` derives the limits. Each share is enforced by its owner, and is named after the setting that changes it.
+`config/budgets.py` derives the limits. Each one is enforced by its owner, and is named after the setting that changes it.
 """
 
 import asyncio
@@ -8,9 +8,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from quorumlog.metadata.records import ResourceKind
-from quorumlog.partitions.budgets import Share as StorageShare
-from quorumlog.partitions.budgets import StorageBudgets
-from quorumlog.wire.reports import EXHAUSTED_SHARES, ExhaustedShare
+from quorumlog.partitions.budgets import StorageBudgets, StorageLimit
+from quorumlog.wire.reports import EXHAUSTED_LIMITS, ExhaustedLimit
 
 from .config import NodeConfig
 from .coordination.memory_limit import WARNING_FRACTION, MemoryLimit
@@ -26,18 +25,18 @@ EXHAUSTED_FOR_S = 60.0  # after a client has last noticed the limit
 MEMORY_WARNING_FRACTION = 0.8  # of `memory_bytes`
 
 
-class Share(NamedTuple):
-    """One share of the node's memory or files."""
+class LimitUsage(NamedTuple):
+    """The present use of one limit on the node's memory or files."""
 
     setting: str
     used: int
     limit: int
-    effect: str  # what clients notice now; "" unless the share is exhausted
+    effect: str  # what clients notice now; "" unless the limit is exhausted
     is_forecast: bool = False  # the limit is not reached yet, and `effect` is what will happen
 
 
 class Budgets:
-    """Reads the shares from their owners. The node owns it."""
+    """Collects the use of each limit from the part that enforces it. The node owns it."""
 
     def __init__(
         self,
@@ -63,8 +62,8 @@ class Budgets:
         self._used_memory_bytes = used_memory_bytes
         self._now = asyncio.get_running_loop().time
 
-    def shares(self) -> list[Share]:
-        """Return all shares. Safe to call from the thread that collects the metrics."""
+    def usages(self) -> list[LimitUsage]:
+        """Return the use of all limits. Safe to call from the thread that collects the metrics."""
         clients = self._clients
         requests = clients.requests
         responses = clients.responses
@@ -73,19 +72,19 @@ class Budgets:
         session_bytes += self._last_fetches.partition_count * last_fetches.PARTITION_BYTES
         return [
             self._whole_memory(),
-            Share(
+            LimitUsage(
                 "request_bytes_total_max",
                 requests.bytes,
                 requests.bytes_max,
                 self._if_recent(requests.waited_at, "producers wait"),
             ),
-            Share(
+            LimitUsage(
                 "response_bytes_total_max",
                 responses.bytes,
                 responses.bytes_max,
                 self._if_recent(responses.waited_at, "consumers wait"),
             ),
-            Share(
+            LimitUsage(
                 "waiting_fetch_bytes_total_max",
                 clients.waiting_fetches.bytes,
                 clients.waiting_fetches.bytes_max,
@@ -96,14 +95,14 @@ class Budgets:
             _of_storage("event_id_bytes_total_max", self._storage.event_ids, "deduplication reads from the disk, and is slower"),
             _of_storage("producer_bytes_total_max", self._storage.producers, "idempotent producers are slower"),
             _of_storage("segment_files_open_max", self._storage.files, "files are often opened again, which costs CPU time"),
-            Share("fetch_session_bytes_total_max", session_bytes, self._config.fetch_session_bytes_total_max, ""),
-            Share(
+            LimitUsage("fetch_session_bytes_total_max", session_bytes, self._config.fetch_session_bytes_total_max, ""),
+            LimitUsage(
                 "group_share_max_share_sessions",
                 len(share_sessions),
                 share_sessions.sessions_max,
                 self._if_recent(share_sessions.full_at, "some workers and share consumers get no records"),
             ),
-            Share(
+            LimitUsage(
                 "connections_max",
                 len(clients.connections),
                 clients.limits.connections_max,
@@ -112,44 +111,44 @@ class Budgets:
         ]
 
     def reporter(self) -> Reporter:
-        return Reporter(EXHAUSTED_SHARES, ResourceKind.BROKER, lambda _: self._exhausted())
+        return Reporter(EXHAUSTED_LIMITS, ResourceKind.BROKER, lambda _: self._exhausted())
 
-    def _exhausted(self) -> list[ExhaustedShare]:
+    def _exhausted(self) -> list[ExhaustedLimit]:
         exhausted = []
-        for share in self.shares():
-            if share.effect:
-                exhausted.append(ExhaustedShare(setting=share.setting, limit=share.limit, effect=share.effect))
-                if share.is_forecast:
-                    exhausted[-1]["used_percent"] = 100 * share.used // share.limit
+        for usage in self.usages():
+            if usage.effect:
+                exhausted.append(ExhaustedLimit(setting=usage.setting, limit=usage.limit, effect=usage.effect))
+                if usage.is_forecast:
+                    exhausted[-1]["used_percent"] = 100 * usage.used // usage.limit
         return exhausted
 
-    def _whole_memory(self) -> Share:
-        """Return the memory of the process, which also holds what has no share, such as partitions."""
+    def _whole_memory(self) -> LimitUsage:
+        """Return the memory of the process, which also holds what has no limit of its own, such as partitions."""
         used, limit = self._used_memory_bytes(), self._config.memory_bytes
         is_nearly_full = 0 < limit * MEMORY_WARNING_FRACTION <= used
-        return Share("memory_bytes", used, limit, "the system may soon kill it" if is_nearly_full else "")
+        return LimitUsage("memory_bytes", used, limit, "the system may soon kill it" if is_nearly_full else "")
 
     def _if_recent(self, noticed_at: float, effect: str) -> str:
         return effect if self._now() - noticed_at < EXHAUSTED_FOR_S else ""
 
 
-def _of_storage(setting: str, share: StorageShare, effect: str) -> Share:
-    return Share(setting, share.used, share.limit, effect if share.is_exhausted else "")
+def _of_storage(setting: str, limit: StorageLimit, effect: str) -> LimitUsage:
+    return LimitUsage(setting, limit.used, limit.maximum, effect if limit.is_exhausted else "")
 
 
-def _of_coordinator(memory: MemoryLimit, names: str) -> Share:
+def _of_coordinator(memory: MemoryLimit, names: str) -> LimitUsage:
     used = memory.used_bytes()
     if used < WARNING_FRACTION * memory.bytes_max:
-        return Share(memory.setting, used, memory.bytes_max, "")
+        return LimitUsage(memory.setting, used, memory.bytes_max, "")
     is_forecast = used < memory.bytes_max
     effect = f"new {names} {'will soon be' if is_forecast else 'are'} refused; {memory.remedy}"
-    return Share(memory.setting, used, memory.bytes_max, effect, is_forecast)
+    return LimitUsage(memory.setting, used, memory.bytes_max, effect, is_forecast)
 
 
 def fetch_caches(
     config: NodeConfig, reads: ReadWaits, random_int: Callable[[int, int], int]
 ) -> tuple[FetchSessions, LastFetches]:
-    """Create the caches for consumers with and without fetch sessions, which divide their share two to one."""
+    """Create the caches for consumers with and without fetch sessions, which divide their limit two to one."""
     third_bytes = config.fetch_session_bytes_total_max // 3
     session_partitions_max = 2 * third_bytes // fetch_sessions.PARTITION_BYTES
     return (

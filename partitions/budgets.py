@@ -1,7 +1,7 @@
-"""The shares of a node's memory and open files that all its partitions use together.
+"""The limits on the memory and the open files that all partitions of a node use together.
 
-A share limits only what is kept at hand. A file beyond it is opened again, and an event id or a producer beyond it is read from
-the store. No share therefore changes what a client sees, and replicas with different shares stay consistent.
+They apply only to what is cached. A file beyond its limit is opened again, and an event id or a producer is read from the store.
+No limit therefore changes what a client sees, and replicas with different limits stay consistent.
 """
 
 from collections import OrderedDict
@@ -14,11 +14,11 @@ MINUTE_S = 60.0
 EXHAUSTED_MISSES = 1_000  # in a minute
 
 
-class Share:
-    """A limit, its present use, and the *misses*: the times that something was needed which the limit had displaced."""
+class StorageLimit:
+    """A limit on one resource of all logs, with its use and its *misses*: the accesses to something that it has displaced."""
 
-    def __init__(self, limit: int, now: Callable[[], float]) -> None:
-        self.limit = limit
+    def __init__(self, maximum: int, now: Callable[[], float]) -> None:
+        self.maximum = maximum
         self.used = 0
         self.misses = 0
         self._now = now
@@ -28,8 +28,8 @@ class Share:
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether the node is slower for lack of this share: it cannot keep the limit, or has lately had many misses."""
-        return self.used > self.limit or self._now() < self._exhausted_until
+        """Whether the limit slows the node down: the use exceeds it, or there have lately been many misses."""
+        return self.used > self.maximum or self._now() < self._exhausted_until
 
     def note_misses(self, count: int) -> None:
         now = self._now()
@@ -46,18 +46,18 @@ class FileHolder(Protocol):
         """Give up the file's descriptor until its next use. Return False if that is not possible now."""
 
 
-class FileShare(Share):
-    """The descriptors of the segment files of all logs. The least recently used ones are given up. Not thread-safe."""
+class OpenFileLimit(StorageLimit):
+    """Limits the descriptors of the segment files of all logs, by closing the least recently used ones. Not thread-safe."""
 
-    def __init__(self, limit: int, now: Callable[[], float]) -> None:
-        super().__init__(limit, now)
+    def __init__(self, maximum: int, now: Callable[[], float]) -> None:
+        super().__init__(maximum, now)
         self._holders: OrderedDict[FileHolder, None] = OrderedDict()  # the least recently used first
         self.on_used = self._holders.move_to_end
 
     def make_room(self) -> None:
         """Free one descriptor, if the limit is reached. The file that was used last keeps its own, because it may be in use."""
         for _ in range(self.used - 1):
-            if self.used < self.limit:
+            if self.used < self.maximum:
                 return
             oldest = next(iter(self._holders))
             if oldest.suspend():
@@ -79,15 +79,15 @@ class MemoryHolder(Protocol):
         """Move a small part of the oldest entries to the store, and report the new size. Return False if none can be moved."""
 
 
-class MemoryShare(Share):
-    """The bytes of one kind of state in all partitions.
+class CacheLimit(StorageLimit):
+    """Limits the memory that one kind of state uses in all partitions, by moving the oldest entries to the store.
 
-    A partition may use whatever is free. When the share is full, only those with more than an equal part give anything up, so a
-    busy partition cannot displace a modest one.
+    A partition may use whatever is free. When the limit is reached, only those with more than an equal part give anything up, so
+    a busy partition cannot displace a modest one.
     """
 
-    def __init__(self, limit: int, now: Callable[[], float]) -> None:
-        super().__init__(limit, now)
+    def __init__(self, maximum: int, now: Callable[[], float]) -> None:
+        super().__init__(maximum, now)
         self._sizes: OrderedDict[MemoryHolder, int] = OrderedDict()  # the next one to be asked first
 
     def report(self, holder: MemoryHolder, size: int) -> None:
@@ -101,14 +101,14 @@ class MemoryShare(Share):
     @property
     def available(self) -> int:
         """The bytes that a new holder can keep: what is free, or an equal part if that is more."""
-        return max(self.limit - self.used, self.limit // (len(self._sizes) + 1))
+        return max(self.maximum - self.used, self.maximum // (len(self._sizes) + 1))
 
     def make_room(self, grown: MemoryHolder) -> None:
         """Shrink holders until the limit is kept, first the one that has just grown. Raises StorageError."""
-        while self.used > self.limit and self._shrink(grown):
+        while self.used > self.maximum and self._shrink(grown):
             pass
         unable_count = 0
-        while self.used > self.limit and unable_count < len(self._sizes):
+        while self.used > self.maximum and unable_count < len(self._sizes):
             holder = next(iter(self._sizes))
             if self._shrink(holder):  # it stays first, so that no search passes all the small holders again
                 unable_count = 0
@@ -117,13 +117,13 @@ class MemoryShare(Share):
                 unable_count += 1
 
     def _shrink(self, holder: MemoryHolder) -> bool:
-        return self._sizes.get(holder, 0) * len(self._sizes) > self.limit and holder.shrink()
+        return self._sizes.get(holder, 0) * len(self._sizes) > self.maximum and holder.shrink()
 
 
 class StorageBudgets:
-    """The three shares of one node. `Replicas` owns them; a log that is opened alone has its own."""
+    """A node's limits on segment files, event ids and producers. `Replicas` owns them; a log that is opened alone has its own."""
 
     def __init__(self, settings: PartitionSettings, now: Callable[[], float] = lambda: 0.0) -> None:
-        self.files = FileShare(settings.segment_files_open_max, now)
-        self.event_ids = MemoryShare(settings.event_id_bytes_total_max, now)
-        self.producers = MemoryShare(settings.producer_bytes_total_max, now)
+        self.files = OpenFileLimit(settings.segment_files_open_max, now)
+        self.event_ids = CacheLimit(settings.event_id_bytes_total_max, now)
+        self.producers = CacheLimit(settings.producer_bytes_total_max, now)

@@ -34,7 +34,7 @@ class Client:
     used_rates: set[str] = field(default_factory=set)  # the byte rate quotas under which it has produced or fetched
     sasl: SaslSession | None = None  # None: the listener does not use SASL
     software: tuple[str, str] = ("", "")  # name and version, as the client reports them (KIP-511)
-    tenant: str = ""  # the tenant of its user when it authenticated, whose share of the memory it uses; "" for none
+    tenant: str = ""  # the tenant of its user when it authenticated, whose limit on memory applies to it; "" for none
     # No other request may start before the response to the present one; the connection resets it.
     is_pipelining_paused: bool = False
     reading: Reading = Reading.UNKNOWN

@@ -295,8 +295,8 @@ class SetAside(TypedDict):
     reason: str
 
 
-class ExhaustedShare(TypedDict):
-    """A share of a node's memory or files whose limit clients have noticed within the last minute."""
+class ExhaustedLimit(TypedDict):
+    """A limit on a node's memory or files that clients have noticed within the last minute."""
 
     setting: str
     limit: int
@@ -389,7 +389,7 @@ FACTS = ReportName[NodeReport]("quorumlog.node.facts")
 LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
 REFUSED_ADDRESS = ReportName[dict[str, str]]("quorumlog.node.refused.address")  # `problem`, if the quorum has refused it
 UNKNOWN_VARIABLES = ReportName[dict[str, str]]("quorumlog.node.unknown.variables")  # advice, by the name of the variable
-EXHAUSTED_SHARES = ReportName[list[ExhaustedShare]]("quorumlog.node.exhausted.shares")
+EXHAUSTED_LIMITS = ReportName[list[ExhaustedLimit]]("quorumlog.node.exhausted.shares")
 PLACES = ReportName[dict[str, NodeLocation]]("quorumlog.node.places")  # by node id
 CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the other nodes' clocks; absent unless they disagree
 # "led": the number of damaged partitions that the node leads; "diverged": of the logs with committed records under stray/

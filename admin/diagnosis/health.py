@@ -22,7 +22,7 @@ from quorumlog.admin.wording import about_partitions, amount, join_limited
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
-from .budgets import exhausted_share_warnings
+from .budgets import exhausted_limit_warnings
 from .by_host import grouped_by_host, known_hosts, links_by_host
 from .contention import ContendedDisk, find_contended_disks
 from .copies import missing_copy_warnings
@@ -134,7 +134,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     warnings += [] if state.complaint else if_permitted(lambda: _shared_domains(admin, state)) or []
     warnings += [] if state.complaint else if_permitted(lambda: missing_voter_warnings(admin, state)) or []
     warnings += [] if state.complaint else if_permitted(lambda: throttle_warnings(admin, state, topics[:TOPICS_MAX])) or []
-    warnings += [] if state.complaint else exhausted_share_warnings(admin, sorted(state.up))
+    warnings += [] if state.complaint else exhausted_limit_warnings(admin, sorted(state.up))
     warnings += [] if state.complaint else _unknown_variables(admin, sorted(state.up))
     warnings += [] if state.complaint else _refused_addresses(admin, sorted(state.up))
     contended = {} if state.complaint else _contended_disks(admin, state)

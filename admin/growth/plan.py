@@ -7,7 +7,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.consequences import of_deduplication
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
-from quorumlog.admin.records.placement import ODDS, SHARE_MIN
+from quorumlog.admin.records.placement import MATCHING_FRACTION_MIN, ODDS
 from quorumlog.admin.records.positions import Shift, Span, spans
 from quorumlog.admin.records.reading import Reader, low_memory_settings
 from quorumlog.admin.wording import counted
@@ -66,8 +66,8 @@ def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unkn
     """Infer the producers' partitioner from the latest keys. Return its name or None, and warnings."""
     *earlier, step = steps
     placed = _last_keys(admin, topic, step.before, dict(enumerate(earlier[-1].ends or ())) if earlier else {})
-    best = max(PARTITIONERS.values(), key=lambda candidate: candidate.share(placed, step.before))
-    if best.share(placed, step.before) < SHARE_MIN:
+    best = max(PARTITIONERS.values(), key=lambda candidate: candidate.matching_fraction(placed, step.before))
+    if best.matching_fraction(placed, step.before) < MATCHING_FRACTION_MIN:
         problem = (
             f"The last keys of {topic} follow none of the partitioners {', '.join(PARTITIONERS)}. The order is kept only if a "
             f"key of partition P moves to P, P + {step.before}, and so on. That is not so for consistent hashing or for ranges."

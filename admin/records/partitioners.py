@@ -46,7 +46,7 @@ class Partitioner:
     def partition(self, key: bytes, partitions: int) -> int:
         return self.hash(key) % partitions
 
-    def share(self, placed: Collection[Placed], partitions: int) -> float:
+    def matching_fraction(self, placed: Collection[Placed], partitions: int) -> float:
         """Return the fraction of the keys that are in the partition that this partitioner would choose."""
         return sum(self.partition(key, partitions) == number for key, number in placed) / len(placed) if placed else 1.0
 

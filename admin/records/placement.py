@@ -25,7 +25,7 @@ BY_KEY = -1  # librdkafka's RD_KAFKA_PARTITION_UA
 SAMPLED, SAMPLED_FOR_TOMBSTONES = 400, 200_000  # offsets of all partitions together
 SAMPLE_BYTES_MAX = 64 << 20  # of keys
 QUIET_S = 5.0
-SHARE_MIN = 0.9  # of the keys: a few may have been sent to a partition by hand
+MATCHING_FRACTION_MIN = 0.9  # of the keys: a few may have been sent to a partition by hand
 ODDS = 1_000
 SIZE_MAX = 1_000  # partitions of an exported topic that are tried
 
@@ -98,13 +98,14 @@ class Placement:
 
     def _judge(self, topic: str, placed: Sequence[Placed], *, for_tombstones: bool) -> None:
         """Switch to the partitioner that best explains the sampled keys, or warn the user about the mismatch."""
-        shares = {
-            partitioner: partitioner.share(placed, self._size) for partitioner in (self.partitioner, *PARTITIONERS.values())
+        fractions = {
+            partitioner: partitioner.matching_fraction(placed, self._size)
+            for partitioner in (self.partitioner, *PARTITIONERS.values())
         }
-        best = max(shares, key=shares.__getitem__)
-        if shares[self.partitioner] >= SHARE_MIN:
+        best = max(fractions, key=fractions.__getitem__)
+        if fractions[self.partitioner] >= MATCHING_FRACTION_MIN:
             return
-        if shares[best] >= SHARE_MIN and is_evident(len(placed), self._size, ODDS):
+        if fractions[best] >= MATCHING_FRACTION_MIN and is_evident(len(placed), self._size, ODDS):
             if self._is_chosen:
                 self._notify(f"the keys in {topic} follow the partitioner {best}, not {self.partitioner.name}")
             else:

@@ -147,11 +147,12 @@ class Search[Found]:
         """
         size = FIRST_WINDOW
         while self.matches < count_max and (longest := max((span.count for span in self.rest.values()), default=0)):
-            # The same share of each partition covers about the same time.
-            share = size / sum(span.count for span in self.rest.values())
+            # The same fraction of each partition covers about the same time.
+            fraction = size / sum(span.count for span in self.rest.values())
             started_s = time.monotonic()
             windows = {
-                partition: split(span, 8 + int(share * span.count), is_backward=True)[0] for partition, span in self.rest.items()
+                partition: split(span, 8 + int(fraction * span.count), is_backward=True)[0]
+                for partition, span in self.rest.items()
             }
             yield from self._window(windows, count_max - self.matches)
             took_s = max(WINDOW_S / 4, time.monotonic() - started_s)  # a coarse clock may not have advanced

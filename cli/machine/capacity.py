@@ -8,7 +8,7 @@ import click
 
 from quorumlog.admin.capacity import (
     BUFFER_BYTES,
-    BUSY_SHARE,
+    BUSY_FRACTION,
     MIB,
     NODE_MIB,
     PARTITIONS_MAX,
@@ -54,7 +54,7 @@ def needs(load: Workload) -> list[ResourceNeed]:
             "nodes",
             nodes,
             str(nodes),
-            f"each uses up to {BUSY_SHARE:.0%} of a core, and has up to {REPLICAS_MAX:,} replicas",
+            f"each uses up to {BUSY_FRACTION:.0%} of a core, and has up to {REPLICAS_MAX:,} replicas",
         ),
         ResourceNeed(
             "nodes per machine",

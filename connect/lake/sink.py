@@ -36,7 +36,7 @@ from .views import MIXED_FORMATS, mixes_formats, view_files
 
 CHECK_S = 5.0  # between two checks of the topics' metadata
 STALL_TIMEOUT_S = 60.0  # limit for a stall, and for failures with `until_current`; longer than a failover
-COMPARING_SHARE = 0.1  # of its time, a sink that keeps running spends at most so much on comparing the keys of a table
+COMPARING_FRACTION = 0.1  # of its time, a sink that keeps running spends at most so much on comparing the keys of a table
 BATCHING = Batching(4_000, 4 << 20, wait_s=0.1, lingers=True)  # each poll becomes a record batch of Arrow
 SETTINGS = {
     "queued.max.messages.kbytes": 8 << 10,
@@ -396,7 +396,7 @@ class Sink:
         self._commit(work, tombstones)
         self._notify(f"{name}: {counted(len(tombstones), 'missed deletion')} added to the table")
         if not self._options.until_current:
-            work.next_comparison_at = begun_at + (time.monotonic() - begun_at) / COMPARING_SHARE
+            work.next_comparison_at = begun_at + (time.monotonic() - begun_at) / COMPARING_FRACTION
 
     def _commit(self, work: _Work, tombstones: Sequence[Mapping[str, object]] = ()) -> None:
         """Verify that the topic is still the same, then commit its pending rows with their offsets, and start a new batch."""

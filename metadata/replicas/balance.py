@@ -1,14 +1,14 @@
 """Plans moves that even out the nodes' replicas, leaders, bytes on disk and traffic (the *goals*). Pure and deterministic.
 
-For each goal, a node's load is measured as a share of the average node's load. A step moves a replica, or only the leadership,
+For each goal, a node's load is measured as a fraction of the average node's load. A step moves a replica, or only the leadership,
 from a source node to a destination. It is taken if the source would still exceed the destination by a threshold halfway through:
 
-    difference - moved share >= threshold      (weighted over the goals)
+    difference - moved fraction >= threshold      (weighted over the goals)
 
 Example with two nodes, five partitions of one replica each, only the goal of replicas, and a threshold of 0.1. The average node
-has 2.5 replicas, so one replica is a share of 0.4:
+has 2.5 replicas, so one replica is a fraction of 0.4:
 
-    replicas   shares     difference - moved share
+    replicas   fractions  difference - moved fraction
     4 and 1    1.6  0.4   1.2 - 0.4 = 0.8            move one replica
     3 and 2    1.2  0.8   0.4 - 0.4 = 0              the plan ends: a move would only swap the loads
 
@@ -38,7 +38,7 @@ from .failure_domains import FailureDomains
 from .requests import NodeLoad, PlannedMove
 
 REPLICAS, LEADERS, DISK, TRAFFIC = range(len(GOALS))
-STEP_COST = 0.3  # fixed cost of a step, as a share of an average node's bytes: a few large moves beat a thousand tiny ones
+STEP_COST = 0.3  # fixed cost of a step, as a fraction of an average node's bytes: a few large moves beat a thousand tiny ones
 # For each goal, the average load below which the goal counts less: balancing a few bytes or a little traffic is useless.
 LEAST = (0, 0, 16 << 20, 16 << 10)
 SAMPLE_MAX = 256  # of a node's partitions, for one pair of nodes: the heaviest, and as many that are spread over the others
@@ -46,7 +46,7 @@ READ_AT_ONCE_MAX = 200  # partitions
 SCANS_PER_EFFORT = 20  # so many items of a list are filtered in the time that one move is evaluated
 SEARCH_EFFORT_MAX = 1_000_000  # for one step, which is over a thousand pairs of nodes without a move; then the plan ends
 
-Shares = list[float]
+Fractions = list[float]
 Pair = tuple[NodeId, NodeId]  # a source and a destination
 
 
@@ -134,7 +134,7 @@ class Planner:
         self._totals = {node: [0] * len(GOALS) for node in brokers}
         self._crowded: list[MovablePartition] = []  # whose replicas share a host or rack although another one is free
         self._means = [0.0] * len(GOALS)
-        self._scales = [0.0] * len(GOALS)  # from amounts to shares of the average node
+        self._scales = [0.0] * len(GOALS)  # from amounts to fractions of the average node
 
     # --- reading
 
@@ -183,7 +183,7 @@ class Planner:
     def steps(self, threshold: float, *, first_threshold: float | None = None) -> Iterator[PlannedMove | None]:
         """Yield moves, each of which builds on the previous ones, until none gains enough.
 
-        `threshold` is a share of the average node's load. With `first_threshold`, the first move must reach that instead.
+        `threshold` is a fraction of the average node's load. With `first_threshold`, the first move must reach that instead.
         Replicas that share a host or rack are separated first.
         """
         has_begun = first_threshold is None
@@ -198,11 +198,11 @@ class Planner:
 
     def _balancing_steps(self, threshold: float, *, only_one: bool) -> Generator[PlannedMove | None, None, bool]:
         """Give the most unequal pair of nodes its best move, until each pair is even or has none. Return whether any had one."""
-        shares = {node: self._shares(totals) for node, totals in self._totals.items()}
+        fractions = {node: self._fractions(totals) for node, totals in self._totals.items()}
         imbalances: dict[Pair, float] = {}  # of the pairs that differ by more than the threshold
         useless: set[Pair] = set()
-        for source in shares:
-            self._compare([(source, destination) for destination in shares], shares, threshold, imbalances)
+        for source in fractions:
+            self._compare([(source, destination) for destination in fractions], fractions, threshold, imbalances)
             yield None
         has_moved = False
         effort_at_move = self.effort
@@ -214,34 +214,36 @@ class Planner:
             pair = min(pair for pair, imbalance in imbalances.items() if imbalance == highest)
             self.effort += len(imbalances) // SCANS_PER_EFFORT
             source, destination = pair
-            best = self._best_move(source, destination, shares, threshold)
+            best = self._best_move(source, destination, fractions, threshold)
             if best is None:
                 useless.add(pair)
                 del imbalances[pair]
                 yield None
                 continue
-            step = self._take(best, source, destination, self._reason(best, source, destination, shares))
-            shares |= {node: self._shares(self._totals[node]) for node in pair}
-            changed = {(node, other) for node in pair for other in shares} | {(other, node) for node in pair for other in shares}
-            self._compare(sorted(changed - useless), shares, threshold, imbalances)
+            step = self._take(best, source, destination, self._reason(best, source, destination, fractions))
+            fractions |= {node: self._fractions(self._totals[node]) for node in pair}
+            changed = {(node, other) for node in pair for other in fractions} | {
+                (other, node) for node in pair for other in fractions
+            }
+            self._compare(sorted(changed - useless), fractions, threshold, imbalances)
             has_moved = True
             effort_at_move = self.effort
             yield step
         return has_moved
 
-    def _shares(self, amounts: Sequence[int]) -> Shares:
-        """Convert an amount for each goal to shares of the average node's load."""
+    def _fractions(self, amounts: Sequence[int]) -> Fractions:
+        """Convert an amount for each goal to fractions of the average node's load."""
         return [amount * scale for amount, scale in zip(amounts, self._scales, strict=True)]
 
     def _compare(
-        self, pairs: Sequence[Pair], shares: Mapping[NodeId, Shares], threshold: float, imbalances: dict[Pair, float]
+        self, pairs: Sequence[Pair], fractions: Mapping[NodeId, Fractions], threshold: float, imbalances: dict[Pair, float]
     ) -> None:
         """Update `imbalances` for these pairs. It has those whose source exceeds the destination by more than the threshold."""
         self.effort += len(pairs)
         for pair in pairs:
             imbalance = 0.0
             is_uneven = False
-            for weight, high, low in zip(self._weights, shares[pair[0]], shares[pair[1]], strict=True):
+            for weight, high, low in zip(self._weights, fractions[pair[0]], fractions[pair[1]], strict=True):
                 if weight and high > low:
                     imbalance += weight * (high - low) ** 2
                     is_uneven |= high - low > threshold
@@ -251,10 +253,10 @@ class Planner:
                 imbalances.pop(pair, None)
 
     def _best_move(
-        self, source: NodeId, destination: NodeId, shares: Mapping[NodeId, Shares], threshold: float
+        self, source: NodeId, destination: NodeId, fractions: Mapping[NodeId, Fractions], threshold: float
     ) -> MovablePartition | None:
         """Return the partition whose move gains most for the bytes that it copies, or None if none gains enough."""
-        differences = [high - low for high, low in zip(shares[source], shares[destination], strict=True)]
+        differences = [high - low for high, low in zip(fractions[source], fractions[destination], strict=True)]
         best = None
         best_worth = 0.0
         for candidate in self._candidates(source, destination):
@@ -278,7 +280,7 @@ class Planner:
         return [*_sample(shared), *(_sample(held) if self._moves_replicas else ())]
 
     def _weight_of(self, node: NodeId, candidate: MovablePartition) -> float:
-        """Return the weighted share of an average node's bytes and traffic that a partition's replica puts on the node."""
+        """Return the weighted fraction of an average node's bytes and traffic that a partition's replica puts on the node."""
         _, _, size, traffic = candidate.load_on(node)
         return self._weights[DISK] * self._scales[DISK] * size + self._weights[TRAFFIC] * self._scales[TRAFFIC] * traffic
 
@@ -291,16 +293,16 @@ class Planner:
             return 0.0
         moved = self._moved(candidate, source, destination)
         gain = weight = 0.0
-        for share, importance, difference in zip(moved, self._weights, differences, strict=True):
-            weighted_share = importance * share
-            gain += weighted_share * (difference - share)
-            weight += weighted_share
+        for fraction, importance, difference in zip(moved, self._weights, differences, strict=True):
+            weighted_fraction = importance * fraction
+            gain += weighted_fraction * (difference - fraction)
+            weight += weighted_fraction
         return gain / (moved[DISK] + STEP_COST) if weight and gain >= threshold * weight else 0.0
 
-    def _moved(self, candidate: MovablePartition, source: NodeId, destination: NodeId) -> Shares:
-        """Return the shares of load that a move would take from the source to the destination."""
+    def _moved(self, candidate: MovablePartition, source: NodeId, destination: NodeId) -> Fractions:
+        """Return the fractions of load that a move would take from the source to the destination."""
         is_swap = destination in candidate.replicas
-        return self._shares(candidate.leadership_load() if is_swap else candidate.load_on(source))
+        return self._fractions(candidate.leadership_load() if is_swap else candidate.load_on(source))
 
     def _may_move(self, candidate: MovablePartition, source: NodeId, destination: NodeId) -> bool:
         """Return whether the partition's replica, or its leadership, may move from the source to the destination."""
@@ -350,20 +352,22 @@ class Planner:
         return f"racks: two replicas are in rack {domain.rack}"
 
     def _weighted_load(self, node: NodeId) -> float:
-        """Return the node's load as one number: the weighted sum of its shares."""
-        return sum(weight * share for weight, share in zip(self._weights, self._shares(self._totals[node]), strict=True))
+        """Return the node's load as one number: the weighted sum of its fractions."""
+        return sum(weight * fraction for weight, fraction in zip(self._weights, self._fractions(self._totals[node]), strict=True))
 
     # --- taking a step
 
-    def _reason(self, candidate: MovablePartition, source: NodeId, destination: NodeId, shares: Mapping[NodeId, Shares]) -> str:
+    def _reason(
+        self, candidate: MovablePartition, source: NodeId, destination: NodeId, fractions: Mapping[NodeId, Fractions]
+    ) -> str:
         """Return a sentence that explains a move by the goal that gains most from it."""
         moved = self._moved(candidate, source, destination)
-        source_shares = shares[source]
-        destination_shares = shares[destination]
+        source_fractions = fractions[source]
+        destination_fractions = fractions[destination]
         goal = max(
             range(len(GOALS)),
             key=lambda index: (
-                self._weights[index] * moved[index] * (source_shares[index] - destination_shares[index] - moved[index])
+                self._weights[index] * moved[index] * (source_fractions[index] - destination_fractions[index] - moved[index])
             ),
         )
         source_ratio, destination_ratio = (self._totals[node][goal] / self._means[goal] for node in (source, destination))

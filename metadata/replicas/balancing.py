@@ -30,7 +30,7 @@ from .reassignment import cancel, move
 from .requests import DescribeBalanceReply, PlannedMove, ReportLoads
 
 ROUND_KEYS = frozenset((DATA_ENABLE, RUN))
-END_SHARE = 0.25  # of the threshold: a round ends there
+END_FRACTION = 0.25  # of the threshold: a round ends there
 EFFORT_MAX = 300_000  # of the search for one description; see `Planner.effort`
 SHOWN_MAX = 1_000  # moves in one description
 PLAN_AGE_MAX_S = 60.0  # then the loads are read again
@@ -57,7 +57,7 @@ class _Plan:
         self.step_count = 0
         self.is_done = False
         first_threshold = None if is_running else config.threshold
-        self._steps = chain(planner.read(), planner.steps(config.threshold * END_SHARE, first_threshold=first_threshold))
+        self._steps = chain(planner.read(), planner.steps(config.threshold * END_FRACTION, first_threshold=first_threshold))
 
     def next_steps(self, config: ControllerConfig) -> Iterator[PlannedMove]:
         """Yield the next moves, until the plan is done or the work of one decision is used up."""
@@ -129,7 +129,7 @@ class Balancer:
         effort_max = planner.effort + EFFORT_MAX
         moves = []
         is_complete = True
-        for step in () if waits_for else planner.steps(config.threshold * END_SHARE):
+        for step in () if waits_for else planner.steps(config.threshold * END_FRACTION):
             if step is not None:
                 moves.append(step)
             if len(moves) == SHOWN_MAX or planner.effort > effort_max:

@@ -1,4 +1,4 @@
-"""Divides a node's memory and its open files into shares, which are the defaults of the settings that limit them."""
+"""Divides a node's memory and its open files into limits, which become the defaults of the settings for them."""
 
 import sys
 from collections.abc import Collection
@@ -27,7 +27,7 @@ REQUEST_DIVISOR = 3  # a request must be read before its batch can be refused wi
 MEMORY_BYTES_MIN = 128 << 20  # an empty node needs most of this
 OTHER_FILES_MIN = 256  # RocksDB, the streams to other nodes, the HTTP port, and files that are being copied or synced
 SEGMENT_FILES_DIVISOR = 3  # of the remaining files; connections get the others
-FILES_MIN = 16  # of each share
+FILES_MIN = 16  # for connections, and for segments
 
 
 class ProcessLimits(NamedTuple):
@@ -37,16 +37,16 @@ class ProcessLimits(NamedTuple):
     open_files: int = 0
 
 
-def with_shares(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection[str]) -> NodeConfig:
-    """Return the settings with each default lowered to its share of the node's memory or files. `chosen` ones stay."""
+def with_limits(config: NodeConfig, limits: ProcessLimits, *, chosen: Collection[str]) -> NodeConfig:
+    """Return the settings with each default lowered to what the node's memory or files allow. `chosen` ones stay."""
     memory_bytes = config.memory_bytes or limits.memory_bytes
-    shares: dict[str, int] = {}
+    derived: dict[str, int] = {}
     if memory_bytes:
         divisors = MEMORY_DIVISORS | CLIENT_STATE_DIVISORS | {"request_bytes_max": REQUEST_DIVISOR}
-        shares |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in divisors.items()}
+        derived |= {name: max(memory_bytes, MEMORY_BYTES_MIN) // divisor for name, divisor in divisors.items()}
     if limits.open_files:
-        shares |= _shares_of_files(limits.open_files, config, chosen)
-    lowered: dict[str, Any] = {name: min(getattr(config, name), share) for name, share in shares.items() if name not in chosen}
+        derived |= _file_limits(limits.open_files, config, chosen)
+    lowered: dict[str, Any] = {name: min(getattr(config, name), limit) for name, limit in derived.items() if name not in chosen}
     return replace(config, memory_bytes=memory_bytes, **lowered)
 
 
@@ -55,7 +55,7 @@ def batch_bytes_max(config: NodeConfig) -> int:
     return max(config.memory_bytes, MEMORY_BYTES_MIN) // BATCH_DIVISOR if config.memory_bytes else sys.maxsize
 
 
-def _shares_of_files(open_files: int, config: NodeConfig, chosen: Collection[str]) -> dict[str, int]:
+def _file_limits(open_files: int, config: NodeConfig, chosen: Collection[str]) -> dict[str, int]:
     """Divide the files between connections and segments. Each gets what the other one does not need.
 
     A chosen `connections_max` that the files could not serve anyway says nothing about the need, so segments get their part.

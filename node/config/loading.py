@@ -24,7 +24,7 @@ from quorumlog.wire.errors import ClusterError
 
 from .address import ConfigError, parse_address, parse_voters
 from .broker_settings import parse_broker_settings
-from .budgets import MEMORY_BYTES_MIN, ProcessLimits, with_shares
+from .budgets import MEMORY_BYTES_MIN, ProcessLimits, with_limits
 from .kafka.images import IN_IMAGE, PROPERTIES_FILES, Machine
 from .kafka.result import Translation
 from .kafka.survey import broker_variables
@@ -174,7 +174,7 @@ def _checked(values: Mapping[str, Any], limits: ProcessLimits) -> NodeConfig:
     config = NodeConfig(**{name: _convert(specs[name], value) for name, value in values.items()})
     if 0 < config.memory_bytes < MEMORY_BYTES_MIN:
         raise ConfigError(f"memory_bytes is {config.memory_bytes}; a node needs at least {MEMORY_BYTES_MIN}")
-    config = with_shares(config, limits, chosen=values)
+    config = with_limits(config, limits, chosen=values)
     _check_together(config)
     refuse_risks(config)
     return config

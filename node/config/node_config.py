@@ -305,7 +305,7 @@ class NodeConfig(StreamsSettings):
         kafka="socket.request.max.bytes",
     )
     memory_bytes: int = setting(
-        "Memory that this node may use, of which the settings below get [shares](limits.md#memory-and-files). 0: the limit "
+        "Memory that this node may use, from which the settings below get [limits](limits.md#memory-and-files). 0: the limit "
         "of its cgroup, or else the machine's memory.",
         0,
         minimum=0,

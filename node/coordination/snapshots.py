@@ -174,7 +174,7 @@ class ShardSnapshots(PartitionListener):
             self._disk.delete(_path_of(partition))
         growth.origin = builder.origin
         growth.snapshot_bytes = len(data)
-        growth.unsaved_bytes = int(growth.unsaved_bytes * builder.unread_share)
+        growth.unsaved_bytes = int(growth.unsaved_bytes * builder.unread_fraction)
 
     def _read_file(self, path: str) -> Snapshot | None:
         try:
@@ -211,7 +211,7 @@ class _Builder:
             partition.topic_id, partition.tp.partition, partition.log_start_offset, end_offset, last_offset, last_epoch
         )
         # The part of the new records that an open transaction keeps out of this snapshot.
-        self.unread_share = (partition.log_end_offset - end_offset) / max(1, partition.log_end_offset - self.offset)
+        self.unread_fraction = (partition.log_end_offset - end_offset) / max(1, partition.log_end_offset - self.offset)
 
     def read_next(self, prefetched: PrefetchedRanges) -> bool | CacheMiss:
         """Add the next records of the log. This is a step for `Scans.repeat`, and asks for no further one."""

@@ -15,7 +15,7 @@ from quorumlog.wire.values import Value
 
 PUSH_BYTES_MAX = 1 << 20  # compressed, as in Kafka
 INSTANCES_MAX = 16_384  # whose last push is remembered, as in Kafka
-EARLY_SHARE = 0.5  # of the interval: clients spread their pushes
+EARLY_FRACTION = 0.5  # of the interval: clients spread their pushes
 
 
 class Push(Value, frozen=True):
@@ -48,7 +48,7 @@ class ClientMetrics:
         instance = UUID(push.client["client_instance_id"])
         last_push_at = self._pushed_at.pop(instance, float("-inf"))
         if not terminating:
-            is_early = now - last_push_at < EARLY_SHARE * wanted.interval_ms / 1000
+            is_early = now - last_push_at < EARLY_FRACTION * wanted.interval_ms / 1000
             self._pushed_at[instance] = last_push_at if is_early else now
             if len(self._pushed_at) > INSTANCES_MAX:
                 self._pushed_at.popitem(last=False)

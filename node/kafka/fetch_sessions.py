@@ -161,7 +161,7 @@ class FetchSessions:
         if not len(session):
             self._remove(session)
             return None
-        if self.partition_count > self._partitions_max or self._exceeds_share(session.tenant):
+        if self.partition_count > self._partitions_max or self._exceeds_tenant_limit(session.tenant):
             self._remove(session)
             raise ClusterError(
                 ErrorCode.fetch_session_id_not_found,
@@ -181,7 +181,7 @@ class FetchSessions:
         tenant: str = NO_TENANT,
     ) -> FetchSession | None:
         """Create a session for the partitions of a full fetch. Return None if it has no partitions, or if there is no room."""
-        if not partitions or not self._has_share(tenant, len(partitions), now) or not self._has_room(len(partitions), now):
+        if not partitions or not self._has_tenant_room(tenant, len(partitions), now) or not self._has_room(len(partitions), now):
             return None
         session = FetchSession(self._new_id(), uses_topic_ids=uses_topic_ids, watches=self._watches, now=now, tenant=tenant)
         session.adopt(partitions, isolation_level)
@@ -217,16 +217,16 @@ class FetchSessions:
         self._tenant_sessions[tenant] += sessions
         self._tenant_partitions[tenant] += partitions
 
-    def _exceeds_share(self, tenant: str, *, sessions: int = 0, partitions: int = 0) -> bool:
-        """Return whether a tenant has more than its share, with so many further sessions and partitions."""
+    def _exceeds_tenant_limit(self, tenant: str, *, sessions: int = 0, partitions: int = 0) -> bool:
+        """Return whether a tenant would exceed its limit with so many further sessions and partitions."""
         return tenant != NO_TENANT and (
             (self._tenant_sessions[tenant] + sessions) * TENANT_DIVISOR > self._sessions_max
             or (self._tenant_partitions[tenant] + partitions) * TENANT_DIVISOR > self._partitions_max
         )
 
-    def _has_share(self, tenant: str, size: int, now: float) -> bool:
-        """Evict idle sessions until a new one with `size` partitions fits the tenant's share, and return whether it does."""
-        while self._exceeds_share(tenant, sessions=1, partitions=size):
+    def _has_tenant_room(self, tenant: str, size: int, now: float) -> bool:
+        """Evict idle sessions until a new one with `size` partitions fits the tenant's limit, and return whether it does."""
+        while self._exceeds_tenant_limit(tenant, sessions=1, partitions=size):
             evicted = self._idle_session(now)
             if evicted is None:
                 return False

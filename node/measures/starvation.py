@@ -19,8 +19,8 @@ from .durations import Durations
 logger = logging.getLogger(__name__)
 
 PROBE_S = 0.1
-IDLE_PROBE_S, IDLE_SHARE = 0.5, 0.03  # while the event loop has used less than this share of a CPU
-LATE_SHARE = 0.25  # lateness counts as starvation from this share of the session timeout on
+IDLE_PROBE_S, IDLE_FRACTION = 0.5, 0.03  # while the event loop has used less than this fraction of a CPU
+LATE_FRACTION = 0.25  # lateness counts as starvation from this fraction of the session timeout on
 STARVED_S = 30.0  # how long the metric stays 1, so that no scrape misses it
 LINE_INTERVAL_S = 10.0
 OVERLOAD = 2.0  # tasks for each CPU
@@ -48,7 +48,7 @@ class Starvation:
         self._now = now
         self._read_waited_s = waited_s
         self._read_load = load
-        self._late_s = LATE_SHARE * session_timeout_s
+        self._late_s = LATE_FRACTION * session_timeout_s
         self._session_timeout_s = session_timeout_s
         self._late_at = float("-inf")
         self._logged_at = float("-inf")
@@ -70,7 +70,7 @@ class Starvation:
             due = woken + wait_s
             woken = self._now()
             self.on_probe(max(0.0, woken - due))
-            period_s = IDLE_PROBE_S if time.thread_time() - used_before_s < IDLE_SHARE * wait_s else PROBE_S
+            period_s = IDLE_PROBE_S if time.thread_time() - used_before_s < IDLE_FRACTION * wait_s else PROBE_S
 
     def on_probe(self, lag_s: float) -> None:
         """Record that the event loop woke up `lag_s` late, and log a warning if that endangers the node's session."""

@@ -54,11 +54,11 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
     "Memory and files": (
         gauge(
             "budget.used",
-            "Bytes, files or sessions in use of each [share](limits.md#memory-and-files). `setting` names its limit",
+            "Bytes, files or sessions that count towards each [limit](limits.md#memory-and-files). `setting` names it",
             labels=("setting",),
         ),
-        gauge("budget.limit", "Limit of each share", labels=("setting",)),
-        gauge("budget.exhausted", "1 if clients have noticed the limit of a share within the last minute", labels=("setting",)),
+        gauge("budget.limit", "Value of each limit", labels=("setting",)),
+        gauge("budget.exhausted", "1 if clients have noticed the limit within the last minute", labels=("setting",)),
     ),
     "Partitions of this node": (
         gauge(

@@ -61,12 +61,12 @@ def observers(sources: Sources) -> dict[str, Observe]:
     """Return the observers of all gauges and counters, by the name of the metric."""
     services = sources.services
     answers = sources.schema_answers
-    shares = sources.budgets.shares
+    usages = sources.budgets.usages
     return {
         **_of_clients(services, sources.dispatcher, sources.clients),
-        "budget.used": by_label("setting", lambda: {share.setting: share.used for share in shares()}),
-        "budget.limit": by_label("setting", lambda: {share.setting: share.limit for share in shares()}),
-        "budget.exhausted": by_label("setting", lambda: {share.setting: int(bool(share.effect)) for share in shares()}),
+        "budget.used": by_label("setting", lambda: {usage.setting: usage.used for usage in usages()}),
+        "budget.limit": by_label("setting", lambda: {usage.setting: usage.limit for usage in usages()}),
+        "budget.exhausted": by_label("setting", lambda: {usage.setting: int(bool(usage.effect)) for usage in usages()}),
         "refresh.hints": single(lambda: sources.hint_sender.hint_count),
         **_of_partitions(services, sources.decisions),
         "partitions.differing": single(sources.replica_comparer.differing_count),

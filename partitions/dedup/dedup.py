@@ -8,7 +8,7 @@ without its record would make the leader drop every retry of that event.
     offsets    floor               index.end                     _saved_to             end of the log
                | found by the index | in memory, and in the chunks | only in memory    |
 
-The index (`index.py`) grows only when the node's share of memory is full.
+The index (`index.py`) grows only when the node's limit on memory is reached.
 
 Records of transactions are not remembered, because an aborted record must not prevent its retry.
 """
@@ -27,7 +27,7 @@ from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.walks import EVENT_ID, RECORDS_MAX, Marked, records_with_event_ids
 from quorumlog.wire.values import Value
 
-from ..budgets import MemoryShare
+from ..budgets import CacheLimit
 from ..keys import Keys, delete_kind
 from ..log.directory import Location
 from ..log.part import DiscardPoint, DropPoint, StoredBatch
@@ -86,10 +86,10 @@ class Dedup:
     It is a part of the log's derived data. Recovery calls `load`.
     """
 
-    def __init__(self, store: KVStore, keys: Keys, share: MemoryShare, *, window_ms: int, decompressed_bytes_max: int) -> None:
+    def __init__(self, store: KVStore, keys: Keys, limit: CacheLimit, *, window_ms: int, decompressed_bytes_max: int) -> None:
         self._store = store
         self._keys = keys
-        self._share: MemoryShare | None = share  # None after `close`
+        self._limit: CacheLimit | None = limit  # None after `close`
         self.ids = EventIds(window_ms=window_ms)
         self.decompressed_bytes_max = decompressed_bytes_max
         self.has_ids_alone = False  # as in the topic's `TopicConfig`
@@ -116,7 +116,7 @@ class Dedup:
             for piece in pieces:
                 self.ids.restore(piece.marks, piece.pairs())
                 self._saved_to = piece.end_offset
-                self._keep_within_share()
+                self._keep_within_limit()
                 yield
         self._inherited_to = self.ids.end_offset
         self.ids.expire(wall_ms)
@@ -132,8 +132,8 @@ class Dedup:
         offsets = self.ids.lookup(ids, wall_ms)
         if self._index.end > self.ids.floor and (unknown := [event_id for event_id in ids if event_id not in offsets]):
             offsets |= self._index.lookup(unknown, self.ids.floor)
-            if self._share is not None:
-                self._share.note_misses(len(unknown))
+            if self._limit is not None:
+                self._limit.note_misses(len(unknown))
         return offsets
 
     def apply_batch(self, stored: StoredBatch, batch: WriteBatch) -> None:
@@ -245,7 +245,7 @@ class Dedup:
         """Return whether the store may have event ids of records at or above `offset`."""
         return next(stored_chunks(self._store, self._keys, above=offset, up_to=OFFSET_MAX), None) is not None
 
-    # --- the node's share of memory
+    # --- the node's limit on memory
 
     def shrink(self) -> bool:
         """Index about one chunk of the oldest ids in memory, and remove them there. Return False if there are none."""
@@ -270,10 +270,10 @@ class Dedup:
         return bool(chunks)
 
     def close(self) -> None:
-        """Leave the node's share. No id is moved to the index any more."""
-        if self._share is not None:
-            self._share.report(self, 0)
-            self._share = None
+        """Stop counting towards the node's limit. No id is moved to the index any more."""
+        if self._limit is not None:
+            self._limit.report(self, 0)
+            self._limit = None
 
     # --- inside
 
@@ -282,7 +282,7 @@ class Dedup:
         self._unsaved_count += len(pairs)
         if self._unsaved_count >= CHUNK_IDS_MAX:
             self._save()
-        self._keep_within_share()
+        self._keep_within_limit()
 
     def _save(self) -> None:
         """Write the ids that are only in memory to the store."""
@@ -313,17 +313,17 @@ class Dedup:
         yield Chunk.of(*self.ids.since(self._saved_to)).between(start, end)
 
     def _report_size(self) -> None:
-        if self._share is not None:
-            self._share.report(self, self.ids.in_memory_count * ID_MEMORY_BYTES)
+        if self._limit is not None:
+            self._limit.report(self, self.ids.in_memory_count * ID_MEMORY_BYTES)
 
-    def _keep_within_share(self) -> None:
+    def _keep_within_limit(self) -> None:
         self._report_size()
-        if self._share is not None:
-            self._share.make_room(self)
+        if self._limit is not None:
+            self._limit.make_room(self)
 
 
 def reconfigure_dedup(
-    current: Dedup | None, location: Location, share: MemoryShare, config: TopicConfig, *, decompressed_bytes_max: int
+    current: Dedup | None, location: Location, limit: CacheLimit, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
     """Return the deduplication state for new topic settings: `current` with a new window, a new one, or None.
 
@@ -338,7 +338,7 @@ def reconfigure_dedup(
             forget_saved(store, keys)
         return None
     if current is None:
-        current = Dedup(store, keys, share, window_ms=window_ms, decompressed_bytes_max=decompressed_bytes_max)
+        current = Dedup(store, keys, limit, window_ms=window_ms, decompressed_bytes_max=decompressed_bytes_max)
     current.set_window(window_ms)
     current.has_ids_alone = config.has_ids_alone
     return current

@@ -1,4 +1,4 @@
-"""The index in the store by which a log finds the event ids that do not fit the node's share of memory.
+"""The index in the store by which a log finds the event ids that exceed the node's limit on memory.
 
     key    h + first offset of a table int64 + hash of an id
     value  the offset in the key of the id's chunk int64

@@ -115,7 +115,7 @@ class Derived:
         self._list_parts()
 
     def close(self) -> None:
-        """Return the memory of the producers and event ids to the node's shares. They are not moved to the store any more."""
+        """Stop counting the producers and event ids towards the node's limits. They are not moved to the store any more."""
         self._producers.close()
         if self.dedup is not None:
             self.dedup.close()

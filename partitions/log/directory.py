@@ -9,7 +9,7 @@ from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.values import Value
 
-from ..budgets import FileShare
+from ..budgets import OpenFileLimit
 from ..keys import Keys, SegmentRecord, put_segment
 from .segment import Segment, base_offset_of, file_name
 
@@ -27,7 +27,7 @@ class Location(Value, frozen=True):
     directory: str
     store: KVStore
     keys: Keys
-    files: FileShare | None = None  # the node's; a tool has none
+    files: OpenFileLimit | None = None  # the node's; a tool has none
 
     def directories(self, *, is_new: bool) -> list[str]:
         """Return the directories to sync so that the log's file names are durable. A new log also needs `logs/`."""
@@ -35,7 +35,7 @@ class Location(Value, frozen=True):
 
     def segment(self, base_offset: Offset, *, created_ms: int, has_gaps: bool) -> Segment:
         """Describe a segment of this log, without any I/O."""
-        return Segment(self.disk, self.directory, base_offset, created_ms=created_ms, has_gaps=has_gaps, share=self.files)
+        return Segment(self.disk, self.directory, base_offset, created_ms=created_ms, has_gaps=has_gaps, file_limit=self.files)
 
     def create_segment(self, base_offset: Offset, wall_ms: int, *, has_gaps: bool) -> Segment:
         """Create an empty segment file, and add it to the store's list of segments. Neither is durable yet."""

@@ -16,7 +16,7 @@ class OpenFiles:
     """The open segment files of one log, and which of them need a sync.
 
     The log owns it. A flush may be syncing a file in another thread, so no file is closed while a flush is running.
-    The node's share of files (`budgets.py`) decides which of the open files have a descriptor.
+    The node's limit on files (`budgets.py`) decides which of the open files have a descriptor.
     """
 
     def __init__(self, durable: Durability, journal: Journal, directory: str) -> None:
@@ -110,7 +110,7 @@ class OpenFiles:
         if file is not None:
             self.retired.append(file)
             if self._durable.flushing_to is not None or self._journal.needs(self._directory, file):
-                file.suspend()  # the share no longer counts it
+                file.suspend()  # the limit no longer counts it
         if self._durable.flushing_to is None:
             self.close_retired()
 

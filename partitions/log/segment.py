@@ -16,7 +16,7 @@ from quorumlog.host.ports import Buffer, DiskFile, StorageError
 from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset
 
-from ..budgets import FileShare
+from ..budgets import OpenFileLimit
 from ..keys import SegmentRecord
 from ..results import CorruptRange
 
@@ -52,16 +52,16 @@ class Opener(Protocol):
 class Segment:
     """One file of a log, with its offset range, size and timestamps.
 
-    The log owns it. The file is opened when it is first used. The node's share of files may suspend it, until `file` is used.
+    The log owns it. The file is opened when it is first used. The node's limit on files may suspend it, until `file` is used.
     """
 
     __slots__ = (
         "_disk",
         "_failure",
         "_file",
+        "_file_limit",
         "_is_replaced",
         "_is_suspended",
-        "_share",
         "_unwritten",
         "_unwritten_ends",
         "base_offset",
@@ -86,11 +86,11 @@ class Segment:
         *,
         created_ms: int,
         has_gaps: bool = False,
-        share: FileShare | None = None,
+        file_limit: OpenFileLimit | None = None,
     ) -> None:
-        """Describe a segment, without any I/O. With a `share`, it may be used only on the event loop."""
+        """Describe a segment, without any I/O. With a `file_limit`, it may be used only on the event loop."""
         self._disk = disk
-        self._share = share
+        self._file_limit = file_limit
         self._file: DiskFile | None = None
         self._is_suspended = False
         self._is_replaced = False  # somebody has removed or changed the file while it was suspended
@@ -123,11 +123,11 @@ class Segment:
         Raises StorageError, as with too many open files or a lost disk.
         """
         if self._file is None:
-            if self._share is not None:
-                self._share.make_room()
+            if self._file_limit is not None:
+                self._file_limit.make_room()
             self._file = self._disk.open(self.path)
-            if self._share is not None:
-                self._share.add(self)
+            if self._file_limit is not None:
+                self._file_limit.add(self)
         return self._file
 
     def written_file(self) -> DiskFile:
@@ -136,7 +136,7 @@ class Segment:
         return self.open()
 
     def suspend(self) -> bool:
-        """Give up the file's descriptor until its next use. Return False if that is not possible now. Only the share calls it."""
+        """Give up the file's descriptor until its next use. Return False if that is not possible now. Only the limit calls it."""
         self._is_suspended = self._file is not None and not self.is_pinned and self._file.suspend()
         return self._is_suspended
 
@@ -232,7 +232,7 @@ class Segment:
         self.write_out()
         duplicate = copy(self)
         duplicate._unwritten = []
-        duplicate._share = None
+        duplicate._file_limit = None
         duplicate.release()
         duplicate.open()
         return duplicate
@@ -244,8 +244,8 @@ class Segment:
         file = self._file
         self._file = None
         self._is_suspended = self._is_replaced = False
-        if self._share is not None:
-            self._share.remove(self)
+        if self._file_limit is not None:
+            self._file_limit.remove(self)
         return file
 
     def close(self) -> None:
@@ -254,20 +254,20 @@ class Segment:
             file.close()
 
     def _usable_file(self) -> DiskFile:
-        """Return the file with a descriptor, and note its use in the share."""
+        """Return the file with a descriptor, and mark it as recently used."""
         file = self._file or self.open()
-        share = self._share
-        if share is None:
+        file_limit = self._file_limit
+        if file_limit is None:
             return file
         if self._is_suspended:
             size = file.size()
-            share.make_room()
+            file_limit.make_room()
             file.resume()
-            share.add(self)
-            share.note_misses(1)
+            file_limit.add(self)
+            file_limit.note_misses(1)
             self._is_suspended = False
             self._is_replaced |= file.size() != size
-        share.on_used(self)
+        file_limit.on_used(self)
         return file
 
     def _append_to_file(self, buffers: Sequence[Buffer]) -> None:

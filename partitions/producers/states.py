@@ -14,7 +14,7 @@ one (KIP-98; epochs: KIP-360, KIP-890). Example, with the batches of one produce
 A producer may have five requests in flight (`max.in.flight.requests.per.connection`), so its last five batches are remembered.
 Leaders and followers derive this state from batch headers and transaction markers alone, so it survives a failover.
 
-If a log has many producers, or the node's share of memory is full, the least recently seen ones move to the store (`stored.py`).
+If a log has many producers, or the node's limit is reached, the least recently seen ones move to the store (`stored.py`).
 They are remembered there until they expire, however many there are.
 
 The format of a snapshot, which has the producers in memory:
@@ -51,7 +51,7 @@ from quorumlog.wire.ids import Offset, ProducerEpoch
 from quorumlog.wire.records.markers import Marker
 from quorumlog.wire.values import Value
 
-from ..budgets import MemoryShare
+from ..budgets import CacheLimit
 from .aborted import AbortedTransaction
 from .open_transactions import DecidedTransaction, OpenTransactions
 from .stored import PRODUCER_ID_MAX, MovedProducer, StoredProducers
@@ -114,9 +114,9 @@ class _SentBack(Value, frozen=True):
 
 
 class Overflow(NamedTuple):
-    """The node's share of memory for producers, and the place for those of one log that do not fit it."""
+    """The node's limit on memory for producers, and the store for those of one log that exceed it."""
 
-    share: MemoryShare
+    limit: CacheLimit
     stored: StoredProducers
 
 
@@ -141,7 +141,7 @@ class ProducerStates:
         """Begin without producers. Without `overflow`, all stay in memory."""
         self._expiration_ms = expiration_ms
         self._producers: dict[int, ProducerState] = {}  # those in memory, least recently seen first
-        self._share = None if overflow is None else overflow.share
+        self._limit = None if overflow is None else overflow.limit
         self._stored = None if overflow is None else overflow.stored  # none of them has an open transaction
         self._expired_before_ms = 0  # the last call of `expire` has given up the producers that were seen earlier
         self._has_forgotten = False  # a producer has expired, so an unknown producer may have written here before
@@ -357,7 +357,7 @@ class ProducerStates:
             self._stored.clear()
         self._report_size()
 
-    # --- the node's share of memory
+    # --- the node's limit on memory
 
     def shrink(self) -> bool:
         """Move some of the least recently seen producers to the store. Return False if all have open transactions."""
@@ -377,10 +377,10 @@ class ProducerStates:
         return bool(moved)
 
     def close(self) -> None:
-        """Leave the node's share. No producer is moved to the store any more."""
-        if self._share is not None:
-            self._share.report(self, 0)
-            self._share = None
+        """Stop counting towards the node's limit. No producer is moved to the store any more."""
+        if self._limit is not None:
+            self._limit.report(self, 0)
+            self._limit = None
 
     # --- snapshots
 
@@ -469,13 +469,13 @@ class ProducerStates:
         state = self._read_stored(producer_id)
         if state is None or self._is_expired(producer_id, state, wall_ms):
             return None
-        if self._share is not None and len(self._producers) < IN_MEMORY_MAX - MOVED_AT_ONCE_MAX:  # a larger share would help
-            self._share.note_misses(1)
+        if self._limit is not None and len(self._producers) < IN_MEMORY_MAX - MOVED_AT_ONCE_MAX:  # a higher limit would help
+            self._limit.note_misses(1)
         return state
 
     def _report_size(self) -> None:
-        if self._share is not None:
-            self._share.report(self, len(self._producers) * PRODUCER_BYTES)
+        if self._limit is not None:
+            self._limit.report(self, len(self._producers) * PRODUCER_BYTES)
 
     def _check_same_transaction(self, header: BatchHeader, repeated: ProducerBatch) -> None:
         """Raise OUT_OF_ORDER_SEQUENCE_NUMBER if a transactional batch repeats the sequence of a batch of an ended transaction.
@@ -515,12 +515,12 @@ class ProducerStates:
         )
 
     def _make_room(self) -> None:
-        """Move the least recently seen producers to the store, if the log has too many or the node's share is full."""
-        if self._share is not None:
+        """Move the least recently seen producers to the store, if the log has too many or the node's limit is reached."""
+        if self._limit is not None:
             while len(self._producers) > IN_MEMORY_MAX and self.shrink():
                 pass
             self._report_size()
-            self._share.make_room(self)
+            self._limit.make_room(self)
 
     def _is_expired(self, producer_id: int, state: ProducerState, wall_ms: int) -> bool:
         return wall_ms - state.last_seen_ms > self._expiration_ms and producer_id not in self.transactions

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.admin.capacity import BUSY_SHARE, PARTITIONS_MAX, REPLICAS_MAX, Workload, node_count, processor_ms, stored_bytes
+from quorumlog.admin.capacity import BUSY_FRACTION, PARTITIONS_MAX, REPLICAS_MAX, Workload, node_count, processor_ms, stored_bytes
 from quorumlog.cli.machine.capacity import needs
 from quorumlog.metadata.draft import ControllerConfig
 from quorumlog.node.config.node_config import NodeConfig
@@ -81,7 +81,7 @@ def test_the_recommended_nodes_stay_within_their_limits(load: Workload) -> None:
     cores = processor_ms(load) / 1000
     nodes = node_count(load, cores)
     assert nodes % load.hosts == 0
-    assert cores / nodes <= BUSY_SHARE + 1e-9 and load.partitions * load.replicas / nodes <= REPLICAS_MAX
+    assert cores / nodes <= BUSY_FRACTION + 1e-9 and load.partitions * load.replicas / nodes <= REPLICAS_MAX
     assert all(need.amount >= 0 for need in needs(load))
 
 

@@ -364,7 +364,7 @@ def run_seed(server: PostgresServer, seed: int) -> Counter[str]:
         try:
             with (
                 patch.multiple(change_capture, COPIED_MAX=100, PARTIAL_CHANGES=60, WATCH_S=rng.choice([0, 5])),
-                patch.object(tracker, "READING_SHARE", 0),
+                patch.object(tracker, "READING_DIVISOR", 0),
             ):
                 _run_rounds(rng, trial, application)
         except BaseException:

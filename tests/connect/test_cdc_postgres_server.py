@@ -37,7 +37,7 @@ def sql(url):
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
     monkeypatch.setattr(change_capture, "WATCH_S", 0.05)
-    monkeypatch.setattr(tracker, "READING_SHARE", 0)
+    monkeypatch.setattr(tracker, "READING_DIVISOR", 0)
     monkeypatch.setattr(connection, "QUIET_S", 0)
 
 

@@ -42,7 +42,7 @@ def test_a_dropped_cycle_is_freed_before_more_pile_up():
 
 
 @pytest.mark.parametrize(
-    ("heap", "least", "used_share", "expected"),
+    ("heap", "least", "used_fraction", "expected"),
     [
         (GROWTH_MIN_BLOCKS - 1, 0, 0.9, False),
         (GROWTH_MIN_BLOCKS, 0, 0.1, True),
@@ -54,5 +54,5 @@ def test_a_dropped_cycle_is_freed_before_more_pile_up():
         (LARGE, LARGE, 0.9, False),
     ],
 )
-def test_a_collection_is_due_after_growth(heap, least, used_share, expected):
-    assert is_due(heap=heap, least=least, used_share=used_share) is expected
+def test_a_collection_is_due_after_growth(heap, least, used_fraction, expected):
+    assert is_due(heap=heap, least=least, used_fraction=used_fraction) is expected

@@ -1,4 +1,4 @@
-"""Tests of the shares into which a node divides its memory and its files."""
+"""Tests of the limits into which a node divides its memory and its files."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def config_with(limits, **settings):
     return load_config(environment={}, overrides=required | settings, limits=limits)
 
 
-def test_the_shares_of_a_small_container_leave_half_of_its_memory():
+def test_the_limits_of_a_small_container_leave_half_of_its_memory():
     config = config_with(ProcessLimits(512 * MIB, 1024))
     assert (config.memory_bytes, config.request_bytes_total_max) == (512 * MIB, 64 * MIB)
     assert sum(getattr(config, name) for name in MEMORY_DIVISORS) < 256 * MIB
@@ -33,7 +33,7 @@ def test_a_large_machine_keeps_the_defaults():
         assert getattr(config, name) == getattr(defaults, name)
 
 
-def test_a_chosen_value_stays_and_the_other_share_of_files_gives_way():
+def test_a_chosen_value_stays_and_the_other_limit_on_files_gives_way():
     config = config_with(ProcessLimits(512 * MIB, 1024), response_bytes_total_max=200 * MIB, connections_max=700)
     assert config.response_bytes_total_max == 200 * MIB
     assert config.connections_max + config.segment_files_open_max + OTHER_FILES_MIN == 1024
@@ -46,7 +46,7 @@ def test_the_setting_overrides_the_limit_of_the_machine():
         config_with(None, memory_bytes=512)
 
 
-def test_health_names_a_share_that_clients_have_noticed():
+def test_health_names_a_limit_that_clients_have_noticed():
     with Cluster(nodes=1, settings={"event_id_bytes_total_max": 0}) as cluster, Admin(cluster.bootstrap_servers) as admin:
         topic = cluster.create_topic(configs={"quorumlog.dedup.window.ms": "60000"})
         assert not check_health(admin).warnings
@@ -72,13 +72,13 @@ def test_health_warns_before_groups_are_refused_and_the_refusal_names_the_remedy
             admin.groups.commit("e", offsets)
 
 
-def test_a_limit_on_connections_that_cannot_be_reached_leaves_the_segments_their_share():
+def test_a_limit_on_connections_that_cannot_be_reached_leaves_the_segments_their_files():
     assert config_with(ProcessLimits(0, 1024), connections_max=10_000).segment_files_open_max == 256
 
 
 @pytest.mark.process
 def test_health_warns_before_the_whole_memory_is_used(tmp_path):
-    """A chosen share can exceed the memory, and then only the memory of the process shows its use."""
+    """A chosen limit can exceed the memory, and then only the memory of the process shows its use."""
     settings = {"memory_bytes": 160 * MIB, "group_bytes_total_max": 1024 * MIB}
     with LocalCluster(1, tmp_path, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
         create(cluster, "orders", partitions=100, replicas=1)

@@ -1,4 +1,4 @@
-"""Tests that the logs of a node keep within its shares of files and memory, and behave as they do without a limit."""
+"""Tests that the logs of a node keep within its limits on files and memory, and behave as they do without them."""
 
 from dataclasses import replace
 from typing import Any
@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from quorumlog.host.ports import StorageError, WriteBatch
-from quorumlog.partitions.budgets import EXHAUSTED_MISSES, MINUTE_S, Share, StorageBudgets
+from quorumlog.partitions.budgets import EXHAUSTED_MISSES, MINUTE_S, StorageBudgets, StorageLimit
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition
@@ -33,17 +33,17 @@ class SharedHost(Host):
         return logs
 
 
-def test_a_share_is_exhausted_for_a_while_after_many_misses() -> None:
+def test_a_limit_is_exhausted_for_a_while_after_many_misses() -> None:
     now = 0.0
-    share = Share(10, lambda: now)
+    limit = StorageLimit(10, lambda: now)
     for _ in range(3):
-        share.note_misses(EXHAUSTED_MISSES - 1)
+        limit.note_misses(EXHAUSTED_MISSES - 1)
         now += MINUTE_S
-        assert not share.is_exhausted
-    share.note_misses(EXHAUSTED_MISSES)
-    assert share.is_exhausted
+        assert not limit.is_exhausted
+    limit.note_misses(EXHAUSTED_MISSES)
+    assert limit.is_exhausted
     now += 2 * MINUTE_S
-    assert not share.is_exhausted
+    assert not limit.is_exhausted
 
 
 # --- files
@@ -66,7 +66,7 @@ def test_more_written_logs_than_descriptors_lose_nothing_in_a_power_failure() ->
     assert [stored(log) for log in host.start(30, leader_epoch=2)] == written
 
 
-def test_a_rebuild_needs_few_descriptors_although_it_has_no_share() -> None:
+def test_a_rebuild_needs_few_descriptors_although_it_has_no_limit() -> None:
     host = Host()
     partition = host.leader()
     for _ in range(20):
@@ -84,7 +84,7 @@ def test_a_rebuild_needs_few_descriptors_although_it_has_no_share() -> None:
     assert max(open_counts) <= 2
 
 
-def test_closed_logs_return_their_shares() -> None:
+def test_closed_logs_count_towards_no_limit() -> None:
     host = SharedHost()
     for log in host.start(3):
         send(log, [b"a"], producer_id=1, base_sequence=0)
@@ -133,14 +133,14 @@ def test_a_removed_file_refuses_small_batches_too_until_its_segment_is_truncated
 # --- producers
 
 
-def test_past_producers_stay_within_the_share_and_are_still_known_after_a_restart() -> None:
+def test_past_producers_stay_within_the_limit_and_are_still_known_after_a_restart() -> None:
     host = SharedHost(producer_bytes_total_max=20 * PRODUCER_BYTES)
     logs = host.start(2)
     for leader_epoch in (2, 3):
         for log in logs:
             for producer_id in range(100):  # the second time, each batch is a duplicate
                 assert send(log, [b"a"], producer_id=producer_id, base_sequence=0) == producer_id
-                assert host.budgets.producers.used <= host.budgets.producers.limit
+                assert host.budgets.producers.used <= host.budgets.producers.maximum
             host.flush(log)
         host.crash(power=True)
         logs = host.start(2, leader_epoch=leader_epoch)

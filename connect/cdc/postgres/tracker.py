@@ -32,7 +32,7 @@ TOLERABLE = (
     ProblemEffect.BLOCKS_WRITES,
     ProblemEffect.LOSES_CHANGES,
 )  # a position without shapes has run in spite of these, and continues
-READING_SHARE = 30  # reading the catalog takes at most 1/30 of the time, so it is rarer with many tables
+READING_DIVISOR = 30  # reading the catalog takes at most 1/30 of the time, so it is rarer with many tables
 
 
 class Tracker:
@@ -55,7 +55,7 @@ class Tracker:
         """Read the catalog again, store it in `catalog`, and return it."""
         started_at = time.monotonic()
         self.catalog = self._database.catalog(self._config.tables)
-        self._read_after = started_at + READING_SHARE * (time.monotonic() - started_at)
+        self._read_after = started_at + READING_DIVISOR * (time.monotonic() - started_at)
         return self.catalog
 
     def problems(self) -> list[CaptureProblem]:

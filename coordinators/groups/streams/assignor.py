@@ -157,7 +157,7 @@ class _Standbys:
             self._zone_weights[zone] += weights[process_id]
 
     def keep(self, *preferences: Places) -> Iterator[int]:
-        """Leave copies in the processes that have their state, unless these have their share or another zone is better."""
+        """Leave copies in the processes that have their state, unless these have their quota or another zone is better."""
         fair_loads = self._fair_loads()
         for places in preferences:
             for task, holders in self._holders.items():
@@ -165,7 +165,7 @@ class _Standbys:
                     if len(holders) > self._count or process_id in holders:
                         continue
                     yield 1
-                    if self._load(process_id) >= fair_loads[self._zones[process_id]] or self._has_share(
+                    if self._load(process_id) >= fair_loads[self._zones[process_id]] or self._has_quota(
                         process_id, of=holders[0]
                     ):
                         continue
@@ -214,9 +214,9 @@ class _Standbys:
             heappush(leading, heappop(by_zone[zone]))
 
     def _rank(self, process_id: str, holders: list[str]) -> Rank:
-        """Rate a process for a task's next copy: by its zone, then by its share, and then by its load. Lower is better."""
+        """Rate a process for a task's next copy: by its zone, then by its quota, and then by its load. Lower is better."""
         overlap = self._overlap(self._zones[process_id], holders)
-        return overlap, self._has_share(process_id, of=holders[0]), self._load(process_id), process_id
+        return overlap, self._has_quota(process_id, of=holders[0]), self._load(process_id), process_id
 
     def _fair_loads(self) -> dict[Zone, float]:
         """Return the copies that a member of each zone must hold. In a small zone, these are more than the average."""
@@ -227,8 +227,8 @@ class _Standbys:
         total = sum(sent.values())
         return {zone: max(average, total - sent_by_zone) for zone, sent_by_zone in sent.items()}
 
-    def _has_share(self, process_id: str, *, of: str) -> bool:
-        """Return whether a process has its share of the copies of another one's tasks. It could take over no more than that."""
+    def _has_quota(self, process_id: str, *, of: str) -> bool:
+        """Return whether a process has its quota of the copies of another one's tasks. It could take over no more than that."""
         share = len(self._active[of]) * self._count * self._weights[process_id] / self._weight_of_candidates(of)
         return self._backups[of, process_id] >= share
 

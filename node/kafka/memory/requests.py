@@ -177,7 +177,7 @@ class RequestMemory:
 
     def _grant(self) -> None:
         """Give grants to the waiting connections in turn, until one does not fit."""
-        while self._line and (sender := self._line.first(self._is_within_share)) is not None:
+        while self._line and (sender := self._line.first(self._is_within_limit)) is not None:
             holding = self._holdings[sender]
             if not self._node.has_room(holding.wanted_bytes):
                 return
@@ -188,7 +188,7 @@ class RequestMemory:
             holding.idle_checks = holding.blocking_checks = 0
             sender.update_reading()
 
-    def _is_within_share(self, sender: Sender, _tenant: str) -> bool:
+    def _is_within_limit(self, sender: Sender, _tenant: str) -> bool:
         holding = self._holdings[sender]
         return all(pool.has_room(holding.wanted_bytes) for pool in holding.pools[1:])
 
@@ -216,4 +216,4 @@ class RequestMemory:
 
     def _is_in_the_way(self, sender: Sender) -> bool:
         """Return whether clients wait for the memory that a connection holds. Those at another tenant's limit do not."""
-        return self._line.has_waiters(sender.client.tenant) or self._line.first(self._is_within_share) is not None
+        return self._line.has_waiters(sender.client.tenant) or self._line.first(self._is_within_limit) is not None

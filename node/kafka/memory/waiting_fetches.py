@@ -1,4 +1,4 @@
-"""The memory for the partitions of fetches in progress. Partitions of a session, or of a repeated fetch, have another share.
+"""The memory for the partitions of fetches in progress. Partitions of a session, or of a repeated fetch, have another limit.
 
     in use          a fetch
     up to half      may wait for records

@@ -46,11 +46,11 @@ class WaitingLine[Waiter, Lane = str]:
             if not self._by_lane[lane]:
                 del self._by_lane[lane]
 
-    def first(self, is_within_share: Callable[[Waiter, Lane], bool]) -> Waiter | None:
-        """Return the waiter whose turn it is. A lane is skipped if its first waiter is not within the lane's share."""
+    def first(self, is_within_limit: Callable[[Waiter, Lane], bool]) -> Waiter | None:
+        """Return the waiter whose turn it is. A lane is skipped if its first waiter is not within the lane's limit."""
         for lane, waiters in self._by_lane.items():
             waiter = next(iter(waiters))
-            if is_within_share(waiter, lane):
+            if is_within_limit(waiter, lane):
                 return waiter
         return None
 

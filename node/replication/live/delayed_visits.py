@@ -12,7 +12,7 @@ from ...loop_budget import TURN_S
 from ...slices import InParts
 from ...tasks import Tasks, cancel_and_wait
 
-EARLY_SHARE = 0.4  # of the delay: a partition is visited so much earlier, if the task is awake anyway
+EARLY_FRACTION = 0.4  # of the delay: a partition is visited so much earlier, if the task is awake anyway
 PACE_S = 0.02
 AT_ONCE_MAX = 30  # partitions, some 50 us each: others are served in between
 
@@ -59,7 +59,7 @@ class DelayedVisits:
         now = asyncio.get_running_loop().time
         while self._due:
             await sleep(max(PACE_S, next(iter(self._due.values())) - now()))
-            while self._visit_due(now() + EARLY_SHARE * self._delay_s):
+            while self._visit_due(now() + EARLY_FRACTION * self._delay_s):
                 await sleep(PACE_S)
         self._task = None
 

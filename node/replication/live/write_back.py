@@ -22,9 +22,9 @@ from ..wakeup import Wakeup
 logger = logging.getLogger(__name__)
 
 CREATED_AGAIN_AFTER_S = 60.0
-SPREAD_SHARE, SPREAD_MAX_S = 0.125, 1.0  # of the time since the last write-back: its writes at once would delay the rounds
+SPREAD_FRACTION, SPREAD_MAX_S = 0.125, 1.0  # of the time since the last write-back: its writes at once would delay the rounds
 WRITTEN_AT_ONCE_MAX = 50  # segments
-SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could use
+SPACE_DIVISOR = 8  # it takes at most an eighth of the space that records could use
 
 
 class WriteBack:
@@ -76,7 +76,7 @@ class WriteBack:
         if self._task is not None:
             self._wakeup.set_within(within_s)
             return
-        lacks_space = 0 <= self._space.usable < SHARE_OF_SPACE * self._ring_size * BLOCK_BYTES
+        lacks_space = 0 <= self._space.usable < SPACE_DIVISOR * self._ring_size * BLOCK_BYTES
         if not lacks_space and asyncio.get_running_loop().time() >= self._paused_until:
             self._task = self._tasks.spawn(self._run(), "write-back")
 
@@ -103,7 +103,7 @@ class WriteBack:
         while journal.is_wanted:
             began = now()
             await self._wakeup.wait()
-            await self._write_back(min(SPREAD_MAX_S, SPREAD_SHARE * (now() - began)) if journal.is_wanted else 0.0)
+            await self._write_back(min(SPREAD_MAX_S, SPREAD_FRACTION * (now() - began)) if journal.is_wanted else 0.0)
         with closing(journal.take_file()):
             await self._write_back()
             await self._round_over()

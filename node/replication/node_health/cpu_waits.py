@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 
-SHORT_SHARE = 0.1  # of the time. It is low, because a node with little work waits little, also on an overloaded machine.
+SHORT_FRACTION = 0.1  # of the time. It is low, because a node with little work waits little, also on an overloaded machine.
 
 
 class CpuWaits:
-    """A meter for the share of time in which this node waits for a CPU.
+    """A meter for the fraction of time in which this node waits for a CPU.
 
     The broker's session owns it, and sends the result in its heartbeats.
     """
@@ -15,7 +15,7 @@ class CpuWaits:
         self._now = now
         self._waited_s = waited_s
         self._last = now(), waited_s()
-        self._share = 0.0
+        self._fraction = 0.0
 
     def were_short(self) -> bool:
         """Return whether this node has waited little for a CPU since the last call, and shortly before it.
@@ -26,6 +26,6 @@ class CpuWaits:
         now, waited_s = self._last
         if waited_before_s is None or waited_s is None or now <= last_at:
             return False
-        share = (waited_s - waited_before_s) / (now - last_at)
-        self._share = max(share, (share + self._share) / 2)  # rises at once, and falls slowly
-        return self._share < SHORT_SHARE
+        fraction = (waited_s - waited_before_s) / (now - last_at)
+        self._fraction = max(fraction, (fraction + self._fraction) / 2)  # rises at once, and falls slowly
+        return self._fraction < SHORT_FRACTION

@@ -1,4 +1,4 @@
-"""Tests that groups and transactional ids stay within their shares of a node's memory."""
+"""Tests that groups and transactional ids stay within their limits on a node's memory."""
 
 import asyncio
 import gc
@@ -65,8 +65,8 @@ async def fill(node, create=commit):
     return names[: codes.index(REFUSED)]
 
 
-def share_of(node, setting):
-    return next(share for share in node.node.budgets.shares() if share.setting == setting)
+def usage_of(node, setting):
+    return next(usage for usage in node.node.budgets.usages() if usage.setting == setting)
 
 
 @on_nodes(1, group_bytes_total_max=str(LIMIT))
@@ -78,7 +78,7 @@ async def test_at_the_limit_only_new_groups_are_refused_until_others_are_deleted
     assert "quorumlog groups delete --idle" in refusal["error_message"]
     assert await commit(node, groups[0], "more", range(PARTITIONS)) is ErrorCode.none
     await node.ask_as(CLIENT, ApiKey.DELETE_GROUPS, 2, {"groups_names": groups})
-    assert share_of(node, "group_bytes_total_max").used == 0
+    assert usage_of(node, "group_bytes_total_max").used == 0
     assert (await join(node, "new"))["error_code"] == ErrorCode.none
 
 
@@ -88,7 +88,7 @@ async def test_existing_groups_cannot_grow_without_bound_but_keep_committing(clu
     groups = await fill(node)
     codes = [await commit(node, group, "m" * 4_000) for group in groups]
     assert (codes[0], codes[-1]) == (ErrorCode.none, REFUSED)
-    assert share_of(node, "group_bytes_total_max").used < 2 * LIMIT
+    assert usage_of(node, "group_bytes_total_max").used < 2 * LIMIT
     assert await commit(node, groups[0], "n" * 4_000) is ErrorCode.none
     assert await commit(node, groups[-1], "short") is ErrorCode.none
     assert await commit(node, groups[-1], partitions=(1,)) is REFUSED
@@ -99,12 +99,12 @@ async def test_groups_beyond_the_limit_are_loaded_and_served(cluster):
     node = await prepare(cluster)
     for group in "abc":
         await commit(node, group, "m" * 4_000, range(PARTITIONS))
-    used = share_of(node, "group_bytes_total_max").used
+    used = usage_of(node, "group_bytes_total_max").used
     await node.stop()
     cluster.settings["group_bytes_total_max"] = str(LIMIT)
     await node.start()
     await asyncio.sleep(1)
-    assert share_of(node, "group_bytes_total_max").used == used > 2 * LIMIT
+    assert usage_of(node, "group_bytes_total_max").used == used > 2 * LIMIT
     assert [await commit(node, group) for group in "abcd"] == [ErrorCode.none] * 3 + [REFUSED]
     assert (await join(node, "a"))["error_code"] == ErrorCode.none
 
@@ -114,7 +114,7 @@ async def test_at_the_limit_only_new_transactional_ids_are_refused_until_others_
     node = await prepare(cluster)
     names = await fill(node, init_producer)
     assert await init_producer(node, names[0]) is ErrorCode.none
-    assert share_of(node, "transactional_id_bytes_total_max").effect.startswith("new transactional ids are refused")
+    assert usage_of(node, "transactional_id_bytes_total_max").effect.startswith("new transactional ids are refused")
     (shard,) = [led.require_loaded() for led in node.node.services.transactions.led_shards()]
     shard.tick(float("inf"), node.clock.wall_ms() + 60_001)
     assert await init_producer(node, "new") is ErrorCode.none
@@ -128,8 +128,8 @@ async def commit_all(node, group):
 async def test_a_node_of_512_mib_has_room_for_100_000_idle_groups(cluster):
     node = await prepare(cluster)
     await commit_all(node, f"console-consumer-{UUID(int=1)}")
-    share = share_of(node, "group_bytes_total_max")
-    assert 100_000 * share.used < 0.9 * share.limit
+    usage = usage_of(node, "group_bytes_total_max")
+    assert 100_000 * usage.used < 0.9 * usage.limit
 
 
 async def commit_with_metadata(node, group):

@@ -161,13 +161,13 @@ ACTIONS = st.sampled_from(["send"] * 8 + ["begin", "abort", "save", "save", "res
 
 @settings(max_examples=examples(quick=40, rest=600), deadline=None)
 @given(st.lists(st.tuples(ACTIONS, st.integers(0, 7), st.integers(0, 2)), min_size=20), st.integers(0, 4))
-def test_no_result_depends_on_the_share(steps: list[tuple[str, int, int]], room: int) -> None:
-    """A log with a small share knows the same producers as one that has all in memory, also after it has restored a snapshot."""
+def test_no_result_depends_on_the_limit(steps: list[tuple[str, int, int]], room: int) -> None:
+    """A log with a small limit knows the same producers as one that has all in memory, also after it has restored a snapshot."""
     store = SimStore(random.Random(1))
 
     def opened() -> ProducerStates:
-        share = StorageBudgets(replace(SETTINGS, producer_bytes_total_max=room * PRODUCER_BYTES)).producers
-        return ProducerStates(expiration_ms=20, overflow=Overflow(share, StoredProducers(store, KEYS)))
+        limit = StorageBudgets(replace(SETTINGS, producer_bytes_total_max=room * PRODUCER_BYTES)).producers
+        return ProducerStates(expiration_ms=20, overflow=Overflow(limit, StoredProducers(store, KEYS)))
 
     limited, twin = opened(), ProducerStates(expiration_ms=20)
     snapshots = [(limited.encode(), twin.encode())]

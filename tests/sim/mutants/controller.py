@@ -132,7 +132,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="balances-back-and-forth",
         breaks="A replica moves only if the nodes differ less afterwards.",
         needs="Replicas that move by themselves, and partitions whose number cannot be divided by that of the nodes.",
-        edits=(edit(f"{PLANNER}._worth", ("(difference - share)", "difference")),),
+        edits=(edit(f"{PLANNER}._worth", ("(difference - fraction)", "difference")),),
         seeds=10,
         judge="balance",
     ),

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from quorumlog.host.ports import StorageError
 from quorumlog.node.loop_budget import TURN_S
-from quorumlog.node.replication.live.delayed_visits import AT_ONCE_MAX, EARLY_SHARE, DelayedVisits
+from quorumlog.node.replication.live.delayed_visits import AT_ONCE_MAX, EARLY_FRACTION, DelayedVisits
 from quorumlog.node.tasks import Tasks
 from tests.fakes.virtual_time import run
 
@@ -48,9 +48,13 @@ def test_partitions_that_are_due_at_about_the_same_time_share_a_wake_up():
         partitions, visits = [FakePartition() for _ in range(3)], new_visits()
         for partition in partitions:
             visits.mark([partition])
-            await asyncio.sleep(0.75 * EARLY_SHARE * DELAY_S)
+            await asyncio.sleep(0.75 * EARLY_FRACTION * DELAY_S)
         await asyncio.sleep(100.0)
-        assert [partition.visited_at for partition in partitions] == [[DELAY_S], [DELAY_S], [(1 + 1.5 * EARLY_SHARE) * DELAY_S]]
+        assert [partition.visited_at for partition in partitions] == [
+            [DELAY_S],
+            [DELAY_S],
+            [(1 + 1.5 * EARLY_FRACTION) * DELAY_S],
+        ]
         await visits.close()
 
     run(script())
