@@ -1,6 +1,6 @@
 """The controller's decisions that remove a diverged tail from a topic, so that a mirror can continue it.
 
-Both need a paused mirror that awaits the topic. The topic is thus read-only before, and stays so (`fences.py`).
+Both need a paused mirror that awaits the topic. The topic is thus read-only before, and stays so (`read_only.py`).
 """
 
 from collections.abc import Callable
@@ -17,9 +17,9 @@ from .draft import Draft
 from .features import tiering
 from .features.conflicts import needed_settings
 from .features.mirror import MIRRORS
-from .fences import awaited_topics
 from .image import Image, Mirrored, Topic, Truncation
 from .mirrors import FOLLOWED
+from .read_only import awaited_topics
 from .records import LineageRecord, MirroredRecord, PartitionChange, TruncationRecord
 from .requests import (
     ConfigEntry,

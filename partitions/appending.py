@@ -66,7 +66,7 @@ class Appender:
         # The name of the mirror that copies this partition; while it is set, only the mirror may append.
         self.mirror: str | None = None
         # Why the partition refuses new records and deletions, or None. Markers and a mirror's copies are still appended.
-        self.fence: str | None = None
+        self.read_only_reason: str | None = None
         self._is_new_leader_until = -inf
 
     def before_new_epoch(self, now: float) -> None:
@@ -147,15 +147,16 @@ class Appender:
             raise batch.refusal
         header = batch.header
         if header.producer_id >= 0:
-            # A full disk or a fence gives each new batch its error, and no sequence error. Coordinators send no sequence.
-            checks_sequence = has_room and self.fence is None and header.base_sequence != NO_SEQUENCE
+            # On a full disk or a read-only partition, a new batch gets that error, and no sequence error.
+            # Coordinators send no sequence.
+            checks_sequence = has_room and self.read_only_reason is None and header.base_sequence != NO_SEQUENCE
             is_new_leader = now < self._is_new_leader_until
             original = log.producers.check(
                 header, wall_ms, checks_sequence=checks_sequence, is_pipelined=is_pipelined, is_new_leader=is_new_leader
             )
             if original is not None:
                 return self._duplicate_result(batch, original, wall_ms)
-        self._check_not_fenced()  # not earlier: a batch that is stored must be acknowledged, or it is resent elsewhere
+        self._check_not_read_only()  # not earlier: a batch that is stored must be acknowledged, or it is resent elsewhere
         if not has_room:
             raise ClusterError(ErrorCode.kafka_storage_error, f"{status.tp}: the disk of node {status.node_id} is full")
         if header.attributes & TRANSACTIONAL and not self._is_in_transaction(header):
@@ -223,7 +224,7 @@ class Appender:
         The topic's rules were checked when the records were produced, and are not checked again. Raises ClusterError.
         """
         self._check_accepts_writes(-1)
-        self._check_not_fenced()
+        self._check_not_read_only()
         config = self._log.config
         batch = None
         if delivered:
@@ -268,7 +269,7 @@ class Appender:
         """Append the commit or abort marker that ends a producer's transaction. Raises ClusterError.
 
         Return None if the marker was appended before, or if the partition is mirrored. The marker is written even if no
-        transaction is open, because it fences producers of older epochs, unless the end of a fenced partition would move by that.
+        transaction is open, because it fences producers of older epochs, unless the end of a read-only partition would move.
         `decision` is the coordinator's rising number for this commit or abort, or -1. `is_strict` means that the marker raises
         the producer's epoch (KIP-890).
         """
@@ -282,7 +283,7 @@ class Appender:
         # The check comes first: a refused marker must not cancel the verification of the producer's next transaction.
         is_new = log.producers.check_marker(producer_id, producer_epoch, marker.coordinator_epoch, is_strict=is_strict)
         self.verifications.on_marker(producer_id, producer_epoch, is_strict=is_strict)
-        if not is_new or (self.fence is not None and log.producers.transactions.first_offset(producer_id) is None):
+        if not is_new or (self.read_only_reason is not None and log.producers.transactions.first_offset(producer_id) is None):
             return None
         batch = build_marker(marker, producer_id=producer_id, producer_epoch=producer_epoch, wall_ms=wall_ms)
         header = read_header(batch).with_offset_and_epoch(log.end_offset, self._replica.leader_epoch)
@@ -327,7 +328,7 @@ class Appender:
         status.check_leads(-1)
         status.check_knows_log_end()
         self._check_not_mirrored()
-        self._check_not_fenced()
+        self._check_not_read_only()
         high_watermark = self._replica.high_watermark
         offset = high_watermark if before_offset == HIGH_WATERMARK else before_offset
         if offset < 0 or offset > high_watermark:
@@ -351,7 +352,7 @@ class Appender:
         # The sequence is checked only at the append, because earlier batches may be waiting for the same verification.
         if self._status.role is not ReplicaRole.LEADER or header.producer_id < 0 or self._is_in_transaction(header):
             return None
-        if self.fence is not None:  # `append` refuses the batch, and says why
+        if self.read_only_reason is not None:  # `append` refuses the batch, and says why
             return None
         producers = self._log.producers
         state = producers.get(header.producer_id)
@@ -383,9 +384,9 @@ class Appender:
 
     # --- inside
 
-    def _check_not_fenced(self) -> None:
-        if self.fence is not None:
-            raise ClusterError(ErrorCode.policy_violation, f"{self._status.tp} is read-only: {self.fence}")
+    def _check_not_read_only(self) -> None:
+        if self.read_only_reason is not None:
+            raise ClusterError(ErrorCode.policy_violation, f"{self._status.tp} is read-only: {self.read_only_reason}")
 
     def _check_not_mirrored(self) -> None:
         if self.mirror is not None:

@@ -275,9 +275,9 @@ class Partition:
         return self.appender.mirror
 
     @property
-    def fence(self) -> str | None:
-        """Why the partition refuses writes, whether or not a mirror copies it yet; None if it is not fenced."""
-        return self.appender.fence
+    def read_only_reason(self) -> str | None:
+        """Why a standby's takeover or a reversal has made the partition read-only, or None. A mirror may still append."""
+        return self.appender.read_only_reason
 
     @property
     def truncations(self) -> int:
@@ -286,8 +286,8 @@ class Partition:
 
     @property
     def is_writable(self) -> bool:
-        """Whether this cluster is the partition's writer: it is neither mirrored nor fenced."""
-        return self.mirror is None and self.fence is None
+        """Whether this cluster is the partition's writer: it is neither mirrored nor read-only."""
+        return self.mirror is None and self.read_only_reason is None
 
     def known_producers(self) -> list[tuple[int, ProducerState]]:
         """Return the id and state of the producers that have written here, sorted by id: at most about 10,000 recent ones."""
@@ -372,9 +372,9 @@ class Partition:
         """Set the mirror that copies this partition, or None if producers may write to it. Call it before `apply_state`."""
         self.appender.mirror = mirror
 
-    def apply_fence(self, reason: str | None) -> None:
-        """Make the partition refuse writes for this reason, or lift its fence."""
-        self.appender.fence = reason
+    def set_read_only(self, reason: str | None) -> None:
+        """Make the partition refuse writes for this reason, or accept them again if it is None."""
+        self.appender.read_only_reason = reason
 
     def apply_config(self, config: TopicConfig) -> None:
         """Apply the topic's new settings. The high watermark may advance."""
@@ -387,9 +387,9 @@ class Partition:
     def has_retention(self) -> bool:
         """Whether segments are deleted by age or size. A mirror's copy follows the log start of its source instead.
 
-        A fenced partition keeps its records, because the other cluster may lack some.
+        A read-only partition keeps its records, because the other cluster may lack some.
         """
-        return self.config.is_deleting and self.mirror is None and self.fence is None
+        return self.config.is_deleting and self.mirror is None and self.read_only_reason is None
 
     def apply_retention(self, wall_ms: int, *, may_expire: bool = True) -> int:
         """Delete the committed local segments that exceed the limits of age or size, and return the number of deleted segments.

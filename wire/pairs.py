@@ -90,7 +90,7 @@ class SourceWatchReport:
 
 @dataclass(frozen=True, slots=True)
 class FinalEnds:
-    """The end offsets of fenced partitions, which cannot change while the fence stays.
+    """The end offsets of read-only partitions, which cannot change while these stay read-only.
 
     A partition is left out until all its records are committed, and all its transactions have ended.
     """

@@ -20,8 +20,8 @@ An operation that refuses a request raises a ClusterError before it has changed 
 
 from collections.abc import Callable, Collection
 
-from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -54,7 +54,7 @@ class TransactionShard:
         self.held_bytes = 0  # an estimate of the memory of `_transactions`
         self._timers = Timers()
         self._record_bytes_max = 1_000_000
-        self._cluster_fence: str | None = None  # while it is set, no transaction begins or grows, and open ones are aborted
+        self._read_only_reason: str | None = None  # while it is set, no transaction begins or grows, and open ones are aborted
 
     # --- loading
 
@@ -88,7 +88,7 @@ class TransactionShard:
             if transaction.state.is_ending:
                 self.buffer.effect(EndDecided(transactional_id, transaction))
         self._timers.set(EXPIRY, now + self._config().expiration_check_interval_ms / 1000)
-        self._follow_fence(image, now)
+        self._follow_read_only(image, now)
 
     def limit_records(self, bytes_max: int) -> None:
         """Set the maximum size of a logged record, key and value together."""
@@ -170,8 +170,8 @@ class TransactionShard:
 
         This serves AddPartitionsToTxn, and AddOffsetsToTxn with the partition that stores the group's offsets.
         """
-        if self._cluster_fence is not None:
-            raise ClusterError(ErrorCode.policy_violation, self._cluster_fence)
+        if self._read_only_reason is not None:
+            raise ClusterError(ErrorCode.policy_violation, self._read_only_reason)
         transaction = self._existing(requested)
         if transaction.state.is_ending:  # check this first: the producer may already use its next producer id (KIP-890)
             raise _concurrent_error(requested, transaction)
@@ -330,15 +330,15 @@ class TransactionShard:
     # --- time and the cluster
 
     def on_image(self, image: Image, now: float, *, deleted: Collection[str]) -> ShardResult:
-        """Follow the fence of the cluster. Deleted partitions are skipped when the markers are sent."""
-        self._follow_fence(image, now)
+        """Note whether the new image makes the cluster read-only. Deleted partitions are skipped when the markers are sent."""
+        self._follow_read_only(image, now)
         return ShardResult()
 
-    def _follow_fence(self, image: Image, now: float) -> None:
-        """Note whether the cluster is fenced. If that is new, let all open transactions time out now."""
-        was_fenced = self._cluster_fence is not None
-        self._cluster_fence = cluster_fence(image)
-        if self._cluster_fence is not None and not was_fenced:
+    def _follow_read_only(self, image: Image, now: float) -> None:
+        """Note whether the cluster is read-only. If that is new, let all open transactions time out now."""
+        was_read_only = self._read_only_reason is not None
+        self._read_only_reason = cluster_read_only_reason(image)
+        if self._read_only_reason is not None and not was_read_only:
             for transactional_id, transaction in self.known():
                 if transaction.state is TransactionState.ONGOING:
                     self._timers.set(_timeout_key(transactional_id), now)
@@ -363,7 +363,7 @@ class TransactionShard:
         transactional_id = str(key[1])
         transaction = self._transactions.get(transactional_id)
         if transaction is not None and transaction.state is TransactionState.ONGOING:
-            reason = self._cluster_fence or f"it was open for longer than its timeout of {transaction.timeout_ms} ms"
+            reason = self._read_only_reason or f"it was open for longer than its timeout of {transaction.timeout_ms} ms"
             self._abort(transactional_id, transaction, wall_ms, reason)
 
     def _watch(self, transactional_id: str, transaction: TransactionMetadata, now: float, wall_ms: int) -> None:

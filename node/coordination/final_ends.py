@@ -1,10 +1,10 @@
-"""Reports where this node's fenced partitions end for good, so that a switch or a reversal can be sure to have every record."""
+"""Reports where this node's read-only partitions end for good, so that a switch or a reversal can copy every record."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 
-from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.wire.acls import Operation, ResourceType
@@ -30,7 +30,7 @@ def final_ends_reporter(leading: Leading, transactions: TransactionCoordinator, 
         return FinalEnds(dict(ends), list(pending(led)))
 
     def pending(led: list[Partition]) -> Iterator[str]:
-        if cluster_fence(leading.cluster.image) is None:
+        if cluster_read_only_reason(leading.cluster.image) is None:
             yield "it is not fenced yet"
         shards = transactions.led_shards()
         has_offsets = any(partition.open_transaction_count for partition in led if partition.tp.topic == OFFSETS_TOPIC)
@@ -41,6 +41,6 @@ def final_ends_reporter(leading: Leading, transactions: TransactionCoordinator, 
 
 
 def _has_final_end(partition: Partition) -> bool:
-    """Return whether a led partition is fenced, has committed all its records, and has no open transaction."""
+    """Return whether a led partition is read-only, has committed all its records, and has no open transaction."""
     is_committed = partition.damage is None and partition.high_watermark == partition.log_end_offset
-    return partition.fence is not None and is_committed and not partition.open_transaction_count
+    return partition.read_only_reason is not None and is_committed and not partition.open_transaction_count

@@ -12,8 +12,8 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import GroupConfig, effective_group_config
 from quorumlog.metadata.configs.tenant import tenants_of
 from quorumlog.metadata.features.tenants import GROUPS_MAX
-from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from quorumlog.metadata.requests import NewTopic
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -111,9 +111,9 @@ class GroupCoordinator(Coordinator[LedGroups]):
         """Submit an operation of a mirror that may create the group. Only the node's memory limits that. See `submit`."""
         return self.submit(group_id, partial(self._within_memory, group_id, operation), keeps_floor=True)
 
-    def check_not_fenced(self) -> None:
-        """Raise POLICY_VIOLATION if a standby has fenced this cluster, so that it would not get a committed offset."""
-        if (reason := cluster_fence(self._cluster.image)) is not None:
+    def check_not_read_only(self) -> None:
+        """Raise POLICY_VIOLATION if this cluster is read-only, because its standby would not get the committed offset."""
+        if (reason := cluster_read_only_reason(self._cluster.image)) is not None:
             raise ClusterError(ErrorCode.policy_violation, reason)
 
     def _within_limit(self, group_id: str, operation: Operation, shard: GroupShard, waiter: Waiter) -> ShardResult:

@@ -21,7 +21,7 @@ def handle_offset_commit(
     services: CoordinatorServices, call: Call[requests.OffsetCommit]
 ) -> responses.OffsetCommit | Awaitable[responses.OffsetCommit]:
     def commit(shard: GroupShard, waiter: Waiter) -> ShardResult:
-        services.groups.check_not_fenced()
+        services.groups.check_not_read_only()
         return shard.commit(request_of(call, waiter), services.clock.now(), services.groups.stamp_ms())
 
     def refused(error: ClusterError) -> responses.OffsetCommit:

@@ -32,7 +32,7 @@ async def handle_txn_offset_commit(
     producer = producer_of(call.message)
 
     def commit(shard: GroupShard, waiter: Waiter) -> ShardResult:
-        services.groups.check_not_fenced()
+        services.groups.check_not_read_only()
         return shard.commit_in_transaction(request_of(call, waiter), writer, services.groups.stamp_ms())
 
     try:

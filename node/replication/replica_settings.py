@@ -1,4 +1,4 @@
-"""Gives the local partitions the settings and fences that the cluster image has for their topics."""
+"""Gives the local partitions their topics' settings from the cluster image, and makes them read-only if it says so."""
 
 import asyncio
 from collections.abc import Iterable, Mapping
@@ -6,9 +6,9 @@ from itertools import islice
 
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
-from quorumlog.metadata.fences import Fences
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import is_internal
+from quorumlog.metadata.read_only import ReadOnlyTopics
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.ids import NodeId
 
@@ -20,14 +20,14 @@ CONFIGURED_AT_ONCE_MAX = 200
 
 
 class ReplicaSettings:
-    """The effective settings and fences of the topics, and the task that notifies listeners of changes. `Replicas` owns it."""
+    """Applies the topics' settings and read-only state to partitions, and notifies listeners. `Replicas` owns it."""
 
     def __init__(self, node_id: NodeId, broker_defaults: Mapping[str, str], effects: Effects, tasks: Tasks) -> None:
         self._node_id = node_id
         self._broker_defaults = broker_defaults
         self._effects = effects
         self._tasks = tasks
-        self._fences: Fences | None = None
+        self._read_only: ReadOnlyTopics | None = None
         self._configs: dict[str, TopicConfig] = {}  # by the present image: the partitions of a topic share one
         # So do topics with equal settings, unless only one of them is internal.
         self._configs_by_overrides: dict[tuple[bool, frozenset[tuple[str, str]]], TopicConfig] = {}
@@ -52,25 +52,25 @@ class ReplicaSettings:
         return self._configs[topic]
 
     def apply_to_opened(self, image: Image, partition: Partition) -> None:
-        """Give a partition that was just recovered its present settings and fence. They may have changed meanwhile."""
+        """Give a partition that was just recovered its settings and read-only state, which may have changed meanwhile."""
         if (config := self.config_of(image, partition.tp.topic)) is not partition.config:
             partition.apply_config(config)
-        if self._fences:
-            partition.apply_fence(self._fences.reason(partition.tp.topic))
+        if self._read_only:
+            partition.set_read_only(self._read_only.reason(partition.tp.topic))
 
-    def apply_fences(self, image: Image, partitions: Iterable[Partition]) -> None:
-        """Fence the partitions that the image fences, and lift the fences of the others."""
-        old = self._fences
+    def apply_read_only(self, image: Image, partitions: Iterable[Partition]) -> None:
+        """Make each partition read-only or writable, as the image says."""
+        old = self._read_only
         if old is not None and old.holds_for(image):
             return
-        self._fences = fences = Fences(image)
+        self._read_only = read_only = ReadOnlyTopics(image)
         changed = [
             partition
-            for partition in (partitions if old or fences else ())
-            if partition.fence != fences.reason(partition.tp.topic)
+            for partition in (partitions if old or read_only else ())
+            if partition.read_only_reason != read_only.reason(partition.tp.topic)
         ]
         for partition in changed:
-            partition.apply_fence(fences.reason(partition.tp.topic))
+            partition.set_read_only(read_only.reason(partition.tp.topic))
         if changed:
             self._announce_soon(changed)
 

@@ -169,7 +169,7 @@ class Replicas:
                 return
             self.is_registered = True
             records = None
-        self._topic_settings.apply_fences(image, self.by_id.values())
+        self._topic_settings.apply_read_only(image, self.by_id.values())
         if records is None:
             self._reconcile(image, all_keys(image) | self.by_id.keys(), cause_of(None))
             self._topic_settings.apply_configs(image, self.by_id.values())

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumlog.metadata.fences import Fences
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.pairs import STANDBYS_MAX, own_role
+from quorumlog.metadata.read_only import ReadOnlyTopics
 from quorumlog.metadata.records import LevelRecord, ResourceKind
 from quorumlog.metadata.replay import replay
 from quorumlog.metadata.requests import AnnounceStandby, ReplaceTopic, TruncateTopic, Unpair
@@ -28,7 +28,7 @@ def controller():
 def announce(controller, state, index, standby_id="west", **more):
     """Announce a role, and return whether the topic is fenced afterwards."""
     controller.decide(AnnounceStandby(Standby(standby_id, "shop", state, index, **more)), 0.0)
-    return Fences(controller.image).reason("events") is not None
+    return ReadOnlyTopics(controller.image).reason("events") is not None
 
 
 def test_each_role_of_a_standby_that_has_followed_decides_the_fence(controller):
@@ -52,7 +52,7 @@ def test_an_earlier_takeover_does_not_fence_a_cluster_that_has_followed_and_take
     announce(controller, TAKEN_OVER, 2)
     assert alter(controller, STANDBY_OF_WEST) is None
     assert controller.image.standbys["west"].state is UNPAIRED
-    assert "mirror west" in Fences(controller.image).reason("events")
+    assert "mirror west" in ReadOnlyTopics(controller.image).reason("events")
     assert alter(controller, {"state": "ended", "fence": "true"}) is None
     assert not announce(controller, TAKEN_OVER, 3)
     announce(controller, FOLLOWING, 4)
@@ -72,7 +72,9 @@ def test_a_fence_leaves_the_topics_alone_that_the_standby_does_not_copy(controll
     announce(controller, FOLLOWING, 1)
     announce(controller, SWITCHING, 2, topics=("_named",))
     fenced = [
-        topic for topic in ("new", "_named", "_schemas", "_own", "__consumer_offsets") if Fences(controller.image).reason(topic)
+        topic
+        for topic in ("new", "_named", "_schemas", "_own", "__consumer_offsets")
+        if ReadOnlyTopics(controller.image).reason(topic)
     ]
     assert fenced == ["new", "_named", "_schemas"]
 
@@ -128,7 +130,7 @@ def test_a_compacted_topic_is_replaced_with_its_replicas_and_own_settings(contro
         controller.decide(TruncateTopic(TOPIC_ID, uuid(5), (7,)), 0.0)
     controller.decide(ReplaceTopic(TOPIC_ID, 2), 0.0)
     image = controller.image
-    assert image.topics["events"].topic_id != TOPIC_ID and Fences(image).reason("events")
+    assert image.topics["events"].topic_id != TOPIC_ID and ReadOnlyTopics(image).reason("events")
     assert (image.partition("events", 0).replicas, image.topic_configs["events"]["min.insync.replicas"]) == ((1, 2, 3), "3")
 
 

@@ -199,8 +199,10 @@ class Runner(PartitionTask):
                 self._admitted, self._is_current, self.next_due_ms = 0, True, self._schedule.table.next_due_ms()
                 if partition.role is ReplicaRole.LEADER and partition.is_writable:  # otherwise the other cluster decides
                     wait_s = self._lead()
-                elif partition.high_watermark >= partition.log_end_offset and (partition.mirror or not partition.fence):
-                    wait_s = IDLE_S  # not behind a fence, which can be lifted without a new record
+                elif partition.high_watermark >= partition.log_end_offset and (
+                    partition.mirror or not partition.read_only_reason
+                ):
+                    wait_s = IDLE_S  # not while read-only, which can end without a new record
                 if (state := (self.promised_bytes, partition.has_delayed_records)) != reported:
                     reported = state
                     self._on_change(partition)

@@ -11,8 +11,8 @@ from uuid import UUID
 from quorumlog.host.ports import StorageError
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import ENDED, PAUSED, RUNNING, MirrorConfig, mirror_config, state_of, topics_of
-from quorumlog.metadata.fences import held_topics
 from quorumlog.metadata.image import NO_LEADER, Image
+from quorumlog.metadata.read_only import held_topics
 from quorumlog.metadata.records import Record, ResourceKind
 from quorumlog.metadata.requests import MirrorReport, ReportMirrored
 from quorumlog.partitions.partition import Partition

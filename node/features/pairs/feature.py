@@ -2,8 +2,8 @@
 
 from uuid import UUID
 
-from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.pairs import own_roles
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import AnnounceStandby, ReplaceTopic, Request, TruncateTopic, Unpair
 from quorumlog.wire.acls import Operation, ResourceType
@@ -31,7 +31,7 @@ class Pairs(NodeFeature):
         self._cluster = parts.leading.cluster
 
     def observers(self) -> dict[str, Observe]:
-        return {"pair.fenced": single(lambda: int(cluster_fence(self._cluster.image) is not None))}
+        return {"pair.fenced": single(lambda: int(cluster_read_only_reason(self._cluster.image) is not None))}
 
     def reporters(self) -> list[Reporter]:
         return [Reporter(PAIRS, ResourceKind.BROKER, self._report)]

@@ -219,7 +219,7 @@ class SchemaRegistry(Coordinator[LedSchemas]):
                     return None
                 if records and not led.partition.is_writable:
                     copied = f"mirror {led.partition.mirror} copies them, until it is promoted"
-                    reason = f"The schemas are read-only: {copied if led.partition.mirror else led.partition.fence}."
+                    reason = f"The schemas are read-only: {copied if led.partition.mirror else led.partition.read_only_reason}."
                     return RegistryResponse.of_error(RegistryError(RegistryErrorCode.OPERATION_NOT_PERMITTED, reason))
                 logged = led.submit(lambda shard, waiter: shard.log(before, answer, records, waiter), logs=bool(records))
         except ClusterError as error:

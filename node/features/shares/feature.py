@@ -13,8 +13,8 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import effective_group_config
 from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.metadata.configs.tenant import tenants_of
-from quorumlog.metadata.fences import cluster_fence
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
@@ -128,7 +128,7 @@ class ShareGroupService(NodeFeature):
         )
         self._checking: asyncio.Task[None] | None = None
         self._is_draining = self._is_stopping = False  # queues get no more jobs; the node then closes the connections
-        self._is_fenced = cluster_fence(self._cluster.image) is not None
+        self._is_read_only = cluster_read_only_reason(self._cluster.image) is not None
         self._cluster.subscribe(self._on_image)
 
     def __iter__(self) -> Iterator[SharePartition]:
@@ -204,9 +204,9 @@ class ShareGroupService(NodeFeature):
     def is_paused(self, config: ShareConfig) -> bool:
         """Return whether a group with these settings gets no records now: it is paused, or is a queue on a stopping node.
 
-        In a fenced cluster no group gets any, because the new primary delivers them.
+        In a read-only cluster no group gets any, because the new primary delivers them.
         """
-        return config.share_delivery_paused or self._is_fenced or (self._is_draining and config.limits_members)
+        return config.share_delivery_paused or self._is_read_only or (self._is_draining and config.limits_members)
 
     def expire_locks(self, group_id: str) -> int:
         """End all locks of a group as if they had timed out, and return the number of their records. For tests."""
@@ -343,9 +343,9 @@ class ShareGroupService(NodeFeature):
     # --- events of the node
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
-        """Apply a change of the cluster's fence, or of the groups' settings, to the share partitions."""
+        """Apply a change of the cluster's read-only state, or of the groups' settings, to the share partitions."""
         if image.standbys is not old.standbys:
-            self._is_fenced = cluster_fence(image) is not None
+            self._is_read_only = cluster_read_only_reason(image) is not None
             for share in self:
                 self._note_readiness(share)
         if image.group_configs is not old.group_configs or image.subscription_configs is not old.subscription_configs:

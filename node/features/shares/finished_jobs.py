@@ -4,7 +4,7 @@
 
 Only the leader deletes, and only after the coordinator has committed a position under its lease. So nothing is deleted while the
 coordinator is down, by a deposed leader, or by a position that was reset. Followers get the log start from their leader. A
-mirror's copy follows its source, and a fenced partition keeps everything.
+mirror's copy follows its source, and a read-only partition keeps everything.
 
 The setting belongs to the topic, and only adds deletions. So a group can neither cause one, nor delay that of `retention.ms`.
 """

@@ -76,7 +76,7 @@ class FakeGroupCoordinator:
     def stamp_ms(self) -> int:
         return 7
 
-    def check_not_fenced(self) -> None:
+    def check_not_read_only(self) -> None:
         pass
 
     def submit_creating(self, group_id: str, operation: Callable[[GroupShard, Waiter], ShardResult]) -> Answer:

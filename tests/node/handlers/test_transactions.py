@@ -35,7 +35,7 @@ class FakeTransactionServices:
     """Fake node services whose transaction and group shards commit immediately, or fail every request with `refusal`."""
 
     def __init__(self, refusal: ErrorCode | None = None) -> None:
-        self.check_not_fenced = lambda: None
+        self.check_not_read_only = lambda: None
         self.refusal = refusal
         self.shard = TransactionShard(TransactionConfig)
         self.shard.on_loaded(IMAGE, 0.0, WALL_MS)

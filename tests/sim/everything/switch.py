@@ -16,7 +16,7 @@ from quorumlog.admin.mirrors.plan import MirrorSpec
 from quorumlog.admin.mirrors.standby import make_standby, plan_standby
 from quorumlog.admin.mirrors.status import TAIL_PREFIX
 from quorumlog.admin.retry import poll
-from quorumlog.metadata.fences import cluster_fence
+from quorumlog.metadata.read_only import cluster_read_only_reason
 from tests.sim.blocking import blocking, interrupted
 from tests.sim.clients.byte_reader import read_from_leader
 from tests.sim.clients.group_plan import GroupsPlan
@@ -198,7 +198,7 @@ class SwitchWorld(EverythingWorld):
 
         def is_fenced() -> bool:
             nodes = [machine.node for machine in old.site.machines.values()]
-            return all(node is not None and cluster_fence(node.cluster.image) for node in nodes)
+            return all(node is not None and cluster_read_only_reason(node.cluster.image) for node in nodes)
 
         await self._wait(is_fenced, "old-primary-is-fenced", "after the clusters can reach each other")
         old.close()

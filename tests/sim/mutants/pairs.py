@@ -5,9 +5,11 @@ from .mutant import Mutant, edit
 PAIRS: tuple[Mutant, ...] = (
     Mutant(
         name="fence-accepts-records",
-        breaks="A fenced partition refuses new records.",
+        breaks="A read-only partition refuses new records.",
         needs="A producer that stays at the old primary.",
-        edits=(edit("quorumlog.partitions.appending:Appender._check_not_fenced", ("self.fence is not None", "False")),),
+        edits=(
+            edit("quorumlog.partitions.appending:Appender._check_not_read_only", ("self.read_only_reason is not None", "False")),
+        ),
         seeds=6,
         judge="switch",
     ),

@@ -8,17 +8,17 @@ from .image import Image
 from .internal_topics import SCHEMAS_TOPIC
 
 
-class Fences:
-    """The fenced topics of one image: those that a standby has taken over, and those that a mirror is about to continue."""
+class ReadOnlyTopics:
+    """The read-only topics of one image: those that a standby has taken over, and those that a mirror is about to continue."""
 
     def __init__(self, image: Image) -> None:
         self._image = image
-        self._of_cluster = cluster_fence(image)
+        self._of_cluster = cluster_read_only_reason(image)
         self._named = {topic for standby in image.standbys.values() if standby.state.fences for topic in standby.topics}
         self._awaited = awaited_topics(image)
 
     def holds_for(self, image: Image) -> bool:
-        """Return whether another image has the same fences."""
+        """Return whether another image has the same read-only topics."""
         old = self._image
         return image.standbys is old.standbys and image.mirror_configs is old.mirror_configs
 
@@ -26,14 +26,14 @@ class Fences:
         return bool(self._of_cluster or self._awaited)
 
     def reason(self, topic: str) -> str | None:
-        """Return why a topic refuses writes, or None if it is not fenced."""
+        """Return why a topic refuses writes, or None if it is not read-only."""
         if topic in self._awaited:
             return f"mirror {self._awaited[topic]} copies it from another cluster, until it is promoted"
         is_of_standby = not topic.startswith("_") or topic == SCHEMAS_TOPIC or topic in self._named
         return self._of_cluster if is_of_standby else None
 
 
-def cluster_fence(image: Image) -> str | None:
+def cluster_read_only_reason(image: Image) -> str | None:
     """Return why the whole cluster refuses writes, or None if no standby has fenced it."""
     mirrors = [standby.mirror for standby in image.standbys.values() if standby.state.fences]
     return f"this cluster is fenced, and its standby (mirror {min(mirrors)}) is the new primary" if mirrors else None
