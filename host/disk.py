@@ -401,7 +401,7 @@ class RealFile:
 
     def truncate(self, size: int) -> None:
         if not 0 <= size <= self._size:
-            raise ValueError(f"cannot cut {self.path} of {self._size} bytes to {size}")
+            raise ValueError(f"cannot truncate {self.path} of {self._size} bytes to {size}")
         with _storage_errors("truncate", self.path):
             os.ftruncate(self._fd, size)
             self._size = size

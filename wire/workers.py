@@ -30,7 +30,7 @@ class AcknowledgmentDetails(NamedTuple):
     traceback: str = ""
 
     def within_limits(self) -> AcknowledgmentDetails:
-        """Return a copy with the delay and the texts cut to their limits. A traceback keeps its end."""
+        """Return a copy with the delay and the texts reduced to their limits. A traceback keeps its end."""
         return self._replace(
             retry_after_ms=min(self.retry_after_ms, RETRY_AFTER_MAX_MS),
             reason=self.reason[:REASON_CHARACTERS_MAX].encode(errors="replace").decode(),

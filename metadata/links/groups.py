@@ -62,7 +62,7 @@ def arrange(
     node is to blame, and none is avoided.
     """
     nodes = frozenset(racks)
-    cut_from = {node: _cut_from(node, broken) for node in nodes}
+    unreachable = {node: _unreachable_from(node, broken) for node in nodes}
     failed_dials = Counter(link.target for link in broken)
 
     def merit(group: Group) -> tuple[object, ...]:
@@ -76,11 +76,11 @@ def arrange(
             [-node for node in sorted(group)],
         )
 
-    groups = [group for group in _largest_groups(nodes, cut_from) if quorum.is_majority(group)]
+    groups = [group for group in _largest_groups(nodes, unreachable) if quorum.is_majority(group)]
     if not groups:
         return Arrangement()
     chosen = max(groups, key=merit)
-    controller = _best_controller(quorum, chosen, {node: nodes - cut_from[node] for node in nodes}, demands)
+    controller = _best_controller(quorum, chosen, {node: nodes - unreachable[node] for node in nodes}, demands)
     return Arrangement(tuple(sorted(nodes - chosen)), None if controller == quorum.controller else controller)
 
 
@@ -108,22 +108,22 @@ def _can_commit(replicas: Group, min_isr: int, linked: Mapping[NodeId, Group]) -
     return any(len(replicas & linked[leader]) >= min_isr for leader in replicas)
 
 
-def _cut_from(node: NodeId, broken: Collection[BrokenLink]) -> Group:
+def _unreachable_from(node: NodeId, broken: Collection[BrokenLink]) -> Group:
     """Return the nodes with which the node has a broken link, in either direction."""
     return frozenset(link.target if link.source == node else link.source for link in broken if node in (link.source, link.target))
 
 
-def _largest_groups(nodes: Group, cut_from: Mapping[NodeId, Group]) -> list[Group]:
+def _largest_groups(nodes: Group, unreachable: Mapping[NodeId, Group]) -> list[Group]:
     """Return the groups to which no node can be added; the GROUPS_MAX largest if there are more.
 
     Each node with broken links splits the candidates in two: one without that node, and one without those that it cannot reach.
     """
     groups = [nodes]
-    for node in sorted(node for node in nodes if cut_from[node]):
+    for node in sorted(node for node in nodes if unreachable[node]):
         split: set[Group] = set()
         for group in groups:
-            has_conflict = node in group and not group.isdisjoint(cut_from[node])
-            split |= {group - {node}, group - cut_from[node]} if has_conflict else {group}
+            has_conflict = node in group and not group.isdisjoint(unreachable[node])
+            split |= {group - {node}, group - unreachable[node]} if has_conflict else {group}
         maximal = [group for group in split if not any(group < other for other in split)]
         groups = sorted(maximal, key=lambda group: (-len(group), sorted(group)))[:GROUPS_MAX]
     return groups

@@ -213,13 +213,13 @@ class Dedup:
             self._remember(pairs, wall_ms)
             self._inherited_to = self.ids.end_offset
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        """Forget the event ids from `cut.replayed_from` on, in memory and in the store.
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
+        """Forget the event ids from `point.replayed_from` on, in memory and in the store.
 
         The caller must write `batch` before any log learns an id, because that may move this log's ids to the index.
         """
-        offset = cut.replayed_from
-        self.ids.forget_from(cut.replayed_from)
+        offset = point.replayed_from
+        self.ids.forget_from(point.replayed_from)
         self._deleted_to = min(self._deleted_to, self.ids.floor)
         last_kept = self._store.floor(self._keys.event_ids(offset), self._keys.event_ids(0))
         kept_to = 0 if last_kept is None else self._keys.number_of(last_kept[0])

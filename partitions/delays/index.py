@@ -72,9 +72,9 @@ class EntryIndex:
             self.floors_learned += 1
         self.newest = max(self.newest, offset)
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
         """Remove the entries from the index that are truncated, or will be read again."""
-        if self.newest >= (offset := cut.replayed_from):
+        if self.newest >= (offset := point.replayed_from):
             self._delete(offset, OFFSET_MAX, batch)
             self.newest = self._find_newest(offset)
 

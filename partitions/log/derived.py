@@ -209,20 +209,20 @@ class Derived:
 
     # --- removing batches
 
-    def forget_from(self, cut: DiscardPoint, segment_base: Offset, batch: WriteBatch) -> None:
-        """Remove the data that was derived from batches at or above the offsets in `cut`, and add the store's changes to `batch`.
+    def forget_from(self, point: DiscardPoint, segment_base: Offset, batch: WriteBatch) -> None:
+        """Remove the data that was derived from the batches from `point` on, and add the store's changes to `batch`.
 
-        `segment_base` is the base offset of the segment that contains `cut.offset`. The stored sizes of that segment and of later
-        ones are deleted too. The producers in memory stay unchanged until they are restored.
+        `segment_base` is the base offset of the segment that contains `point.offset`. The stored sizes of that segment and of
+        later ones are deleted too. The producers in memory stay unchanged until they are restored.
         """
         self.catch_up()
         for part in self._parts:
-            part.forget_from(cut, batch)
+            part.forget_from(point, batch)
         self._earlier_producers.on_truncated()
         self._dropped_to = 0  # the log may continue below it
         # The catalogue no longer describes that segment. Without its entry, the next recovery scans it.
         keys = self._location.keys
-        batch.delete_range(keys.segment(min(cut.offset, segment_base)), keys.end_of(b"s"))
+        batch.delete_range(keys.segment(min(point.offset, segment_base)), keys.end_of(b"s"))
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
         """Remove the data about deleted records, after the log start offset has risen to `start_offset`.

@@ -108,8 +108,8 @@ class LeaderEpochs:
     def has_data_from(self, offset: Offset) -> bool:
         return bool(self.starts) and self.starts[-1] >= offset
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        self.truncate(cut.epochs_from, batch)
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
+        self.truncate(point.epochs_from, batch)
 
     def truncate(self, offset: Offset, batch: WriteBatch) -> None:
         """Forget the epochs that begin at or above `offset`."""

@@ -221,12 +221,12 @@ class OffsetIndex:
         if self._stored_count > TAIL_ENTRIES_MAX:
             self._delete_first(self._stored_count - TAIL_ENTRIES_MAX // 2)
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        """Remove the entries at or above `cut.offset`, from memory and through `batch` from the store.
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
+        """Remove the entries at or above `point.offset`, from memory and through `batch` from the store.
 
         The next batch gets an entry, because its distance to the last remaining one is not known.
         """
-        offset = cut.offset
+        offset = point.offset
         self._bytes_since_entry = self.interval_bytes
         end = bisect_left(self._offsets, offset)
         for column in (self._bases, self._offsets, self._positions, self._timestamps):

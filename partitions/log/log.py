@@ -143,7 +143,7 @@ class Log:
         self.purge_count = 0  # the number of swaps that have removed tombstones or markers since the log was opened
         self.swaps = 0  # the number of compacted or repaired segments that were swapped in since the log was opened
         # Recovery has stopped at damage, so the files may have valid batches beyond `end_offset`. A truncation removes them.
-        self.is_cut_short = recovered.damage is not None
+        self.ends_at_damage = recovered.damage is not None
         self.wall_ms = wall_ms  # the newest wall time that a caller has given
         self.journal = journal
         self._files = OpenFiles(self.durable, journal, location.directory)
@@ -338,7 +338,7 @@ class Log:
 
     def end_before(self, offset: Offset, *, at_damage: bool) -> SegmentEnd:
         """Return where `truncate` would end the segment that contains `offset`. Raises DamagedBatch as that does."""
-        if self.is_cut_short and offset == self.end_offset:  # an earlier corrupt range must not cost the batches after it
+        if self.ends_at_damage and offset == self.end_offset:  # an earlier corrupt range must not cost the batches after it
             return SegmentEnd(self.active.size, offset, self.active.max_timestamp)
         return end_before(self.segment_at(offset), self.index, offset, at_damage=at_damage)
 
@@ -727,7 +727,7 @@ class Log:
 
     def _forget_from(self, offset: Offset, *, clears_torn_tail: bool = True) -> WriteBatch:
         """Remove the derived data from `offset` on, and return the store's changes for this truncation, not yet written."""
-        self.is_cut_short = False
+        self.ends_at_damage = False
         self._small_room = 0
         batch = WriteBatch()
         if clears_torn_tail:

@@ -60,8 +60,8 @@ class DerivedData(Protocol):
     def apply_batch(self, stored: StoredBatch, batch: WriteBatch) -> None:
         """Update the data with the next batch of the log."""
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        """Remove the data that was derived from batches at or above the offsets in `cut`."""
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
+        """Remove the data that was derived from batches at or above the offsets in `point`."""
 
     def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
         """Remove the data about records below the new log start offset."""

@@ -400,8 +400,8 @@ class _Recovery:
         last_offset = segments[first_index + 1].base_offset - 1 if first_index + 1 < len(segments) else start
         entry = self._scan_start(segments[first_index], min(start, last_offset))
         # The stored leader epochs below the recovery point are correct. They are kept, and the batches are checked against them.
-        cut = DiscardPoint(entry.offset, max(entry.offset, snapshot_offset), max(entry.offset, self.promised_end))
-        self.derived.forget_from(cut, segments[first_index].base_offset, self.batch)
+        point = DiscardPoint(entry.offset, max(entry.offset, snapshot_offset), max(entry.offset, self.promised_end))
+        self.derived.forget_from(point, segments[first_index].base_offset, self.batch)
         if self.derived.dedup is not None:  # it saves new ids by itself, and this batch would delete them later
             self._write_batch()
         try:

@@ -20,7 +20,7 @@ from .segment import Segment
 CHUNK_BYTES = 1 << 20
 LENGTH_MIN = HEADER_SIZE - LENGTH_OVERHEAD
 OFFSET_BYTES = 8  # the size of the base offset, the first field of a batch
-_HEADER_PREFIX = struct.Struct(">qiibIhi")  # a header up to its last offset delta: the fields that `cut_to_batches` needs
+_HEADER_PREFIX = struct.Struct(">qiibIhi")  # a header up to its last offset delta: the fields that `find_whole_batches` needs
 
 
 class DamagedBatch(Exception):
@@ -209,7 +209,7 @@ def read_from(
         if prefetched and (miss := prefetched.missing_bytes(disk, segment, entry.position, wanted)):
             return miss
         data = read_bytes(segment, entry.position, wanted, offset)
-        start, end, next_offset, missing = cut_to_batches(
+        start, end, next_offset, missing = find_whole_batches(
             segment, data, epochs, position=entry.position, expected=entry.offset, offset=offset, limit=limit, max_bytes=room
         )
         if not missing:
@@ -228,7 +228,7 @@ class WholeBatches(NamedTuple):
     missing: int  # if the first wanted batch is incomplete, the buffer size that is needed to continue; otherwise 0
 
 
-def cut_to_batches(
+def find_whole_batches(
     segment: Segment,
     data: Buffer,
     epochs: LeaderEpochs,

@@ -53,15 +53,15 @@ class ProducerHistory:
         elif (aborted := self._states.end_transaction(header, read_marker(stored.read(), header), stored.wall_ms)) is not None:
             self._aborted.add(aborted, batch)
 
-    def forget_from(self, cut: DiscardPoint, batch: WriteBatch) -> None:
-        """Remove the snapshots and aborted transactions beyond `cut` from the store.
+    def forget_from(self, point: DiscardPoint, batch: WriteBatch) -> None:
+        """Remove the snapshots and aborted transactions beyond `point` from the store.
 
         The producers in memory stay unchanged until the caller calls `restore`. Recovery keeps the snapshot that it has restored,
         and the aborted transactions that were synced: if it stops at damage, only they know of the markers there.
         """
-        self._aborted.truncate(max(cut.replayed_from, cut.epochs_from), batch)
-        self._newest = [offset for offset in self._newest_offsets() if offset <= cut.replayed_from]
-        batch.delete_range(self._keys.producers(cut.replayed_from + 1), self._keys.end_of(b"p"))
+        self._aborted.truncate(max(point.replayed_from, point.epochs_from), batch)
+        self._newest = [offset for offset in self._newest_offsets() if offset <= point.replayed_from]
+        batch.delete_range(self._keys.producers(point.replayed_from + 1), self._keys.end_of(b"p"))
 
     def drop_below(self, point: DropPoint, batch: WriteBatch) -> None:
         batch.delete_range(self._keys.producers(point.dropped_to), self._keys.producers(point.first_base))

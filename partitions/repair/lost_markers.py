@@ -91,12 +91,12 @@ class LostMarkers:
         first_base = log.segments[0].base_offset
         before = log.derived.history.newest_snapshot(corrupt.start_offset, first_base=first_base)
         after = log.derived.history.oldest_snapshot_from(corrupt.end_offset)
-        if after is None and not log.is_cut_short:
+        if after is None and not log.ends_at_damage:
             after = ProducerSnapshot(log.end_offset, log.producers.encode())
         self.scan_start = first_base if before is None else before.offset
         self._scan_end = OFFSET_MAX if after is None else after.offset
         self._segments = [stored_segment_at(log, self.scan_start)]
-        files_end = self._scan_end if log.is_cut_short else min(self._scan_end, log.end_offset)
+        files_end = self._scan_end if log.ends_at_damage else min(self._scan_end, log.end_offset)
         while self._segments[-1].is_end_known and self._segments[-1].end_offset < files_end:
             self._segments.append(stored_segment_at(log, self._segments[-1].end_offset))
         self._open = {} if before is None else _open_in(before)  # by producer id, at the position of the scan

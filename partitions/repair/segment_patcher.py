@@ -44,7 +44,7 @@ class SegmentPatcher:
     ) -> Work[None]:
         """Repair the segment's ranges, or `only` these, as far as the sources have them, and fill those that are given up.
 
-        A log that recovery has cut short must then be opened again. Raises NotPatched if the segment stays as it is.
+        A log that ends at damage must then be opened again. Raises NotPatched if the segment stays as it is.
         """
         with (yield from acquire(self._node.searches)):
             self._node.restore_removed(surveyed.partition, [surveyed.partition.log.segment_at(surveyed.segment.base_offset)])
@@ -140,7 +140,7 @@ class SegmentPatcher:
     def _transactions_in_doubt(self, surveyed: Surveyed, ranges: Sequence[CorruptRange]) -> Work[list[Offset]]:
         """Return the first offsets of the transactions whose outcome would be a guess if these ranges were given up."""
         partition = surveyed.partition
-        if not partition.log.is_cut_short or partition.damage is None or not partition.damage.is_certain:
+        if not partition.log.ends_at_damage or partition.damage is None or not partition.damage.is_certain:
             return []
         for corrupt in reversed(ranges):
             if corrupt in surveyed.in_doubt:
@@ -162,12 +162,12 @@ class SegmentPatcher:
         log = partition.log
         if not self._has_room(patched_copy(surveyed.segment, patches).size):
             raise NotPatched(f"node {partition.node_id} has no room for a repaired copy of {surveyed.segment.path}")
-        if not log.is_cut_short:
+        if not log.ends_at_damage:
             yield from self._close_segment(surveyed)
         source = stored_segment_at(log, surveyed.segment.base_offset)  # an active segment may have grown
         try:
             patched = yield from self._write_copy(surveyed, source, patches)
-            if log.is_cut_short:
+            if log.ends_at_damage:
                 log.location.replace_file(source.base_offset, OFFSET_MAX, patched.path, created_ms=log.active.created_ms)
             else:
                 swap_in_patched(log, log.segment_at(source.base_offset), patched)

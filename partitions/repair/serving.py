@@ -32,7 +32,7 @@ def read_range(in_thread: InThread, partition: Partition, start: Offset, end: Of
     """Read the first part of a range, from one segment. With `only_checks` it has no data. Raises StorageError."""
     log = partition.log
     segment = stored_segment_at(log, start)
-    has_later_segments = segment.is_end_known if log.is_cut_short else segment.end_offset < log.end_offset
+    has_later_segments = segment.is_end_known if log.ends_at_damage else segment.end_offset < log.end_offset
     part = RangePart(segment, next_offset=min(segment.end_offset, end) if has_later_segments else end)
     yield from _find_batches(in_thread, partition, part, start, end)
     if not only_checks:

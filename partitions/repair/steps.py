@@ -37,7 +37,7 @@ class Faults:
     @property
     def ranges(self) -> list[CorruptRange]:
         log = self.partition.log
-        if log.is_cut_short:
+        if log.ends_at_damage:
             is_certain = self.partition.damage is not None and self.partition.damage.is_certain
             return _before_torn_tail(self.at_damage) if self.at_damage is not None and is_certain else []
         return [corrupt for segment in log.segments for corrupt in segment.corrupt_ranges]
@@ -186,6 +186,6 @@ class RepairSteps:
 
 
 def _before_torn_tail(surveyed: Surveyed) -> list[CorruptRange]:
-    """Return the corrupt ranges of a log that is cut short, without those that a crash may have left of unsynced writes."""
+    """Return the corrupt ranges of a log that ends at damage, without those that a crash may have left of unsynced writes."""
     end = max(surveyed.segment.epochs_known_to, surveyed.partition.log.end_offset + 1)
     return [corrupt for corrupt in surveyed.ranges if corrupt.start_offset < end]

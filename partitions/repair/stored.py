@@ -21,7 +21,7 @@ OFFSET_MAX = 1 << 62  # above all offsets
 def stored_segment_at(log: Log, offset: Offset) -> StoredSegment:
     """Return the segment that should contain `offset`: the first or the last one if the offset is outside the files."""
     has_gaps = log.has_gaps or log.config.is_compacted
-    if not log.is_cut_short:
+    if not log.ends_at_damage:
         log.finish_pending_swap()
         segment = log.segment_at(offset)
         segment.write_out()  # a survey reads the file by its path
@@ -57,7 +57,7 @@ def stored_segment_at(log: Log, offset: Offset) -> StoredSegment:
 
 def survey_start(log: Log, segment: StoredSegment, offset: Offset) -> IndexEntry:
     """Return the last known beginning of a batch in the segment that is not above `offset`."""
-    if not log.is_cut_short or offset < log.end_offset:
+    if not log.ends_at_damage or offset < log.end_offset:
         return log.index.floor(segment.base_offset, max(offset, segment.base_offset))
     if segment.base_offset == log.active.base_offset:
         return IndexEntry(log.end_offset, log.active.size, NO_TIMESTAMP)
@@ -79,7 +79,7 @@ def _gaps_to(log: Log) -> Offset:
 
 
 def batches_beyond_end(log: Log) -> Iterator[tuple[StoredSegment, LocatedBatch]]:
-    """Yield the valid batches in the files of a log that is cut short, after its damage. Blocks."""
+    """Yield the valid batches that follow the damage in the files of a log that ends there. Blocks."""
     offset = log.end_offset
     while True:
         segment = stored_segment_at(log, offset)

@@ -64,7 +64,7 @@ def survey_segment(in_thread: InThread, partition: Partition, offset: Offset) ->
 def end_of_valid_batches(in_thread: InThread, partition: Partition) -> Work[Offset]:
     """Return the offset after the last valid batch in the files of a damaged replica, or a higher one. Raises NotPatched."""
     log = partition.log
-    if not log.is_cut_short:
+    if not log.ends_at_damage:
         return log.end_offset
     segment = stored_segment_at(log, OFFSET_MAX)
     start = survey_start(log, segment, OFFSET_MAX)

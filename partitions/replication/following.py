@@ -355,7 +355,7 @@ class Follower:
             self._lost_end = self._log.end_offset, self._log.truncations
 
     def _note_damage(self, damaged: DamagedBatch) -> None:
-        kind = DamageKind.SYNCED_BYTES if self._log.is_cut_short else DamageKind.FOUND_LATER
+        kind = DamageKind.SYNCED_BYTES if self._log.ends_at_damage else DamageKind.FOUND_LATER
         self._status.note_damage(Damage(damaged.offset, damaged.reason, kind))
 
     def _truncate(self, offset: Offset, *, at_damage: bool = False) -> None:

@@ -34,7 +34,7 @@ TRIALS = {
 @pytest.mark.needs("networks", "java")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
-    ("cut_from", "rule"),
+    ("unreachable", "rule"),
     [
         (("other",), "drop"),
         pytest.param(("controller",), "drop", marks=pytest.mark.nightly),
@@ -43,7 +43,7 @@ TRIALS = {
     ],
     ids=lambda value: value if isinstance(value, str) else " and ".join(value),
 )
-def test_clients_continue_while_a_node_is_cut_off_from(cut_from, rule, tmp_path):
+def test_clients_continue_while_a_node_is_cut_off_from(unreachable, rule, tmp_path):
     with ExitStack() as stack:
         target = stack.enter_context(closing(LocalTarget(SETTINGS)))
         commands = {name: CLIENTS[name](Access(target.bootstrap)) for name in ("confluent-kafka", "java")}
@@ -58,7 +58,7 @@ def test_clients_continue_while_a_node_is_cut_off_from(cut_from, rule, tmp_path)
                 wait_until(trial.is_running, f"{client.name}, {title}: it has begun", timeout_s=WAIT_S)
 
         cut = target.links.cut if rule == "drop" else target.links.reject
-        for role in cut_from:
+        for role in unreachable:
             cut(cluster.victim, getattr(cluster, role))
             cut(getattr(cluster, role), cluster.victim)
         cut_at = time.monotonic()
@@ -69,8 +69,8 @@ def test_clients_continue_while_a_node_is_cut_off_from(cut_from, rule, tmp_path)
         assert {name: result.harms for name, result in results.items() if result.harms} == {}
         assert max(max(result.dead_s or 0, result.healthy_s) for result in results.values()) < PROGRESS_WITHIN_S
         with Admin(cluster.address) as admin:
-            if len(cut_from) == 1:  # otherwise the node counts as down
-                ends = {cluster.victim, getattr(cluster, cut_from[0])}
+            if len(unreachable) == 1:  # otherwise the node counts as down
+                ends = {cluster.victim, getattr(cluster, unreachable[0])}
                 assert [{link.source, link.target} for link in check_health(admin).broken_links] == [ends, ends]
             target.links.heal()
             wait_until(lambda: check_health(admin).healthy, "the cluster is healthy", timeout_s=WAIT_S, pause_s=0.5)

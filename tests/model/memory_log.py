@@ -65,7 +65,7 @@ class MemoryLog:
     durable = SimpleNamespace(start_offset=0)
     derived = SimpleNamespace(dedup=None, entries=_NO_DELAYED_RECORDS)
     producers = disk = None
-    has_gaps = is_cut_short = False
+    has_gaps = ends_at_damage = False
     truncations = 0  # nothing runs beside a truncation, so no result can be outdated
 
     divergence = Log.divergence

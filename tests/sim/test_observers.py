@@ -13,13 +13,13 @@ VOTERS, OBSERVER, KILLED = (1, 2, 3), 4, 5
 @pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("voter", slow_except([1], VOTERS))
-@pytest.mark.parametrize("cut_from", [VOTERS, (*VOTERS, OBSERVER)], ids=["cut from the quorum", "cut from all"])
-def test_an_observer_outlives_each_voter(cut_from, voter, seed):
+@pytest.mark.parametrize("unreachable", [VOTERS, (*VOTERS, OBSERVER)], ids=["cut from the quorum", "cut from all"])
+def test_an_observer_outlives_each_voter(unreachable, voter, seed):
     fencings = []
 
     class ClusterWithIsolatedVoter(SimulatedCluster):
         def _make_fault(self, _fault):
-            for other in set(cut_from) - {voter}:
+            for other in set(unreachable) - {voter}:
                 self.network.cut_both(voter, other)
             self.machines[KILLED].kill()  # a change of the metadata
             self.machines[voter % len(VOTERS) + 1].node.cluster.subscribe(self._note_fencings)

@@ -59,7 +59,7 @@ def restore_removed(partition: Partition, segments: Iterable[Segment]) -> None:
     A segment that cannot be restored is noted as corrupt, for the next `Effects.perform`.
     """
     log = partition.log
-    if partition.status.is_retired or log.is_cut_short:
+    if partition.status.is_retired or log.ends_at_damage:
         return
     for segment in segments:
         if not segment.is_open or segment.is_pinned:

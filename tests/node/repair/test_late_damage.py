@@ -165,7 +165,7 @@ def test_a_lost_call_to_the_leader_sets_nothing_aside():
     errors, responses = [PeerGone("reset")], RangeSources._responses
 
     def lose_one_check(self, node, partition, request):
-        if errors and request.only_checks and request.high_watermark and not partition.log.is_cut_short:
+        if errors and request.only_checks and request.high_watermark and not partition.log.ends_at_damage:
             raise errors.pop()
         return responses(self, node, partition, request)
 

@@ -8,7 +8,7 @@ DEDUP: tuple[Mutant, ...] = (
         breaks="An id goes with its record: else the event is dropped when it comes again, and is nowhere.",
         needs="A leader that falls with an event that only it has.",
         edits=(
-            edit("quorumlog.partitions.dedup.dedup:Dedup.forget_from", ("    self.ids.forget_from(cut.replayed_from)\n", "")),
+            edit("quorumlog.partitions.dedup.dedup:Dedup.forget_from", ("    self.ids.forget_from(point.replayed_from)\n", "")),
         ),
         seeds=40,
         judge="dedup",

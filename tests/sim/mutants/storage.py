@@ -144,7 +144,7 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="Epochs whose records are cut are forgotten: they tell where logs part.",
         needs="A follower whose whole last epoch is cut: a leader that falls soon after its election with records nobody has.",
         edits=(
-            edit("quorumlog.partitions.log.epochs:LeaderEpochs.forget_from", ("self.truncate(cut.epochs_from, batch)", "pass")),
+            edit("quorumlog.partitions.log.epochs:LeaderEpochs.forget_from", ("self.truncate(point.epochs_from, batch)", "pass")),
         ),
         seeds=40,
     ),

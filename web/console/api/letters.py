@@ -317,7 +317,7 @@ def _in_steps(
 
 def _causes(causes: list[Cause]) -> list[LetterCause]:
     return [
-        LetterCause(cause.error[:TEXT_MAX], cause.count, cause.first_ms, cause.last_ms, _cut(cause.example, TEXT_MAX))
+        LetterCause(cause.error[:TEXT_MAX], cause.count, cause.first_ms, cause.last_ms, _shortened(cause.example, TEXT_MAX))
         for cause in causes[:CAUSES_MAX]
     ]
 
@@ -328,15 +328,15 @@ def _shown(letter: Letter, decoder: LenientDecoder) -> ShownLetter:
     return ShownLetter(
         show(letter.message, decoder, OF_LETTER, hides=is_cause),
         letter.error[:TEXT_MAX],
-        _cut(letter.text, TEXT_MAX),
-        _cut(letter.causes.get(STACK, ""), STACK_MAX),
-        group and _cut(group, TEXT_MAX),
+        _shortened(letter.text, TEXT_MAX),
+        _shortened(letter.causes.get(STACK, ""), STACK_MAX),
+        group and _shortened(group, TEXT_MAX),
         letter.number(ATTEMPTS),
-        topic and _cut(topic, TEXT_MAX),
+        topic and _shortened(topic, TEXT_MAX),
         letter.number(PARTITION),
         letter.number(OFFSET),
     )
 
 
-def _cut(text: str, count: int) -> str:
+def _shortened(text: str, count: int) -> str:
     return text if len(text) <= count else f"{text[:count]}…"
